@@ -21,7 +21,7 @@ pub struct AuditRecord {
     pub who: String,
     /// For example `patch`.
     pub verb: String,
-    /// Path and query.
+    /// Path and query, with the prefix of a hosted or second management cluster.
     pub path: String,
     /// The request's body; null when it had none.
     pub body: Value,
@@ -61,7 +61,8 @@ pub struct Audit(Arc<Mutex<AuditState>>);
 struct AuditState {
     records: Vec<AuditRecord>,
     reads: BTreeMap<ReadKey, u64>,
-    accesses: BTreeSet<AuditedAccess>,
+    /// By the path prefix of the API.
+    accesses: BTreeMap<String, BTreeSet<AuditedAccess>>,
     read: watch::Sender<u64>,
     written: watch::Sender<u64>,
     file: Option<File>,
@@ -77,11 +78,24 @@ impl Audit {
 
     /// Every access that required a permission.
     pub fn accesses(&self) -> BTreeSet<AuditedAccess> {
-        self.lock().accesses.clone()
+        self.accesses_under("")
     }
 
-    pub(crate) fn accessed(&self, access: AuditedAccess) {
-        self.lock().accesses.insert(access);
+    /// The same for the API under a path prefix, such as `/hosted/clusters/shop`.
+    pub fn accesses_under(&self, prefix: &str) -> BTreeSet<AuditedAccess> {
+        self.lock()
+            .accesses
+            .get(prefix)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn accessed(&self, prefix: &str, access: AuditedAccess) {
+        self.lock()
+            .accesses
+            .entry(prefix.to_owned())
+            .or_default()
+            .insert(access);
     }
 
     /// Read counts by key.

@@ -1,5 +1,6 @@
 //! Invariants that must hold after a simulated maintenance, regardless of faults.
 
+mod hosted;
 mod kuryr;
 mod network;
 
@@ -19,6 +20,7 @@ use crate::store::resources::{
 };
 use crate::world::json::{condition_is, cordoned, has_annotation, label, name, text};
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
+pub use hosted::HostedBaseline;
 pub use kuryr::CloudBaseline;
 
 /// Describes a broken invariant.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::api::ApiService;
 use crate::clock::SimClock;
 use crate::rng::Rng;
-use crate::store::resources::{CLUSTEROPERATORS, NODES};
+use crate::store::resources::{CLUSTEROPERATORS, HOSTED, NODES, every};
 use crate::store::{ResourceType, Store};
 use crate::world::json::{name, namespace, text};
 
@@ -73,6 +73,13 @@ impl FrozenCluster {
         let store = Store::new(clock, 0);
         for (resource, object) in &self.objects {
             store.restore(resource, object.clone());
+        }
+        if self
+            .objects
+            .iter()
+            .any(|(r, _)| HOSTED.iter().any(|hosted| hosted.same(r)))
+        {
+            store.serve(every());
         }
         let service = ApiService::new(store);
         if let Some(version) = self.kubernetes() {

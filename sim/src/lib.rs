@@ -10,6 +10,7 @@ mod controllers;
 pub mod faults;
 mod frozen;
 pub mod hazards;
+pub mod hosted;
 pub mod kube_ovn;
 pub mod kuryr;
 mod machine_daemon;

@@ -26,6 +26,7 @@ pub struct SimServer {
     kubeconfig: PathBuf,
     clouds: Option<PathBuf>,
     certificate: String,
+    token: String,
     /// The separately hosted update service, if any.
     pub(crate) updates: Option<UpdateServer>,
     accepting: AbortHandle,
@@ -67,10 +68,16 @@ impl SimServer {
         write_private(&token_file, &token)?;
         write_private(
             &kubeconfig,
-            &kubeconfig_for(address, &identity.pem, &token, service.store().clock()),
+            &kubeconfig_for(
+                address,
+                &identity.pem,
+                &token,
+                service.store().clock(),
+                &[OWN_CONTEXT],
+            ),
         )?;
         service.audit().append_to(&dir.join("audit.jsonl"))?;
-        service.auth().require(token, token_file);
+        service.auth().require(token.clone(), token_file);
         let answer = move |request| {
             let service = service.clone();
             // An error closes the connection without a reply, which is what a reset looks like to
@@ -83,6 +90,7 @@ impl SimServer {
             kubeconfig,
             clouds: None,
             certificate: identity.pem,
+            token,
             updates: None,
             accepting,
         })
@@ -111,6 +119,25 @@ impl SimServer {
         write_private(&clouds, &text)?;
         self.clouds = Some(clouds);
         Ok(())
+    }
+
+    /// A kubeconfig with these contexts, each a name and a path prefix. The first is the current one.
+    pub(crate) fn kubeconfig_with(&self, contexts: &[(&str, &str)], clock: &SimClock) -> String {
+        kubeconfig_for(
+            self.address,
+            &self.certificate,
+            &self.token,
+            clock,
+            contexts,
+        )
+    }
+
+    /// Adds a context for the API under a path prefix to the kubeconfig file.
+    pub(crate) fn add_context(&self, context: (&str, &str), clock: &SimClock) -> io::Result<()> {
+        write_private(
+            &self.kubeconfig,
+            &self.kubeconfig_with(&[OWN_CONTEXT, context], clock),
+        )
     }
 
     /// The `clouds.yaml` for its cloud, if any.
@@ -163,18 +190,25 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
 /// `showed_micros` (cluster time at that moment) and `speed`.
 pub const CLOCK_EXTENSION: &str = "windlass.sim/clock";
 
-fn kubeconfig_for(address: SocketAddr, pem: &str, token: &str, clock: &SimClock) -> String {
+/// The name and path prefix of the cluster that owns the address.
+const OWN_CONTEXT: (&str, &str) = ("sim", "");
+
+fn kubeconfig_for(
+    address: SocketAddr,
+    pem: &str,
+    token: &str,
+    clock: &SimClock,
+    named: &[(&str, &str)],
+) -> String {
     let authority = BASE64.encode(pem);
     let began = chrono::Utc::now().timestamp_micros();
     let showed = clock.now().timestamp_micros();
     let speed = clock.speed();
-    format!(
-        "apiVersion: v1
-kind: Config
-clusters:
-- name: sim
+    let cluster = |(name, prefix): &(&str, &str)| {
+        format!(
+            "- name: {name}
   cluster:
-    server: https://{address}
+    server: https://{address}{prefix}
     certificate-authority-data: {authority}
     extensions:
     - name: {CLOCK_EXTENSION}
@@ -182,12 +216,21 @@ clusters:
         began_micros: {began}
         showed_micros: {showed}
         speed: {speed}
-contexts:
-- name: sim
-  context:
-    cluster: sim
-    user: admin
-current-context: sim
+"
+        )
+    };
+    let context = |(name, _): &(&str, &str)| {
+        format!("- name: {name}\n  context:\n    cluster: {name}\n    user: admin\n")
+    };
+    let clusters: String = named.iter().map(cluster).collect();
+    let contexts: String = named.iter().map(context).collect();
+    let current = named.first().map_or("", |(name, _)| name);
+    format!(
+        "apiVersion: v1
+kind: Config
+clusters:
+{clusters}contexts:
+{contexts}current-context: {current}
 users:
 - name: admin
   user:

@@ -17,6 +17,7 @@ use crate::controllers::Controllers;
 use crate::controllers::cvo::updates::retrieve;
 use crate::controllers::ledger::{Ledger, Reboot};
 use crate::faults::{FaultInjector, FaultScript};
+use crate::hosted::{SimHosted, TARGET_PATH};
 use crate::kube_ovn::objects::KUBELET;
 use crate::kube_ovn::{self, Backend, KubeOvn};
 use crate::kuryr;
@@ -24,7 +25,9 @@ use crate::machine_daemon::{MachineDaemons, Units};
 use crate::openstack::OpenStack;
 use crate::scenario::{Scenario, WorldFault};
 use crate::serve::SimServer;
-use crate::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NAMESPACES, NODES, PROXIES};
+use crate::store::resources::{
+    CLUSTERVERSIONS, CONFIGMAPS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES,
+};
 use crate::store::{ApiError, Store};
 use crate::update_service::UpdateServer;
 use crate::world::alerts::active;
@@ -45,6 +48,9 @@ pub struct Sim {
     updates_apart: Arc<AtomicBool>,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
+    hosted: Option<SimHosted>,
+    /// The second management cluster.
+    target: Option<Box<Self>>,
     faults: mpsc::UnboundedSender<WorldFault>,
     tasks: Vec<AbortHandle>,
 }
@@ -82,21 +88,64 @@ impl Sim {
             shape.suit_kuryr();
         }
         let store = Store::new(clock, shape.seed);
+        let service = ApiService::with_faults(store, FaultScript { api: scenario.api }, shape.seed);
+        let (mut sim, controllers) = Self::build(service, &shape, scenario.world, backend)?;
+        let mut second = None;
+        if shape
+            .hosted
+            .as_ref()
+            .is_some_and(|hosted| hosted.second_management)
+        {
+            let shape = second_management(&shape);
+            let store = Store::new(sim.clock().clone(), shape.seed);
+            let service = sim.service.mount(TARGET_PATH.to_owned(), store);
+            second = Some(Self::build(service, &shape, vec![], None)?);
+        }
+        let mut sites = vec![sim.service()];
+        sites.extend(second.iter().map(|(target, _)| target.service()));
+        let hosted = SimHosted::install(&shape, sites, &sim.graph)?;
+        sim.run(controllers());
+        if let Some((mut target, controllers)) = second {
+            target.run(controllers());
+            sim.target = Some(Box::new(target));
+        }
+        overlay(sim.store(), &shape)?;
+        if let Some((hosted, driver)) = hosted {
+            for guest in hosted.guests() {
+                let controllers = Controllers::for_workloads(guest.clone(), shape.seed);
+                sim.tasks.extend(spawn(controllers, guest.store().clone()));
+            }
+            sim.tasks.push(tokio::spawn(driver.run()).abort_handle());
+            sim.hosted = Some(hosted);
+        }
+        Ok(sim)
+    }
+
+    fn run(&mut self, controllers: Controllers) {
+        self.tasks.extend(spawn(controllers, self.store().clone()));
+    }
+
+    /// Populates a server's store. The returned function makes the controllers, which take what is
+    /// stored by then as settled.
+    fn build(
+        service: ApiService,
+        shape: &ClusterShape,
+        script: Vec<WorldFault>,
+        backend: Option<Arc<dyn Backend>>,
+    ) -> Result<(Self, impl FnOnce() -> Controllers + use<>), ApiError> {
+        let store = service.store().clone();
         let graph = shape.update_graph();
-        populate(&store, &shape, &graph)?;
-        retrieve_updates(&store, &shape, &graph)?;
-        let cluster_id = cluster_id(&store);
-        let service =
-            ApiService::with_faults(store.clone(), FaultScript { api: scenario.api }, shape.seed);
+        populate(&store, shape, &graph)?;
+        retrieve_updates(&store, shape, &graph)?;
         let units = Arc::new(Units::default());
         let on_openstack = shape.platform == Platform::OpenStack && shape.kube_ovn.is_none();
         let openstack = on_openstack
-            .then(|| kuryr::install(&store, &shape, Arc::clone(&units)))
+            .then(|| kuryr::install(&store, shape, Arc::clone(&units)))
             .transpose()?;
         if let Some(openstack) = &openstack {
             service.serve_openstack(openstack.clone());
         }
-        let kube_ovn = run_containers(&service, &store, &shape, backend, &units)?;
+        let kube_ovn = run_containers(&service, &store, shape, backend, &units)?;
         let release = graph.release(&shape.version).map(SimRelease::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
             service.set_version(&version);
@@ -105,36 +154,43 @@ impl Sim {
         let graph = Arc::new(Mutex::new(graph));
         let disconnected = shape.disconnected;
         let updates_apart = serve_updates(&service, &store, &graph, disconnected);
-        service.serve_monitoring(monitoring(&store, &shape, &graph));
-        let laid_over = shape.clone();
+        service.serve_monitoring(monitoring(&store, shape, &graph));
         let (faults, more_faults) = mpsc::unbounded_channel();
-        let controllers = Controllers::new(
-            service.clone(),
-            shape,
-            Arc::clone(&graph),
-            (scenario.world, more_faults),
-            Arc::clone(&ledger),
-            (kube_ovn.as_ref(), openstack.as_ref()),
-            units,
-        );
-        overlay(&store, &laid_over)?;
-        let end_pods = async move { store.end_pods(is_held).await };
-        let tasks = vec![
-            tokio::spawn(controllers.run()).abort_handle(),
-            tokio::spawn(end_pods).abort_handle(),
-        ];
-        Ok(Self {
+        let controllers = {
+            let service = service.clone();
+            let shape = shape.clone();
+            let graph = Arc::clone(&graph);
+            let ledger = Arc::clone(&ledger);
+            let kube_ovn = kube_ovn.clone();
+            let openstack = openstack.clone();
+            move || {
+                let parts = (kube_ovn.as_ref(), openstack.as_ref());
+                Controllers::new(
+                    service,
+                    shape,
+                    graph,
+                    (script, more_faults),
+                    ledger,
+                    parts,
+                    units,
+                )
+            }
+        };
+        let sim = Self {
             service,
             ledger,
             graph,
-            cluster_id,
+            cluster_id: cluster_id(&store),
             disconnected,
             updates_apart,
             kube_ovn,
             openstack,
+            hosted: None,
+            target: None,
             faults,
-            tasks,
-        })
+            tasks: vec![],
+        };
+        Ok((sim, controllers))
     }
 
     /// The API server, e.g. for `kube::Client::new`.
@@ -147,6 +203,12 @@ impl Sim {
         let mut server = SimServer::start(self.service(), dir, port).await?;
         if let Some(openstack) = &self.openstack {
             server.introduce(&openstack.account())?;
+        }
+        if self.target.is_some() {
+            server.add_context(("target", TARGET_PATH), self.clock())?;
+        }
+        if let Some(hosted) = &self.hosted {
+            hosted.publish(|prefix| server.kubeconfig_with(&[("admin", prefix)], self.clock()));
         }
         if !self.disconnected && self.kube_ovn.is_none() {
             server.updates = Some(self.serve_updates_apart().await?);
@@ -241,6 +303,16 @@ impl Sim {
         self.openstack.as_ref()
     }
 
+    /// The hosted clusters, on a management cluster.
+    pub fn hosted(&self) -> Option<&SimHosted> {
+        self.hosted.as_ref()
+    }
+
+    /// The second management cluster, if the shape has one.
+    pub fn target(&self) -> Option<&Self> {
+        self.target.as_deref()
+    }
+
     /// The events recorded so far.
     pub fn ledger(&self) -> Ledger {
         self.ledger
@@ -282,7 +354,8 @@ impl Sim {
         self.service.guard_monitoring(token);
     }
 
-    /// Sets where the cluster finds its update service, as an administrator would.
+    /// Sets where the cluster and its hosted clusters find their update service,
+    /// as an administrator would.
     pub fn set_upstream(&self, url: &str) -> Result<(), ApiError> {
         let modify = |change: &dyn Fn(&mut Value)| {
             self.store()
@@ -290,6 +363,16 @@ impl Sim {
                 .map(drop)
         };
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
+        for key in self.hosted.iter().flat_map(SimHosted::clusters) {
+            self.store().modify(
+                &HOSTEDCLUSTERS,
+                Some(&key.namespace),
+                &key.name,
+                |cluster| {
+                    cluster["spec"]["updateService"] = json!(url);
+                },
+            )?;
+        }
         // As if the address had been set long ago.
         modify(&|version| {
             version["status"]["observedGeneration"] = version["metadata"]["generation"].clone();
@@ -302,6 +385,24 @@ impl Drop for Sim {
         for task in &self.tasks {
             task.abort();
         }
+    }
+}
+
+/// Starts a cluster's controllers, and the part of its kubelets that ends pods.
+fn spawn(controllers: Controllers, store: Store) -> [AbortHandle; 2] {
+    let end_pods = async move { store.end_pods(is_held).await };
+    [
+        tokio::spawn(controllers.run()).abort_handle(),
+        tokio::spawn(end_pods).abort_handle(),
+    ]
+}
+
+/// A small, healthy management cluster at the release of the first.
+fn second_management(first: &ClusterShape) -> ClusterShape {
+    ClusterShape {
+        seed: first.seed.wrapping_add(1),
+        ..ClusterShape::management(first.hosted.clone().unwrap_or_default())
+            .with_version(&first.version)
     }
 }
 

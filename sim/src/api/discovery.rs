@@ -9,6 +9,9 @@ use super::reply::{self, Reply};
 use super::request::subresources;
 use crate::store::{ResourceType, resources};
 
+/// The resources that a server offers.
+type Served<'a> = &'a [&'static ResourceType];
+
 /// Groups that only serve reviews and store no objects: group, version, resource, kind.
 pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
     (
@@ -44,27 +47,28 @@ const OBJECT_VERBS: &[&str] = &[
 const PART_VERBS: &[&str] = &["get", "patch", "update"];
 
 /// Serves a discovery path; `None` for other paths.
-pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
+pub(super) fn answer(served: Served<'_>, path: &str, accept: &str) -> Option<Reply> {
     let parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty()).collect();
     match parts.as_slice() {
-        ["api"] => {
-            Some(aggregated(accept, true).unwrap_or_else(|| reply::json(200, &core_versions())))
-        }
-        ["apis"] => {
-            Some(aggregated(accept, false).unwrap_or_else(|| reply::json(200, &group_list())))
-        }
-        ["api", "v1"] => resource_list("", "v1"),
-        ["apis", group] => groups()
+        ["api"] => Some(
+            aggregated(served, accept, true).unwrap_or_else(|| reply::json(200, &core_versions())),
+        ),
+        ["apis"] => Some(
+            aggregated(served, accept, false)
+                .unwrap_or_else(|| reply::json(200, &group_list(served))),
+        ),
+        ["api", "v1"] => resource_list(served, "", "v1"),
+        ["apis", group] => groups(served)
             .contains_key(*group)
-            .then(|| reply::json(200, &api_group(group))),
-        ["apis", group, version] => resource_list(group, version),
+            .then(|| reply::json(200, &api_group(served, group))),
+        ["apis", group, version] => resource_list(served, group, version),
         _ => None,
     }
 }
 
 /// Named groups with their versions, the preferred one first.
-pub(super) fn groups() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
-    let stored = resources::ALL
+pub(super) fn groups(served: Served<'_>) -> BTreeMap<&'static str, BTreeSet<&'static str>> {
+    let stored = served
         .iter()
         .filter(|r| !r.group.is_empty())
         .map(|r| (r.group, r.version));
@@ -80,8 +84,12 @@ pub(super) fn groups() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
 }
 
 /// The stored resources of a group's version.
-pub(super) fn of_group(group: &str, version: &str) -> impl Iterator<Item = &'static ResourceType> {
-    resources::ALL
+pub(super) fn of_group(
+    served: Served<'_>,
+    group: &str,
+    version: &str,
+) -> impl Iterator<Item = &'static ResourceType> {
+    served
         .iter()
         .copied()
         .filter(move |r| r.group == group && r.version == version)
@@ -91,13 +99,16 @@ fn core_versions() -> Value {
     json!({ "kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": [] })
 }
 
-fn group_list() -> Value {
-    let groups: Vec<Value> = groups().keys().map(|group| api_group(group)).collect();
+fn group_list(served: Served<'_>) -> Value {
+    let groups: Vec<Value> = groups(served)
+        .keys()
+        .map(|group| api_group(served, group))
+        .collect();
     json!({ "kind": "APIGroupList", "apiVersion": "v1", "groups": groups })
 }
 
-fn api_group(group: &str) -> Value {
-    let versions = groups().remove(group).unwrap_or_default();
+fn api_group(served: Served<'_>, group: &str) -> Value {
+    let versions = groups(served).remove(group).unwrap_or_default();
     let versions: Vec<Value> = versions
         .iter()
         .map(|v| json!({ "groupVersion": format!("{group}/{v}"), "version": v }))
@@ -133,9 +144,9 @@ fn part_verbs(part: &str) -> &'static [&'static str] {
     }
 }
 
-fn resource_list(group: &str, version: &str) -> Option<Reply> {
+fn resource_list(served: Served<'_>, group: &str, version: &str) -> Option<Reply> {
     let mut list = Vec::new();
-    for r in of_group(group, version) {
+    for r in of_group(served, group, version) {
         list.push(json!({
             "name": r.plural,
             "singularName": r.singular,
@@ -188,7 +199,7 @@ fn resource_list(group: &str, version: &str) -> Option<Reply> {
 }
 
 /// The aggregated form, if requested.
-fn aggregated(accept: &str, core: bool) -> Option<Reply> {
+fn aggregated(served: Served<'_>, accept: &str, core: bool) -> Option<Reply> {
     let version = accept.split(',').find_map(|media| {
         let has = |part: &str| media.split(';').any(|p| p.trim() == part);
         let wanted = has("application/json")
@@ -199,11 +210,11 @@ fn aggregated(accept: &str, core: bool) -> Option<Reply> {
             .find(|v| wanted && has(&format!("v={v}")))
     })?;
     let items: Vec<Value> = if core {
-        vec![discovery_group("", &BTreeSet::from(["v1"]))]
+        vec![discovery_group(served, "", &BTreeSet::from(["v1"]))]
     } else {
-        groups()
+        groups(served)
             .iter()
-            .map(|(group, versions)| discovery_group(group, versions))
+            .map(|(group, versions)| discovery_group(served, group, versions))
             .collect()
     };
     let kind = "APIGroupDiscoveryList";
@@ -221,19 +232,19 @@ fn aggregated(accept: &str, core: bool) -> Option<Reply> {
     ))
 }
 
-fn discovery_group(group: &str, versions: &BTreeSet<&str>) -> Value {
+fn discovery_group(served: Served<'_>, group: &str, versions: &BTreeSet<&str>) -> Value {
     let mut metadata = json!({ "creationTimestamp": null });
     if !group.is_empty() {
         metadata["name"] = json!(group);
     }
     let versions: Vec<Value> = versions
         .iter()
-        .map(|version| discovery_version(group, version))
+        .map(|version| discovery_version(served, group, version))
         .collect();
     json!({ "metadata": metadata, "versions": versions })
 }
 
-fn discovery_version(group: &str, version: &str) -> Value {
+fn discovery_version(served: Served<'_>, group: &str, version: &str) -> Value {
     let gvk = |(group, version, kind): (&str, &str, &str)| {
         json!({
             "group": group,
@@ -241,7 +252,7 @@ fn discovery_version(group: &str, version: &str) -> Value {
             "kind": kind,
         })
     };
-    let mut list: Vec<Value> = of_group(group, version)
+    let mut list: Vec<Value> = of_group(served, group, version)
         .map(|r| {
             let part = |part: &&str| {
                 let verbs = part_verbs(part);

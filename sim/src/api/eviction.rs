@@ -9,8 +9,8 @@ use super::request::ApiRequest;
 use super::selector::Selector;
 use super::write::removal;
 use crate::controllers::budgets::SYNC_FAILED;
-use crate::store::{ApiError, ResourceType, StatusCause, Store, resources};
-use crate::world::json::condition;
+use crate::store::{ApiError, Removal, ResourceType, StatusCause, Store, resources};
+use crate::world::json::{condition, name, namespace};
 use crate::world::virtual_machines::refuse_eviction;
 
 /// A disruption budget's current counts.
@@ -187,11 +187,18 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         let message = format!("admission webhook \"{INTERCEPTOR}\" denied the request: {why}");
         return Err(ApiError::new(429, "TooManyRequests", message));
     }
-    let pdb = guarding(store, ns, &pod)?;
+    evict_pod(store, &pod, &how)?;
+    Ok(reply::success(201, &json!({})))
+}
+
+/// Deletes a pod if its budget allows.
+pub(crate) fn evict_pod(store: &Store, pod: &Value, how: &Removal) -> Result<(), ApiError> {
+    let ns = Some(namespace(pod));
+    let pdb = guarding(store, ns, pod)?;
     if let Some(pdb) = &pdb {
-        check(store, pdb, &pod)?;
+        check(store, pdb, pod)?;
     }
-    store.delete_with(&resources::PODS, ns, name, &how)?;
+    store.delete_with(&resources::PODS, ns, name(pod), how)?;
     if let Some(pdb) = pdb.filter(|_| !how.dry_run) {
         let budget = BudgetAllowance::of(store, &pdb)?;
         let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
@@ -199,7 +206,7 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
             pdb["status"] = budget.status(pdb);
         })?;
     }
-    Ok(reply::success(201, &json!({})))
+    Ok(())
 }
 
 /// The one budget that covers a pod, unless the pod no longer needs protection.

@@ -32,9 +32,11 @@ mod write;
 
 pub use body::SimBody;
 pub use eviction::BudgetAllowance;
+pub(crate) use eviction::evict_pod;
 pub(crate) use prometheus::Monitoring;
 pub use prometheus::PROMETHEUS_PATH;
 pub use request::Verb;
 pub use selector::Selector;
-pub use service::{ApiService, ConnectionLost, UPDATE_SERVICE_PATH};
+pub use service::{ApiService, ConnectionLost, HOSTED_PATH, UPDATE_SERVICE_PATH};
 pub(crate) use validate::object as check_object;
+pub(crate) use write::empty_namespace;

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use super::discovery::{groups, of_group};
 use super::reply::{self, Reply};
 use crate::store::ResourceType;
+use crate::store::resources::ALL;
 
 /// Serves an OpenAPI path; `None` for other paths.
 pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
@@ -19,7 +20,9 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     let (group, version) = match rest.split('/').collect::<Vec<_>>().as_slice() {
         ["api", "v1"] => ("", "v1"),
         ["apis", group, version]
-            if groups().get(group).is_some_and(|all| all.contains(version)) =>
+            if groups(ALL)
+                .get(group)
+                .is_some_and(|all| all.contains(version)) =>
         {
             (*group, *version)
         }
@@ -47,7 +50,7 @@ fn info() -> Value {
 }
 
 fn index() -> Value {
-    let named = groups()
+    let named = groups(ALL)
         .into_iter()
         .flat_map(|(group, versions)| versions.into_iter().map(move |version| (group, version)));
     let paths = named.map(|(group, version)| format!("apis/{group}/{version}"));
@@ -64,7 +67,7 @@ fn index() -> Value {
 fn document(group: &str, version: &str) -> Value {
     let mut paths = Map::new();
     let mut schemas = Map::new();
-    for r in of_group(group, version) {
+    for r in of_group(ALL, group, version) {
         let root = if group.is_empty() {
             "/api/v1".to_owned()
         } else {

@@ -57,7 +57,10 @@ struct ApiServerState {
     store: Store,
     audit: Audit,
     faults: FaultInjector,
-    auth: Authenticator,
+    auth: Arc<Authenticator>,
+    /// The path that it is mounted under; empty for the server that owns the address.
+    prefix: String,
+    mounts: RwLock<Vec<ApiService>>,
     version: RwLock<String>,
     uptime: Uptime,
     latency_micros: AtomicU64,
@@ -71,6 +74,9 @@ struct ApiServerState {
 
 /// The path that update services use, including the vendor's.
 pub const UPDATE_SERVICE_PATH: &str = "/api/upgrades_info/v1/graph";
+
+/// Each hosted cluster's API is at `NAMESPACE/NAME` below this path.
+pub const HOSTED_PATH: &str = "/hosted/";
 
 /// Builds the update graph for a channel and architecture.
 struct UpdateService(Box<Documents>);
@@ -101,11 +107,70 @@ impl ApiService {
     /// A server for this store, with faults; `seed` drives the probabilistic ones.
     pub fn with_faults(store: Store, script: FaultScript, seed: u64) -> Self {
         let faults = FaultInjector::new(store.clock().clone(), script, seed);
+        Self::assemble(
+            store,
+            String::new(),
+            Audit::default(),
+            faults,
+            Arc::default(),
+        )
+    }
+
+    /// Serves another store under a path prefix. Both servers share audit log, faults and token,
+    /// but stop and start independently.
+    pub(crate) fn mount(&self, prefix: String, store: Store) -> Self {
+        let auth = Arc::clone(&self.inner.auth);
+        let mounted = Self::assemble(
+            store,
+            prefix,
+            self.audit().clone(),
+            self.faults().clone(),
+            auth,
+        );
+        let mut mounts = self
+            .inner
+            .mounts
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        mounts.push(mounted.clone());
+        mounted
+    }
+
+    /// The server that a request is for. Strips that server's prefix from the path.
+    fn route(&self, parts: &mut Parts) -> Self {
+        let mounts = self
+            .inner
+            .mounts
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        let whole = parts.uri.path_and_query().map_or("", |path| path.as_str());
+        let found = mounts.iter().find_map(|mounted| {
+            let rest = whole
+                .strip_prefix(&mounted.inner.prefix)
+                .filter(|rest| rest.starts_with('/'))?;
+            Some((mounted.clone(), rest.parse().ok()?))
+        });
+        let Some((mounted, uri)) = found else {
+            return self.clone();
+        };
+        parts.uri = uri;
+        mounted
+    }
+
+    fn assemble(
+        store: Store,
+        prefix: String,
+        audit: Audit,
+        faults: FaultInjector,
+        auth: Arc<Authenticator>,
+    ) -> Self {
         let inner = ApiServerState {
             store,
-            audit: Audit::default(),
+            audit,
             faults,
-            auth: Authenticator::default(),
+            auth,
+            prefix,
+            mounts: RwLock::default(),
             version: RwLock::new(DEFAULT_VERSION.to_owned()),
             uptime: Uptime::new(),
             latency_micros: AtomicU64::new(0),
@@ -220,7 +285,13 @@ impl ApiService {
         B: Body<Data = Bytes> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let reply = self.respond(request).await;
+        let (mut parts, body) = request.into_parts();
+        let server = self.route(&mut parts);
+        let reply = if self.inner.uptime.is_cut_off() {
+            Err(ConnectionLost::Refused)
+        } else {
+            server.respond(parts, body).await
+        };
         let latency = Duration::from_micros(self.inner.latency_micros.load(Ordering::Relaxed));
         if !latency.is_zero() {
             tokio::time::sleep(latency).await;
@@ -228,12 +299,11 @@ impl ApiService {
         reply
     }
 
-    async fn respond<B>(&self, request: Request<B>) -> Result<Response<SimBody>, ConnectionLost>
+    async fn respond<B>(&self, parts: Parts, body: B) -> Result<Response<SimBody>, ConnectionLost>
     where
         B: Body<Data = Bytes> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let (parts, body) = request.into_parts();
         // The cloud and the hosts are separate machines, so they respond regardless of the
         // cluster's state.
         let openstack = self
@@ -351,8 +421,10 @@ impl ApiService {
             return Ok(());
         }
         self.inner.auth.check(&parts.headers, expired)?;
-        // The update service is another server.
+        // The update service is another server, and a hosted cluster's administrator is in
+        // `system:masters`.
         let starting = incoming.path != UPDATE_SERVICE_PATH
+            && !self.inner.prefix.starts_with(HOSTED_PATH)
             && self
                 .inner
                 .uptime
@@ -440,12 +512,15 @@ impl ApiService {
         if let Some(target) = &incoming.target {
             let namespace = target.namespace.clone();
             let name = target.name.clone();
-            self.inner.audit.accessed(AuditedAccess {
-                verb: incoming.verb.to_string(),
-                resource: target.label(),
-                namespace,
-                name,
-            });
+            self.inner.audit.accessed(
+                &self.inner.prefix,
+                AuditedAccess {
+                    verb: incoming.verb.to_string(),
+                    resource: target.label(),
+                    namespace,
+                    name,
+                },
+            );
         }
         if incoming.target.is_some() && incoming.verb.writes() {
             let path = parts
@@ -463,7 +538,7 @@ impl ApiService {
                 at,
                 who,
                 verb: incoming.verb.to_string(),
-                path,
+                path: format!("{}{path}", self.inner.prefix),
                 body,
                 code,
             });
@@ -494,6 +569,9 @@ impl ApiService {
         let Some(target) = incoming.target.clone() else {
             return self.answer_beside(parts, &body, incoming);
         };
+        if !store.served().contains(&target.resource) {
+            return Err(ApiError::no_such_path());
+        }
         let request = ApiRequest::parse(parts, target, body)?;
         let part = request.target.subresource.as_deref();
         match (request.verb, part) {
@@ -572,8 +650,8 @@ impl ApiService {
         {
             return monitoring.answer(path, parts, body, self.inner.store.clock().now());
         }
-        if let Some(answer) =
-            discovery::answer(path, &accept).or_else(|| openapi::answer(path, &accept))
+        if let Some(answer) = discovery::answer(&self.inner.store.served(), path, &accept)
+            .or_else(|| openapi::answer(path, &accept))
         {
             return Ok(answer);
         }

@@ -321,7 +321,7 @@ fn deletion_details(r: &ResourceType, object: &Value) -> Value {
 }
 
 /// Deleting a namespace deletes its contents, and waits for objects that linger.
-fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiError> {
+pub(crate) fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiError> {
     let namespace = store
         .get(&resources::NAMESPACES, None, ns)
         .ok_or_else(|| ApiError::not_found(&resources::NAMESPACES, ns))?;
@@ -331,7 +331,7 @@ fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiErro
         grace_seconds: Some(0),
         ..Removal::default()
     };
-    for r in resources::ALL.iter().filter(|r| r.namespaced) {
+    for r in resources::every().filter(|r| r.namespaced) {
         for object in store.snapshot(r, Some(ns), None)?.1 {
             store.delete_with(
                 r,
@@ -341,16 +341,12 @@ fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiErro
             )?;
         }
     }
-    let is_kept = |r: &&&ResourceType| {
+    let is_kept = |r: &ResourceType| {
         store
             .snapshot(r, Some(ns), None)
             .is_ok_and(|(_, objects)| !objects.is_empty())
     };
-    if resources::ALL
-        .iter()
-        .filter(|r| r.namespaced)
-        .any(|r| is_kept(&r))
-    {
+    if resources::every().filter(|r| r.namespaced).any(is_kept) {
         store.modify(&resources::NAMESPACES, None, ns, |namespace| {
             namespace["spec"]["finalizers"] = json!(["kubernetes"]);
             namespace["status"]["phase"] = json!("Terminating");

@@ -177,7 +177,7 @@ impl Informer {
             revision: store.revision(),
             ..Self::default()
         };
-        for r in crate::store::resources::ALL {
+        for r in crate::store::resources::every() {
             for object in store.list(r) {
                 change_set.add(r, &object);
             }

@@ -342,7 +342,7 @@ fn max_unhealthy(check: &Value, machines: usize) -> usize {
 }
 
 /// Parses a Go duration: `300s`, `10m`, `1h30m`.
-pub(super) fn duration(text: &str) -> TimeDelta {
+pub(crate) fn duration(text: &str) -> TimeDelta {
     let mut total = 0.0;
     let mut number = String::new();
     for c in text.chars() {

@@ -22,7 +22,7 @@ mod incidents;
 mod informer;
 mod kuryr;
 pub mod ledger;
-mod machines;
+pub(crate) mod machines;
 mod mco;
 mod namespaces;
 mod node_facts;
@@ -189,7 +189,7 @@ impl ReconcileContext<'_> {
 }
 
 /// The earlier of two times; `None` means never.
-fn earlier(a: Option<DateTime<Utc>>, b: Option<DateTime<Utc>>) -> Option<DateTime<Utc>> {
+pub(crate) fn earlier(a: Option<DateTime<Utc>>, b: Option<DateTime<Utc>>) -> Option<DateTime<Utc>> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (a, b) => a.or(b),
@@ -349,6 +349,34 @@ impl Controllers {
             slots,
             more_faults,
         }
+    }
+
+    /// Only the controllers that keep workloads running, for a cluster whose nodes are managed
+    /// from outside.
+    pub(crate) fn for_workloads(api: ApiService, seed: u64) -> Self {
+        let rng = Rng::new(seed).fork("workloads");
+        let faults = (vec![], mpsc::unbounded_channel().1);
+        let shape = ClusterShape::default();
+        let mut all = Self::new(
+            api,
+            shape,
+            Arc::default(),
+            faults,
+            Arc::default(),
+            (None, None),
+            Arc::default(),
+        );
+        let controllers: [Box<dyn Controller>; 4] = [
+            Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),
+            Box::new(replicas::ReplicaSetController::new(rng.fork("replicas"))),
+            Box::new(budgets::BudgetController::default()),
+            Box::new(namespaces::Namespaces::default()),
+        ];
+        let due = Some(all.shared.started);
+        all.slots = controllers
+            .map(|controller| ControllerSlot { controller, due })
+            .into();
+        all
     }
 
     /// Runs indefinitely.

@@ -57,7 +57,7 @@ struct RemainingContent {
 impl RemainingContent {
     fn in_namespace(store: &Store, ns: &str) -> Self {
         let mut left = Self::default();
-        for r in resources::ALL.iter().filter(|r| r.namespaced) {
+        for r in resources::every().filter(|r| r.namespaced) {
             let Ok((_, objects)) = store.snapshot(r, Some(ns), None) else {
                 continue;
             };

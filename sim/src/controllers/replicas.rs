@@ -246,6 +246,10 @@ fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
     let Some(object) = cx.store.get(&STATEFULSETS, Some(&set.0), &set.1) else {
         return;
     };
+    // A hosted cluster's etcd has a controller that knows claims and revisions.
+    if cx.shared.shape.hosted.is_some() && object["spec"]["volumeClaimTemplates"].is_array() {
+        return;
+    }
     let wanted = object["spec"]["replicas"].as_u64().unwrap_or(0);
     let mut ready = 0;
     for ordinal in 0..wanted {

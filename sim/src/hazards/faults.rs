@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use super::{Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered};
+use super::{
+    Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered, of_hosted_clusters,
+};
 use crate::scenario::{Scenario, ScenarioError};
 use crate::world::shape::ClusterShape;
 
@@ -104,6 +106,7 @@ fn not_shown(number: u8) -> ScenarioError {
             all()
                 .chain(NETWORK)
                 .chain(KUBE_OVN)
+                .chain(of_hosted_clusters())
                 .map(|hazard| format!("F{}", hazard.number))
                 .collect::<Vec<_>>()
                 .join(", ")
@@ -143,10 +146,10 @@ mod tests {
         check("F1, f7", Ok(("F1,F7", 2)));
         check("F7,harsh", Ok(("harsh,F7", 9)));
         check("F17", Err("records every step before it starts"));
-        check("F99", Err("name one of F1, F2, "));
+        check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F61)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F61, F71 to F101)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

@@ -3,6 +3,9 @@
 
 mod central;
 mod faults;
+mod hosted;
+mod hosted_backup;
+mod hosted_etcd;
 mod network;
 mod nodes;
 mod updates;
@@ -60,6 +63,9 @@ pub const KUBE_OVN: &[Hazard] = central::ALL;
 /// Simulated network migration hazards, by number. Each switches the cluster to OpenShift SDN.
 pub const NETWORK: &[Hazard] = network::ALL;
 
+/// Hazards of hosted clusters, by topic. Each switches the cluster to a management cluster.
+pub const HOSTED: &[&[Hazard]] = &[hosted::ALL, hosted_etcd::ALL, hosted_backup::ALL];
+
 /// The remaining Kube-OVN numbers, each with why it is not simulated.
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
@@ -80,10 +86,18 @@ pub fn all() -> impl Iterator<Item = &'static Hazard> {
     ALL.iter().copied().flatten()
 }
 
+/// Hazards of hosted clusters, in numeric order.
+pub fn of_hosted_clusters() -> Vec<&'static Hazard> {
+    let mut all: Vec<&Hazard> = HOSTED.iter().copied().flatten().collect();
+    all.sort_by_key(|hazard| hazard.number);
+    all
+}
+
 pub fn numbered(number: u8) -> Option<&'static Hazard> {
     all()
         .chain(NETWORK)
         .chain(KUBE_OVN)
+        .chain(of_hosted_clusters())
         .find(|hazard| hazard.number == number)
 }
 

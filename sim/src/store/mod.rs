@@ -1,7 +1,9 @@
 //! The simulated cluster's objects: served resources, storage and change history.
 
+mod builders;
 mod columns;
 mod error;
+mod hosted_resources;
 mod log;
 mod meta;
 mod objects;

@@ -37,7 +37,12 @@ pub(super) struct StoreState {
     pods_on: HashMap<String, BTreeSet<Key>>,
     /// Number of objects returned to readers.
     read: u64,
+    served: Arc<[&'static ResourceType]>,
+    admission: Option<Admission>,
 }
+
+/// Defaults and validates a client's write: the resource, the stored object and the new one.
+pub(crate) type Admission = fn(&ResourceType, Option<&Value>, &mut Value) -> Result<(), ApiError>;
 
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Key = (String, String);
@@ -161,6 +166,8 @@ impl Store {
             terminating: BTreeSet::new(),
             pods_on: HashMap::new(),
             read: 0,
+            served: resources::ALL.into(),
+            admission: None,
         };
         Self {
             inner: Arc::new(Mutex::new(inner)),
@@ -172,6 +179,25 @@ impl Store {
     /// The clock that stamps the objects.
     pub fn clock(&self) -> &SimClock {
         &self.clock
+    }
+
+    /// The resources that its API server offers.
+    pub fn served(&self) -> Arc<[&'static ResourceType]> {
+        Arc::clone(&self.lock().served)
+    }
+
+    /// Like [`Store::served`], one by one.
+    pub fn resources(&self) -> impl Iterator<Item = &'static ResourceType> + use<> {
+        self.served().to_vec().into_iter()
+    }
+
+    /// Offers these resources instead of [`resources::ALL`].
+    pub fn serve(&self, served: impl Iterator<Item = &'static ResourceType>) {
+        self.lock().served = served.collect();
+    }
+
+    pub(crate) fn set_admission(&self, admission: Admission) {
+        self.lock().admission = Some(admission);
     }
 
     pub fn get(&self, r: &ResourceType, ns: Option<&str>, name: &str) -> Option<Arc<Value>> {
@@ -269,6 +295,7 @@ impl Store {
         if inner.object(r, &key).is_some() {
             return Err(ApiError::already_exists(r, &name));
         }
+        inner.admit(r, how, None, &mut obj)?;
         let object = self.admit_new(&mut inner, r, &key, obj, how);
         Ok(self.put(&mut inner, r, key, object, how).0)
     }
@@ -296,7 +323,7 @@ impl Store {
     /// Namespace object.
     pub fn has_namespace(&self, ns: &str) -> bool {
         let inner = self.lock();
-        let mut namespaced = resources::ALL.iter().filter(|r| r.namespaced);
+        let mut namespaced = resources::every().filter(|r| r.namespaced);
         inner
             .object(&resources::NAMESPACES, &key(None, ns))
             .is_some()
@@ -339,11 +366,13 @@ impl Store {
         let mut inner = self.lock();
         let key = key(ns, name);
         let Some(old) = inner.object(r, &key).cloned() else {
-            let object = f(None)?;
+            let mut object = f(None)?;
+            inner.admit(r, how, None, &mut object)?;
             let object = self.admit_new(&mut inner, r, &key, object, how);
             return Ok(self.put(&mut inner, r, key, object, how));
         };
         let mut new = f(Some(&old))?;
+        inner.admit(r, how, Some(&old), &mut new)?;
         if how.scope != Scope::Whole {
             refuse_strangers(r, name, &old, &new)?;
             keep_other_part(r, how.scope, &old, &mut new);
@@ -526,6 +555,17 @@ const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too 
      consistent list result. You can start a new list without the continue parameter.";
 
 impl StoreState {
+    fn admit(
+        &self,
+        r: &ResourceType,
+        how: Edit,
+        old: Option<&Value>,
+        new: &mut Value,
+    ) -> Result<(), ApiError> {
+        let admission = self.admission.filter(|_| how.scope == Scope::Main);
+        admission.map_or(Ok(()), |admission| admission(r, old, new))
+    }
+
     fn table(&self, r: &ResourceType) -> Option<&BTreeMap<Key, Arc<Value>>> {
         self.tables.get(&(r.group, r.plural))
     }

@@ -1,8 +1,10 @@
 //! The served resources.
 
-use super::{Column, ResourceType, columns};
+use super::builders::{builtin, custom};
+pub use super::hosted_resources::*;
+use super::{ResourceType, columns};
 
-/// Every served resource.
+/// The resources that every cluster serves.
 pub const ALL: &[&ResourceType] = &[
     &NODES,
     &PODS,
@@ -68,11 +70,14 @@ pub const ALL: &[&ResourceType] = &[
     &KURYRNETWORKPOLICIES,
 ];
 
-/// Finds a served resource by its path.
+/// The resources that any cluster may serve.
+pub fn every() -> impl Iterator<Item = &'static ResourceType> {
+    ALL.iter().chain(HOSTED).copied()
+}
+
+/// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
-    ALL.iter()
-        .find(|r| r.plural == plural && r.group == group && r.version == version)
-        .copied()
+    every().find(|r| r.plural == plural && r.group == group && r.version == version)
 }
 
 pub const NODES: ResourceType = builtin("", "v1", ["nodes", "node", "Node"], &["no"])
@@ -593,73 +598,3 @@ pub const KURYRNETWORKPOLICIES: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-
-const fn builtin(
-    group: &'static str,
-    version: &'static str,
-    names: [&'static str; 3],
-    short: &'static [&'static str],
-) -> ResourceType {
-    let [plural, singular, kind] = names;
-    ResourceType {
-        group,
-        version,
-        plural,
-        singular,
-        kind,
-        namespaced: false,
-        short_names: short,
-        status: false,
-        scale: false,
-        generation: false,
-        custom: false,
-        columns: columns::DEFAULT,
-    }
-}
-
-const fn custom(
-    group: &'static str,
-    version: &'static str,
-    names: [&'static str; 3],
-    short: &'static [&'static str],
-) -> ResourceType {
-    ResourceType {
-        custom: true,
-        generation: true,
-        ..builtin(group, version, names, short)
-    }
-}
-
-impl ResourceType {
-    const fn namespaced(self) -> Self {
-        Self {
-            namespaced: true,
-            ..self
-        }
-    }
-
-    const fn with_status(self) -> Self {
-        Self {
-            status: true,
-            ..self
-        }
-    }
-
-    const fn scalable(self) -> Self {
-        Self {
-            scale: true,
-            ..self
-        }
-    }
-
-    const fn counting(self) -> Self {
-        Self {
-            generation: true,
-            ..self
-        }
-    }
-
-    const fn shown_as(self, columns: &'static [Column]) -> Self {
-        Self { columns, ..self }
-    }
-}

@@ -13,7 +13,7 @@ pub(crate) mod json;
 pub(crate) mod network;
 pub(crate) mod nodes;
 pub(crate) mod operators;
-mod overlays;
+pub(crate) mod overlays;
 pub(crate) mod placement;
 mod pods;
 pub(crate) mod pools;

@@ -8,7 +8,7 @@ use crate::store::{ApiError, ResourceType, Store};
 
 /// Merges an object into the stored one of the same kind and name (RFC 7386), or creates it along
 /// with its namespace.
-pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
+pub(crate) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
     let version = text(object, "/apiVersion");
     let kind = text(object, "/kind");
     let resource = served_as(version, kind).ok_or_else(|| {
@@ -38,8 +38,5 @@ pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
 /// The resource under which a kind is served.
 pub(crate) fn served_as(api_version: &str, kind: &str) -> Option<&'static ResourceType> {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    resources::ALL
-        .iter()
-        .find(|r| r.kind == kind && r.group == group && r.version == version)
-        .copied()
+    resources::every().find(|r| r.kind == kind && r.group == group && r.version == version)
 }

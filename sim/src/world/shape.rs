@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use super::graph::{SimGraph, kubernetes, name_of, ordinal, parse};
 use super::snapshot::SnapshotFile;
+use crate::hosted::shape::HostedShape;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
@@ -107,6 +108,9 @@ pub struct ClusterShape {
     /// Kube-OVN on plain Kubernetes, instead of OpenShift.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_ovn: Option<KubeOvnShape>,
+    /// Makes it a management cluster with these hosted clusters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosted: Option<HostedShape>,
     /// A real cluster's snapshot, which replaces the generated nodes, machines and workloads.
     #[serde(skip)]
     pub copied: Option<std::sync::Arc<SnapshotFile>>,
@@ -255,6 +259,7 @@ impl Default for ClusterShape {
             graph: None,
             objects: vec![],
             kube_ovn: None,
+            hosted: None,
             copied: None,
         }
     }
@@ -320,6 +325,16 @@ pub(crate) const ARBITER: &str = "arbiter";
 const ARBITER_SINCE: u64 = 20;
 
 impl ClusterShape {
+    /// The smallest management cluster: three workers and no other applications.
+    pub fn management(hosted: HostedShape) -> Self {
+        Self {
+            pools: vec![PoolShape::new("worker", 3)],
+            workloads_per_node: 0,
+            hosted: Some(hosted),
+            ..Self::default()
+        }
+    }
+
     /// Sets the release and its dependent settings: the channel, the next gate, and removals in the
     /// release after next.
     #[must_use]

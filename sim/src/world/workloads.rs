@@ -418,11 +418,14 @@ pub(super) fn pod_object(
 pub(crate) fn pod_of(template: &Value, ns: &str, name: &str) -> Value {
     let mut spec = template["spec"].clone();
     spec["restartPolicy"] = json!("Always");
-    json!({
+    let mut pod = json!({
         "metadata": { "name": name, "namespace": ns, "labels": template["metadata"]["labels"] },
         "spec": spec,
         "status": { "phase": "Pending" },
-    })
+    });
+    let annotations = template["metadata"]["annotations"].clone();
+    super::json::put(&mut pod["metadata"], "annotations", annotations);
+    pod
 }
 
 /// The replica set for a deployment's current template, with no owner yet.

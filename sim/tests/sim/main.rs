@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod api;
+mod hosted;
 mod kube_ovn_files;
 mod kube_ovn_hazards;
 mod kube_ovn_model;

@@ -31,7 +31,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 7] = [
+    pub const ADD_ONS: [&'static str; 9] = [
         "windows",
         "image-mode",
         "virtual-machines",
@@ -39,6 +39,8 @@ impl ClusterShape {
         "node-health-checks",
         "aro",
         "multi-arch",
+        "hosted",
+        "second-management",
     ];
 
     /// Enables a comma-separated list of add-ons.
@@ -52,6 +54,8 @@ impl ClusterShape {
                 "node-health-checks" => self = self.with_node_health_checks(NODE_HEALTH_CHECK),
                 "aro" => self = self.with(Extra::Aro),
                 "multi-arch" => self = self.with(Extra::MultiArch),
+                "hosted" => _ = self.hosted.get_or_insert_default(),
+                "second-management" => self.hosted.get_or_insert_default().second_management = true,
                 _ => return Err(ShapeError::AddOn(name.to_owned())),
             }
         }

@@ -1,0 +1,5 @@
+//! Hazards of backups, restores and moves of hosted clusters.
+
+use super::Hazard;
+
+pub(super) const ALL: &[Hazard] = &[];

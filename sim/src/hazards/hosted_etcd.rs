@@ -1,0 +1,5 @@
+//! Hazards of a hosted cluster's etcd.
+
+use super::Hazard;
+
+pub(super) const ALL: &[Hazard] = &[];

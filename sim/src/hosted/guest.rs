@@ -1,0 +1,156 @@
+//! What a hosted cluster consists of outside the management cluster: its API's objects and its
+//! machines.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use chrono::{DateTime, Utc};
+
+use super::ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll};
+use crate::api::ApiService;
+use crate::world::graph::SimRelease;
+
+/// A hosted cluster's API and machines. Both outlive its control planes.
+#[derive(Debug)]
+pub(crate) struct SimGuest {
+    pub(crate) api: ApiService,
+    name: String,
+    ledger: Arc<Mutex<HostedLedger>>,
+    inner: Mutex<GuestState>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct GuestState {
+    /// By provider id.
+    pub(super) instances: BTreeMap<String, SimInstance>,
+    /// The number of instances ever started.
+    pub(super) started: usize,
+    /// Whether the nodes can't reach the API.
+    pub(super) stranded: bool,
+    /// Nodes whose kubelets don't report.
+    pub(super) silent: BTreeSet<String>,
+    pub(super) kubeconfig: String,
+    /// The management clusters on which its control plane works.
+    sites: BTreeSet<usize>,
+    /// The management cluster that its DNS name leads to; `None` for any.
+    leads_to: Option<usize>,
+}
+
+/// A cloud instance, virtual machine or host.
+#[derive(Clone, Debug)]
+pub(super) struct SimInstance {
+    pub(super) machine: String,
+    pub(super) pool: String,
+    pub(super) node: String,
+    pub(super) release: SimRelease,
+    /// When its kubelet first starts.
+    pub(super) joins_at: DateTime<Utc>,
+    /// The readiness that its Node was last given; `None` before it registered.
+    pub(super) shown_ready: Option<bool>,
+    /// When a reboot under way ends.
+    pub(super) back_at: Option<DateTime<Utc>>,
+    /// Whether it was rolled since the start, or was started since then.
+    pub(super) is_fresh: bool,
+    /// Why its Machine is being deleted.
+    pub(super) cause: Option<DestructionCause>,
+}
+
+impl SimGuest {
+    pub(super) fn new(api: ApiService, name: &str, ledger: Arc<Mutex<HostedLedger>>) -> Self {
+        api.set_reachable(false);
+        Self {
+            api,
+            name: name.to_owned(),
+            ledger,
+            inner: Mutex::default(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, GuestState> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether its API answers clients.
+    pub(crate) fn is_up(&self) -> bool {
+        let inner = self.lock();
+        inner
+            .leads_to
+            .map_or(!inner.sites.is_empty(), |site| inner.sites.contains(&site))
+    }
+
+    /// Whether its control plane on this management cluster works.
+    pub(crate) fn is_up_on(&self, site: usize) -> bool {
+        self.lock().sites.contains(&site)
+    }
+
+    /// Returns whether that is a change.
+    pub(super) fn set_up_on(&self, site: usize, up: bool) -> bool {
+        let changed = if up {
+            self.lock().sites.insert(site)
+        } else {
+            self.lock().sites.remove(&site)
+        };
+        self.api.set_reachable(self.is_up());
+        changed
+    }
+
+    /// Points its DNS name at one management cluster, or at whichever works.
+    pub(crate) fn lead_to(&self, site: Option<usize>) {
+        self.lock().leads_to = site;
+        self.api.set_reachable(self.is_up());
+    }
+
+    /// Cuts all nodes off from the API, or reconnects them. Takes effect when controllers wake.
+    pub(crate) fn set_stranded(&self, stranded: bool) {
+        self.lock().stranded = stranded;
+    }
+
+    /// The provider ids of its living machines.
+    pub(crate) fn instances(&self) -> Vec<String> {
+        self.lock().instances.keys().cloned().collect()
+    }
+
+    pub(super) fn instance(&self, provider_id: &str) -> Option<SimInstance> {
+        self.lock().instances.get(provider_id).cloned()
+    }
+
+    pub(super) fn change(&self, provider_id: &str, change: impl FnOnce(&mut SimInstance)) {
+        if let Some(instance) = self.lock().instances.get_mut(provider_id) {
+            change(instance);
+        }
+    }
+
+    /// Terminates an instance or wipes a host. A cause that was noted earlier prevails.
+    pub(crate) fn destroy(&self, provider_id: &str, cause: DestructionCause) {
+        let Some(instance) = self.lock().instances.remove(provider_id) else {
+            return;
+        };
+        let cause = instance.cause.unwrap_or(cause);
+        if cause == DestructionCause::Rollout {
+            self.note_roll(&instance);
+        }
+        let destroyed = DestroyedMachine {
+            cluster: self.name.clone(),
+            pool: instance.pool,
+            machine: instance.machine,
+            node: instance.node,
+            cause,
+            at: self.api.store().clock().now(),
+        };
+        self.ledger().destroyed.push(destroyed);
+    }
+
+    pub(super) fn note_roll(&self, instance: &SimInstance) {
+        self.ledger().rolls.push(NodeRoll {
+            cluster: self.name.clone(),
+            pool: instance.pool.clone(),
+            node: instance.node.clone(),
+            again: instance.is_fresh,
+            at: self.api.store().clock().now(),
+        });
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, HostedLedger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

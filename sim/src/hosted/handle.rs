@@ -1,0 +1,162 @@
+//! The hosted clusters of a running simulation.
+
+use std::sync::{Arc, Mutex};
+
+use chrono::TimeDelta;
+
+use super::backup::SimHostedBackups;
+use super::driver::{HostedDriver, HostedStage};
+use super::etcd::SimHostedEtcd;
+use super::guest::SimGuest;
+use super::ledger::{DestroyedMachine, HostedLedger, NodeRoll};
+use super::state::{ClusterKey, HostedState};
+use super::{guest_objects, objects, warm};
+use crate::api::ApiService;
+use crate::store::ApiError;
+use crate::world::graph::{SimGraph, SimRelease};
+use crate::world::shape::ClusterShape;
+use crate::world::workloads::POD_AGE;
+
+/// The facts about a management cluster's hosted clusters. They are named without their namespace.
+#[derive(Clone, Debug)]
+pub struct SimHosted {
+    state: Arc<HostedState>,
+    etcd: SimHostedEtcd,
+    backups: SimHostedBackups,
+}
+
+impl SimHosted {
+    /// Builds the shape's hosted clusters, if it has any, on the first of these management
+    /// clusters.
+    pub(crate) fn install(
+        shape: &ClusterShape,
+        sites: Vec<ApiService>,
+        graph: &Arc<Mutex<SimGraph>>,
+    ) -> Result<Option<(Self, HostedDriver)>, ApiError> {
+        let Some(hosted) = &shape.hosted else {
+            return Ok(None);
+        };
+        let state = Arc::new(HostedState::new(shape, hosted, sites, graph));
+        let etcd = SimHostedEtcd::install(&state)?;
+        let backups = SimHostedBackups::install(&state, &etcd)?;
+        let mut driver = HostedDriver::new(&state, &etcd, &backups);
+        let clock = state.sites[0].store().clock();
+        let age = |age: TimeDelta| clock.jump(age.num_milliseconds());
+        age(-POD_AGE);
+        let built = build(&state, &mut driver);
+        age(POD_AGE);
+        built?;
+        Ok(Some((
+            Self {
+                state,
+                etcd,
+                backups,
+            },
+            driver,
+        )))
+    }
+
+    pub(crate) fn guests(&self) -> impl Iterator<Item = &ApiService> {
+        self.state.guests.values().map(|guest| &guest.api)
+    }
+
+    /// Replaces each kubeconfig with the one that `kubeconfig` makes for a path prefix.
+    pub(crate) fn publish(&self, kubeconfig: impl Fn(&str) -> String) {
+        for (key, guest) in &self.state.guests {
+            let text = kubeconfig(&key.path());
+            for site in &self.state.sites {
+                objects::rewrite_kubeconfig(site.store(), key, &text);
+            }
+            guest.lock().kubeconfig = text;
+        }
+    }
+
+    pub fn etcd(&self) -> &SimHostedEtcd {
+        &self.etcd
+    }
+
+    pub fn backups(&self) -> &SimHostedBackups {
+        &self.backups
+    }
+
+    /// The hosted clusters of the shape.
+    pub fn clusters(&self) -> Vec<ClusterKey> {
+        self.state.guests.keys().cloned().collect()
+    }
+
+    /// A hosted cluster's API server, with its own store.
+    pub fn api(&self, cluster: &str) -> Option<ApiService> {
+        self.guest(cluster).map(|guest| guest.api.clone())
+    }
+
+    /// Whether a hosted cluster's API answers.
+    pub fn is_up(&self, cluster: &str) -> bool {
+        self.guest(cluster).is_some_and(SimGuest::is_up)
+    }
+
+    /// The image of a release in the update graph, by digest.
+    pub fn image(&self, version: &str) -> Option<String> {
+        self.state.release_of(version).map(SimRelease::image)
+    }
+
+    /// The provider ids of a cluster's living machines.
+    pub fn instances(&self, cluster: &str) -> Vec<String> {
+        self.guest(cluster)
+            .map(SimGuest::instances)
+            .unwrap_or_default()
+    }
+
+    /// Stops a hosted node's kubelet from reporting, or lets it report again.
+    pub fn silence(&self, cluster: &str, node: &str, silent: bool) {
+        if let Some(guest) = self.guest(cluster) {
+            guest.lock().silent.retain(|other| other != node);
+            guest.lock().silent.extend(silent.then(|| node.to_owned()));
+            self.state.wake();
+        }
+    }
+
+    pub fn ledger(&self) -> HostedLedger {
+        self.state.ledger().clone()
+    }
+
+    /// The releases that a cluster's control plane, or one of its pools, was asked for, in order.
+    pub fn releases_requested(&self, cluster: &str, pool: Option<&str>) -> Vec<String> {
+        let all = self.ledger().requests.into_iter();
+        all.filter(|request| request.cluster == cluster && request.pool.as_deref() == pool)
+            .map(|request| request.version)
+            .collect()
+    }
+
+    pub fn rolls(&self, cluster: &str) -> Vec<NodeRoll> {
+        let all = self.ledger().rolls.into_iter();
+        all.filter(|roll| roll.cluster == cluster).collect()
+    }
+
+    /// The machines that went although no pool's spec asked for it.
+    pub fn lost_machines(&self) -> Vec<DestroyedMachine> {
+        let all = self.ledger().destroyed.into_iter();
+        all.filter(|machine| machine.cause.is_loss()).collect()
+    }
+
+    fn guest(&self, cluster: &str) -> Option<&SimGuest> {
+        let mut all = self.state.guests.iter();
+        all.find(|(key, _)| key.name == cluster)
+            .map(|(_, guest)| &**guest)
+    }
+}
+
+/// Lets the controllers build healthy clusters from their specs, with pods that start at once.
+fn build(state: &HostedState, driver: &mut HostedDriver) -> Result<(), ApiError> {
+    objects::install(state)?;
+    for cluster in &state.shape.clusters {
+        guest_objects::install(state, cluster)?;
+    }
+    state.wake();
+    while warm::start_management_pods(state)? {
+        driver.settle(HostedStage::Building);
+    }
+    state
+        .guests
+        .values()
+        .try_for_each(|guest| guest_objects::start_workloads(guest.api.store()))
+}

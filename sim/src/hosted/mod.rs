@@ -1,0 +1,33 @@
+//! Hosted control planes: a management cluster with HyperShift, and the clusters that it hosts.
+
+mod admission;
+pub mod backup;
+mod components;
+mod context;
+mod control_plane;
+mod driver;
+pub mod etcd;
+mod events;
+mod guest;
+mod guest_objects;
+mod handle;
+mod ledger;
+mod objects;
+mod operator;
+mod pools;
+pub mod shape;
+mod state;
+mod stateful;
+mod version;
+mod warm;
+
+pub use handle::SimHosted;
+pub use ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll, RequestedRelease};
+pub use shape::{
+    HostedClusterShape, HostedEvent, HostedMoment, HostedShape, NodePoolShape, SimHostedPlatform,
+    SimUpgradeType,
+};
+pub use state::ClusterKey;
+
+/// The path prefix of the second management cluster.
+pub const TARGET_PATH: &str = "/management/target";

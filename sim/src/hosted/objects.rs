@@ -1,0 +1,302 @@
+//! What administrators created on the management clusters: the operator, HostedClusters, NodePools
+//! and Agents. Controllers derive everything else.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::{Value, json};
+
+use super::admission;
+use super::context::{AGENT_NAMESPACE, FINALIZER, OPERATOR_NAMESPACE};
+use super::shape::{HostedClusterShape, NodePoolShape, SimHostedPlatform, SimUpgradeType};
+use super::state::{ClusterKey, HostedState};
+use crate::rng::Rng;
+use crate::store::resources::{
+    AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS, SECRETS,
+    every,
+};
+use crate::store::{ApiError, Store};
+use crate::world::graph::{SimRelease, name_of};
+
+/// The oldest minor release that the operator supports.
+pub(super) const OLDEST_SUPPORTED: u64 = 14;
+/// The Secret in a control plane's namespace that holds the administrator's kubeconfig.
+pub(super) const ADMIN_KUBECONFIG: &str = "admin-kubeconfig";
+
+pub(super) fn install(state: &HostedState) -> Result<(), ApiError> {
+    for site in &state.sites {
+        operator(state, site.store())?;
+    }
+    let store = state.sites[0].store();
+    for cluster in &state.shape.clusters {
+        hosted_cluster(state, store, cluster)?;
+    }
+    agents(state, store)
+}
+
+pub(super) fn ensure_namespace(store: &Store, name: &str) -> Result<(), ApiError> {
+    if store.get(&NAMESPACES, None, name).is_none() {
+        let metadata = json!({ "name": name, "labels": { "kubernetes.io/metadata.name": name } });
+        store.create(
+            &NAMESPACES,
+            json!({ "metadata": metadata, "status": { "phase": "Active" } }),
+        )?;
+    }
+    Ok(())
+}
+
+/// A Deployment whose pods have the label `app`.
+pub(super) fn deployment(ns: &str, name: &str, replicas: usize, image: &str) -> Value {
+    let labels = json!({ "app": name });
+    let resources = json!({ "requests": { "cpu": "50m", "memory": "100Mi" } });
+    let pod = json!({
+        "containers": [{ "name": name, "image": image, "resources": resources }],
+        "terminationGracePeriodSeconds": 10,
+    });
+    json!({
+        "metadata": { "name": name, "namespace": ns, "labels": labels },
+        "spec": {
+            "replicas": replicas,
+            "selector": { "matchLabels": labels },
+            "template": { "metadata": { "labels": labels }, "spec": pod },
+        },
+    })
+}
+
+/// A Secret with one key.
+pub(super) fn secret(ns: &str, name: &str, key: &str, value: &str) -> Value {
+    json!({
+        "metadata": { "name": name, "namespace": ns },
+        "type": "Opaque",
+        "data": { key: BASE64.encode(value) },
+    })
+}
+
+/// Replaces the kubeconfig in a cluster's Secrets, where they exist.
+pub(super) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &str) {
+    let copy = format!("{}-{ADMIN_KUBECONFIG}", key.name);
+    for (ns, name) in [
+        (&key.control_plane(), ADMIN_KUBECONFIG),
+        (&key.namespace, &copy),
+    ] {
+        let written = store.modify(&SECRETS, Some(ns), name, |secret| {
+            secret["data"]["kubeconfig"] = json!(BASE64.encode(kubeconfig));
+        });
+        if let Err(error) = written {
+            tracing::debug!(%error, "this management cluster has no such kubeconfig");
+        }
+    }
+}
+
+fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
+    store.serve(every());
+    store.set_admission(if state.shape.validates_pause {
+        admission::newer
+    } else {
+        admission::older
+    });
+    ensure_namespace(store, OPERATOR_NAMESPACE)?;
+    let image = "registry.example.com/multicluster-engine/hypershift-operator:latest";
+    store.create(
+        &DEPLOYMENTS,
+        deployment(OPERATOR_NAMESPACE, "operator", 2, image),
+    )?;
+    let versions: Vec<String> = (OLDEST_SUPPORTED..=state.newest_supported())
+        .rev()
+        .map(name_of)
+        .collect();
+    let supported = json!({
+        "metadata": {
+            "name": "supported-versions",
+            "namespace": OPERATOR_NAMESPACE,
+            "labels": { "hypershift.openshift.io/supported-versions": "true" },
+        },
+        "data": {
+            "supported-versions": json!({ "versions": versions }).to_string(),
+            "server-version": blake3::hash(image.as_bytes()).to_hex()[..40],
+        },
+    });
+    store.create(&CONFIGMAPS, supported).map(drop)
+}
+
+/// The release that a shape names.
+pub(super) fn named_release<'a>(
+    state: &'a HostedState,
+    version: &str,
+) -> Result<&'a SimRelease, ApiError> {
+    state.release_of(version).ok_or_else(|| {
+        ApiError::bad_request(format!(
+            "the hosted release {version} is not in the update graph; name one that is"
+        ))
+    })
+}
+
+fn hosted_cluster(
+    state: &HostedState,
+    store: &Store,
+    shape: &HostedClusterShape,
+) -> Result<(), ApiError> {
+    let ns = &shape.namespace;
+    let name = &shape.name;
+    let release = named_release(state, state.first_version(shape))?;
+    ensure_namespace(store, ns)?;
+    let mut rng = Rng::new(state.seed).fork(name);
+    let auths = json!({ "auths": { "quay.io": { "auth": BASE64.encode("sim:pull") } } });
+    store.create(
+        &SECRETS,
+        secret(
+            ns,
+            &format!("{name}-pull-secret"),
+            ".dockerconfigjson",
+            &auths.to_string(),
+        ),
+    )?;
+    let key = rng.uuid().simple().to_string();
+    store.create(
+        &SECRETS,
+        secret(ns, &format!("{name}-etcd-encryption-key"), "key", &key),
+    )?;
+    let mut finalizers = vec![FINALIZER];
+    finalizers.extend(
+        (shape.platform == SimHostedPlatform::Aws).then_some("hypershift.io/aws-oidc-discovery"),
+    );
+    let metadata = json!({ "name": name, "namespace": ns, "finalizers": finalizers });
+    let spec = cluster_spec(shape, release, &mut rng);
+    store.create(
+        &HOSTEDCLUSTERS,
+        json!({ "metadata": metadata, "spec": spec }),
+    )?;
+    for pool in &shape.pools {
+        let release = named_release(state, pool.version.as_ref().unwrap_or(&release.version))?;
+        store.create(&NODEPOOLS, node_pool(shape, pool, release))?;
+    }
+    Ok(())
+}
+
+fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng) -> Value {
+    let name = &shape.name;
+    let policy = if shape.single_replica {
+        "SingleReplica"
+    } else {
+        "HighlyAvailable"
+    };
+    let platform = match shape.platform {
+        SimHostedPlatform::Agent => {
+            json!({ "type": "Agent", "agent": { "agentNamespace": AGENT_NAMESPACE } })
+        }
+        SimHostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
+        SimHostedPlatform::Aws => {
+            json!({ "type": "AWS", "aws": { "region": "us-east-2", "endpointAccess": "Public" } })
+        }
+    };
+    let volume = json!({ "size": "8Gi", "storageClassName": "fast" });
+    let storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
+    let active_key = json!({ "name": format!("{name}-etcd-encryption-key") });
+    let mut spec = json!({
+        "release": { "image": release.image() },
+        "infraID": format!("{name}-{}", rng.suffix()),
+        "clusterID": rng.uuid().to_string(),
+        "controllerAvailabilityPolicy": policy,
+        "infrastructureAvailabilityPolicy": policy,
+        "platform": platform,
+        "dns": { "baseDomain": "example.com" },
+        "networking": {
+            "networkType": "OVNKubernetes",
+            "clusterNetwork": [{ "cidr": "10.132.0.0/14" }],
+            "serviceNetwork": [{ "cidr": "172.31.0.0/16" }],
+        },
+        "etcd": { "managementType": "Managed", "managed": { "storage": storage } },
+        "secretEncryption": { "type": "aescbc", "aescbc": { "activeKey": active_key } },
+        "services": services(name),
+        "pullSecret": { "name": format!("{name}-pull-secret") },
+    });
+    let stable = format!("stable-{}", name_of(release.ordinal()));
+    let channel = shape.channel.as_ref().unwrap_or(&stable);
+    if !channel.is_empty() {
+        spec["channel"] = json!(channel);
+    }
+    spec
+}
+
+fn services(cluster: &str) -> Value {
+    let published = |service: &str, host: &str, (kind, field): (&str, &str)| {
+        let hostname = format!("{host}.{cluster}.example.com");
+        let strategy = json!({ "type": kind, field: { "hostname": hostname } });
+        json!({ "service": service, "servicePublishingStrategy": strategy })
+    };
+    let route = ("Route", "route");
+    json!([
+        published("APIServer", "api", ("LoadBalancer", "loadBalancer")),
+        published("OAuthServer", "oauth", route),
+        published("Konnectivity", "konnectivity", route),
+        published("Ignition", "ignition", route),
+    ])
+}
+
+fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &SimRelease) -> Value {
+    let mut management = json!({
+        "upgradeType": "Replace",
+        "replace": admission::rolling_update(),
+        "autoRepair": pool.auto_repair,
+    });
+    match pool.upgrade {
+        SimUpgradeType::InPlace => management["upgradeType"] = json!("InPlace"),
+        SimUpgradeType::OnDelete => management["replace"] = json!({ "strategy": "OnDelete" }),
+        SimUpgradeType::Replace => {}
+    }
+    let platform = match cluster.platform {
+        SimHostedPlatform::Agent => {
+            let selector = json!({ "matchLabels": { "size": "medium" } });
+            json!({ "type": "Agent", "agent": { "agentLabelSelector": selector } })
+        }
+        SimHostedPlatform::KubeVirt => {
+            let compute = json!({ "cores": 4, "memory": "16Gi" });
+            json!({ "type": "KubeVirt", "kubevirt": { "compute": compute } })
+        }
+        SimHostedPlatform::Aws => json!({ "type": "AWS", "aws": { "instanceType": "m6i.xlarge" } }),
+    };
+    json!({
+        "metadata": { "name": pool.name, "namespace": cluster.namespace },
+        "spec": {
+            "clusterName": cluster.name,
+            "replicas": pool.nodes,
+            "arch": "amd64",
+            "release": { "image": release.image() },
+            "management": management,
+            "platform": platform,
+        },
+    })
+}
+
+/// One Agent for each node on that platform, and the spare ones.
+fn agents(state: &HostedState, store: &Store) -> Result<(), ApiError> {
+    let mut clusters = state
+        .shape
+        .clusters
+        .iter()
+        .filter(|cluster| cluster.platform == SimHostedPlatform::Agent)
+        .peekable();
+    if clusters.peek().is_none() {
+        return Ok(());
+    }
+    let nodes: usize = clusters
+        .flat_map(|cluster| &cluster.pools)
+        .map(|pool| pool.nodes)
+        .sum();
+    ensure_namespace(store, AGENT_NAMESPACE)?;
+    let metadata = json!({ "name": "hosts", "namespace": AGENT_NAMESPACE });
+    store.create(
+        &INFRAENVS,
+        json!({ "metadata": metadata, "spec": { "cpuArchitecture": "x86_64" } }),
+    )?;
+    let mut rng = Rng::new(state.seed).fork("agents");
+    let labels = json!({ "infraenvs.agent-install.openshift.io": "hosts", "size": "medium" });
+    for index in 0..nodes + state.shape.spare_agents {
+        let name = rng.uuid().to_string();
+        let agent = json!({
+            "metadata": { "name": name, "namespace": AGENT_NAMESPACE, "labels": labels },
+            "spec": { "approved": true, "hostname": format!("host-{index}"), "role": "" },
+        });
+        store.create(&AGENTS, agent)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,485 @@
+//! The hypershift operator's HostedCluster controller. Deletion is in `backup`.
+
+use serde_json::{Value, json};
+
+use super::components;
+use super::context::{
+    CLUSTER, FINALIZER, HostedContext, RESTART_DATE, content, is_deleting, no,
+    reconciliation_active, stamp, unannotate, yes,
+};
+use super::objects::{ADMIN_KUBECONFIG, OLDEST_SUPPORTED};
+use super::state::ClusterKey;
+use crate::clock::rfc3339;
+use crate::store::ResourceType;
+use crate::store::resources::{
+    AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
+    KUBEVIRTCLUSTERS, NAMESPACES, SECRETS,
+};
+use crate::world::graph::{SimRelease, name_of, ordinal, parse};
+use crate::world::json::{
+    ConditionValue, annotate, annotation, condition, condition_is, drop_condition, has_annotation,
+    namespace, put, text,
+};
+
+const FORCE_UPGRADE: &str = "hypershift.openshift.io/force-upgrade-to";
+const PREVIOUS_RESTART_DATE: &str = "hypershift.openshift.io/previous-restart-date";
+const RESTORED_FROM_BACKUP: &str = "hypershift.openshift.io/restored-from-backup";
+
+/// Conditions that are copied from the HostedControlPlane as they are.
+const COPIED: [&str; 11] = [
+    "ClusterVersionProgressing",
+    "ClusterVersionReleaseAccepted",
+    "ClusterVersionRetrievedUpdates",
+    "ClusterVersionUpgradeable",
+    "ClusterVersionAvailable",
+    "Degraded",
+    "EtcdAvailable",
+    "KubeAPIServerAvailable",
+    "InfrastructureReady",
+    "ValidHostedControlPlaneConfiguration",
+    "HostedClusterRestoredFromBackup",
+];
+
+/// Fields that the HostedControlPlane's spec shares with the HostedCluster's.
+const SHARED: [&str; 14] = [
+    "channel",
+    "updateService",
+    "pausedUntil",
+    "infraID",
+    "clusterID",
+    "controllerAvailabilityPolicy",
+    "infrastructureAvailabilityPolicy",
+    "platform",
+    "dns",
+    "networking",
+    "etcd",
+    "secretEncryption",
+    "services",
+    "configuration",
+];
+
+pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
+    let Some(cluster) = cx.living(&HOSTEDCLUSTERS, &key.namespace, &key.name) else {
+        return;
+    };
+    if !cx.operator_runs() || !cx.has_noticed(&cluster) {
+        return;
+    }
+    let ns = key.control_plane();
+    let Some(cluster) = report(cx, key, &cluster) else {
+        return;
+    };
+    if cx.waits_for_pause(&cluster) {
+        cx.modify(&HOSTEDCONTROLPLANES, &ns, &key.name, |plane| {
+            plane["spec"]["pausedUntil"] = cluster["spec"]["pausedUntil"].clone();
+        });
+        cx.modify(
+            &CAPI_CLUSTERS,
+            &ns,
+            text(&cluster, "/spec/infraID"),
+            |capi| capi["spec"]["paused"] = json!(true),
+        );
+    } else if proceeds(&cluster) && ensure_namespace(cx, &ns) {
+        apply_control_plane(cx, key, &cluster);
+        apply_capi_cluster(cx, key, &cluster);
+        copy_secrets(cx, key, &cluster);
+    }
+}
+
+/// Rolls out the components that this operator manages itself.
+pub(super) fn reconcile_components(cx: &HostedContext<'_>, key: &ClusterKey) {
+    let cluster = cx.living(&HOSTEDCLUSTERS, &key.namespace, &key.name);
+    let plane = cx.living(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name);
+    if let Some(plane) =
+        plane.filter(|_| cx.operator_runs() && cluster.is_some_and(|cluster| proceeds(&cluster)))
+    {
+        components::roll_out(cx, &plane, &components::OPERATORS);
+    }
+}
+
+/// Whether the operator has judged the present spec and found nothing that blocks it.
+fn proceeds(cluster: &Value) -> bool {
+    condition(cluster, "Progressing").is_some_and(|progressing| {
+        progressing["reason"] != "Blocked"
+            && progressing["observedGeneration"] == cluster["metadata"]["generation"]
+    })
+}
+
+/// Writes the status. Returns `None` if the spec changed meanwhile.
+fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std::sync::Arc<Value>> {
+    let plane = cx.get(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name);
+    let kubeconfig = format!("{}-{ADMIN_KUBECONFIG}", key.name);
+    let has_kubeconfig = cx.get(&SECRETS, &key.namespace, &kubeconfig).is_some();
+    let release = look_up(cx, seen, control_plane_image(seen));
+    let is_seen =
+        |cluster: &Value| cluster["metadata"]["generation"] == seen["metadata"]["generation"];
+    let written = cx.edit(&HOSTEDCLUSTERS, seen, |cluster| {
+        if !is_seen(cluster) {
+            return;
+        }
+        if has_kubeconfig {
+            cluster["status"]["kubeconfig"] = json!({ "name": kubeconfig });
+        }
+        copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
+        judge(cx, cluster, &release);
+    });
+    written.filter(|cluster| is_seen(cluster))
+}
+
+fn copy_status(cx: &HostedContext<'_>, cluster: &mut Value, plane: &Value) {
+    let version = &plane["status"]["versionStatus"];
+    if !version.is_null() {
+        cluster["status"]["version"] = version.clone();
+    } else if cluster["status"]["version"].is_null() {
+        let image = control_plane_image(cluster).to_owned();
+        let first = json!({
+            "state": "Partial",
+            "image": image,
+            "version": "",
+            "startedTime": rfc3339(cx.now),
+            "completionTime": null,
+            "verified": false,
+        });
+        cluster["status"]["version"] = json!({
+            "desired": { "image": image, "version": "" },
+            "history": [first],
+            "availableUpdates": null,
+            "observedGeneration": cluster["metadata"]["generation"],
+        });
+    }
+    for field in ["controlPlaneVersion", "controlPlaneEndpoint"] {
+        put(
+            &mut cluster["status"],
+            field,
+            plane["status"][field].clone(),
+        );
+    }
+    let unknown =
+        || ConditionValue::new("Unknown", "StatusUnknown", "Condition not found in the HCP");
+    let below = |kind: &str| condition(plane, kind).map(content);
+    for kind in COPIED {
+        stamp(cluster, kind, &below(kind).unwrap_or_else(unknown), cx.now);
+    }
+    if below("ClusterVersionRetrievedUpdates").is_none_or(|found| found.reason == "StatusUnknown") {
+        drop_condition(cluster, "ClusterVersionRetrievedUpdates");
+    }
+    let mut succeeding = below("ClusterVersionFailing").unwrap_or_else(unknown);
+    succeeding.status = match succeeding.status {
+        "True" => "False",
+        "False" => "True",
+        other => other,
+    };
+    stamp(cluster, "ClusterVersionSucceeding", &succeeding, cx.now);
+    let available = match below("Available") {
+        Some(found) if found.status == "True" => yes("The hosted control plane is available"),
+        Some(found) => found,
+        None => no(
+            "WaitingForAvailable",
+            "Waiting for hosted control plane to be healthy",
+        ),
+    };
+    stamp(cluster, "Available", &available, cx.now);
+}
+
+/// Sets the conditions that the operator finds out itself.
+fn judge(
+    cx: &HostedContext<'_>,
+    cluster: &mut Value,
+    release: &Result<&SimRelease, ConditionValue>,
+) {
+    let valid = match release {
+        Err(unreadable) => unreadable.clone(),
+        Ok(release) => {
+            let current = cx
+                .state
+                .release(text(cluster, "/status/version/desired/image"));
+            let refusal = unsupported(
+                release,
+                current.map(|current| &*current.version),
+                &name_of(cx.state.newest_supported()),
+            );
+            refusal.map_or_else(
+                || yes("Release image is valid"),
+                |why| no("InvalidImage", why),
+            )
+        }
+    };
+    let succeeded = if valid.reason == "SecretNotFound" {
+        no("ReconciliationError", valid.message.as_str())
+    } else {
+        // The operator misspells this reason.
+        ConditionValue::new(
+            "True",
+            "ReconciliatonSucceeded",
+            "Reconciliation completed successfully",
+        )
+    };
+    for (kind, value) in [
+        ("ValidConfiguration", yes("Configuration passes validation")),
+        (
+            "SupportedHostedCluster",
+            yes("HostedCluster is supported by operator configuration"),
+        ),
+        (
+            "IgnitionEndpointAvailable",
+            yes("Ignition server deployment is available"),
+        ),
+        (
+            "ReconciliationActive",
+            reconciliation_active(cluster, "AsExpected", cx.now),
+        ),
+        ("ValidReleaseImage", valid),
+        ("ReconciliationSucceeded", succeeded),
+    ] {
+        stamp(cluster, kind, &value, cx.now);
+    }
+    if cluster["spec"]["platform"]["type"] == "KubeVirt" {
+        stamp(
+            cluster,
+            "KubeVirtNodesLiveMigratable",
+            &yes("All is well"),
+            cx.now,
+        );
+    }
+    let progressing = match release {
+        Err(unreadable) => no("Blocked", unreadable.message.as_str()),
+        Ok(release) => progressing(cluster, release),
+    };
+    stamp(cluster, "Progressing", &progressing, cx.now);
+}
+
+/// True only until the hosted version operator begins the wanted release.
+fn progressing(cluster: &Value, release: &SimRelease) -> ConditionValue {
+    if let Some(why) = held_back(cluster, release) {
+        return no(
+            "Blocked",
+            format!("ClusterVersionUpgradeable condition is false: {why}"),
+        );
+    }
+    for kind in ["ReconciliationActive", "ValidReleaseImage"] {
+        if let Some(failed) = condition(cluster, kind).filter(|found| found["status"] == "False") {
+            return no(
+                "Blocked",
+                format!("{kind} condition is false: {}", text(failed, "/message")),
+            );
+        }
+    }
+    let begun = text(cluster, "/status/version/desired/image");
+    let wanted = text(cluster, "/spec/release/image");
+    if begun == wanted || (!wanted.contains('@') && begun == release.image()) {
+        no("AsExpected", "HostedCluster is at expected version")
+    } else {
+        ConditionValue::new(
+            "True",
+            "Progressing",
+            "HostedCluster is deploying, upgrading, or reconfiguring",
+        )
+    }
+}
+
+/// Why a cluster that is not upgradeable must not get the wanted release.
+fn held_back(cluster: &Value, release: &SimRelease) -> Option<&'static str> {
+    let wanted = control_plane_image(cluster);
+    if text(cluster, "/status/version/desired/image") == wanted
+        || condition_is(cluster, "ClusterVersionUpgradeable", "True")
+    {
+        return None;
+    }
+    if has_annotation(cluster, FORCE_UPGRADE) {
+        return (annotation(cluster, FORCE_UPGRADE) != wanted).then_some(
+            "force upgrade annotation is present but does not match desired release image",
+        );
+    }
+    let current = parse(text(cluster, "/status/version/desired/version"));
+    let is_forced = !cluster["spec"]["controlPlaneRelease"].is_null();
+    (!is_forced && ordinal(&current) != release.ordinal())
+        .then_some("cluster version is not upgradeable")
+}
+
+fn control_plane_image(cluster: &Value) -> &str {
+    let own = cluster["spec"]["controlPlaneRelease"]["image"].as_str();
+    own.unwrap_or_else(|| text(cluster, "/spec/release/image"))
+}
+
+/// Reads a release from the registry with the cluster's pull secret.
+pub(super) fn look_up<'a>(
+    cx: &HostedContext<'a>,
+    cluster: &Value,
+    image: &str,
+) -> Result<&'a SimRelease, ConditionValue> {
+    let secret = text(cluster, "/spec/pullSecret/name");
+    if cx.get(&SECRETS, namespace(cluster), secret).is_none() {
+        return Err(no(
+            "SecretNotFound",
+            format!("failed to get pull secret: Secret \"{secret}\" not found"),
+        ));
+    }
+    let state = cx.state;
+    let is_mirrored = |release: &&SimRelease| {
+        let mut clusters = state.shape.clusters.iter();
+        !state.shape.stale_mirror
+            || clusters.any(|cluster| {
+                state.first_version(cluster) == release.version
+                    || cluster
+                        .pools
+                        .iter()
+                        .any(|pool| pool.version.as_ref() == Some(&release.version))
+            })
+    };
+    let missing = || {
+        no(
+            "InvalidImage",
+            format!("failed to lookup release image: {image}: manifest unknown"),
+        )
+    };
+    state.release(image).filter(is_mirrored).ok_or_else(missing)
+}
+
+/// Why a release is refused. Only minor releases are compared, and the path is not.
+pub(super) fn unsupported(
+    wanted: &SimRelease,
+    current: Option<&str>,
+    newest: &str,
+) -> Option<String> {
+    let version = &wanted.version;
+    if let Some(current) = current.filter(|current| ordinal(&parse(current)) > wanted.ordinal()) {
+        Some(format!(
+            "y-stream downgrade from \"{current}\" to \"{version}\" is not supported"
+        ))
+    } else if wanted.ordinal() > ordinal(&parse(&format!("{newest}.0"))) {
+        Some(format!(
+            "the latest version supported is: \"{newest}\". Attempting to use: \"{version}\""
+        ))
+    } else if wanted.ordinal() < OLDEST_SUPPORTED {
+        let oldest = name_of(OLDEST_SUPPORTED);
+        Some(format!(
+            "the minimum version supported is: \"{oldest}\". Attempting to use: \"{version}\""
+        ))
+    } else {
+        None
+    }
+}
+
+/// Returns whether objects may be created in it.
+fn ensure_namespace(cx: &HostedContext<'_>, ns: &str) -> bool {
+    let labels = json!({
+        "kubernetes.io/metadata.name": ns,
+        "hypershift.openshift.io/hosted-control-plane": "true",
+    });
+    let fields = || json!({ "metadata": { "labels": labels }, "status": { "phase": "Active" } });
+    cx.ensure(&NAMESPACES, "", ns, fields)
+        .is_some_and(|ns| !is_deleting(&ns))
+}
+
+fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
+    let fields = || json!({ "metadata": { "finalizers": [FINALIZER] }, "spec": {} });
+    let plane = cx.ensure(
+        &HOSTEDCONTROLPLANES,
+        &key.control_plane(),
+        &key.name,
+        fields,
+    );
+    let Some(plane) = plane.filter(|plane| !is_deleting(plane)) else {
+        return;
+    };
+    let restart = annotation(cluster, RESTART_DATE);
+    let restarts = !restart.is_empty() && restart != annotation(&plane, PREVIOUS_RESTART_DATE);
+    if restarts {
+        cx.state
+            .ledger()
+            .restarts
+            .push((key.name.clone(), restart.to_owned()));
+    }
+    cx.edit(&HOSTEDCONTROLPLANES, &plane, |plane| {
+        annotate(plane, CLUSTER, &key.to_string());
+        if restarts {
+            annotate(plane, RESTART_DATE, restart);
+            annotate(plane, PREVIOUS_RESTART_DATE, restart);
+        }
+        unannotate(plane, RESTORED_FROM_BACKUP);
+        if has_annotation(cluster, RESTORED_FROM_BACKUP) {
+            annotate(
+                plane,
+                RESTORED_FROM_BACKUP,
+                annotation(cluster, RESTORED_FROM_BACKUP),
+            );
+        }
+        let wanted = &cluster["spec"];
+        let spec = &mut plane["spec"];
+        for field in SHARED {
+            put(spec, field, wanted[field].clone());
+        }
+        spec["releaseImage"] = wanted["release"]["image"].clone();
+        spec["pullSecret"] = json!({ "name": "pull-secret" });
+        put(
+            spec,
+            "controlPlaneReleaseImage",
+            wanted["controlPlaneRelease"]["image"].clone(),
+        );
+    });
+}
+
+fn apply_capi_cluster(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
+    let ns = key.control_plane();
+    let infra_id = text(cluster, "/spec/infraID");
+    let (infra, infra_name): (&ResourceType, &str) = match text(cluster, "/spec/platform/type") {
+        "Agent" => (&AGENTCLUSTERS, &key.name),
+        "KubeVirt" => (&KUBEVIRTCLUSTERS, infra_id),
+        _ => (&AWSCLUSTERS, &key.name),
+    };
+    let metadata = || json!({ "annotations": { CLUSTER: key.to_string() } });
+    cx.ensure(
+        infra,
+        &ns,
+        infra_name,
+        || json!({ "metadata": metadata(), "spec": {}, "status": { "ready": true } }),
+    );
+    let reference = |r: &ResourceType, name: &str| json!({ "apiVersion": r.api_version(), "kind": r.kind, "namespace": ns, "name": name });
+    let capi = cx.ensure(&CAPI_CLUSTERS, &ns, infra_id, || {
+        let spec = json!({
+            "controlPlaneRef": reference(&HOSTEDCONTROLPLANES, &key.name),
+            "infrastructureRef": reference(infra, infra_name),
+        });
+        let mut capi = json!({ "metadata": metadata(), "spec": spec });
+        capi["metadata"]["finalizers"] = json!(["cluster.cluster.x-k8s.io"]);
+        capi["status"] = json!({ "phase": "Provisioned" });
+        capi
+    });
+    // Only the field is reset; the annotation that also pauses a Cluster stays.
+    if let Some(capi) = capi.filter(|capi| capi["spec"]["paused"] == true) {
+        cx.edit(&CAPI_CLUSTERS, &capi, |capi| {
+            put(&mut capi["spec"], "paused", Value::Null);
+        });
+    }
+}
+
+/// Copies the pull secret and the encryption key down, and the kubeconfig up.
+fn copy_secrets(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
+    let below = key.control_plane();
+    let above = &key.namespace;
+    let encryption = text(cluster, "/spec/secretEncryption/aescbc/activeKey/name");
+    let kubeconfig = format!("{}-{ADMIN_KUBECONFIG}", key.name);
+    for (from, to) in [
+        (
+            (above, text(cluster, "/spec/pullSecret/name")),
+            (&below, "pull-secret"),
+        ),
+        ((above, encryption), (&below, encryption)),
+        ((&below, ADMIN_KUBECONFIG), (above, &*kubeconfig)),
+    ] {
+        let Some(source) = cx.get(&SECRETS, from.0, from.1) else {
+            continue;
+        };
+        let copy = cx.ensure(
+            &SECRETS,
+            to.0,
+            to.1,
+            || json!({ "type": source["type"], "data": source["data"] }),
+        );
+        if let Some(copy) = copy.filter(|copy| copy["data"] != source["data"]) {
+            cx.edit(&SECRETS, &copy, |copy| {
+                copy["data"] = source["data"].clone();
+            });
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! The conditions of a NodePool.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::common::{CURRENT_CONFIG, PoolTarget, RELEASE_VERSION, UPGRADE_FAILED, UPGRADE_GOES_ON};
+use crate::hosted::context::{HostedContext, no, reconciliation_active, yes};
+use crate::hosted::operator::{look_up, unsupported};
+use crate::world::graph::{SimRelease, name_of, ordinal, parse};
+use crate::world::json::{
+    ConditionValue, annotation, condition, condition_is, has_annotation, name, text,
+};
+
+/// How many minor releases a pool may be behind before a condition says so.
+const MAX_SKEW: u64 = 3;
+
+pub(super) type PoolConditions = Vec<(&'static str, ConditionValue)>;
+
+/// The pool's release, or why it is refused. Only a higher minor release than the cluster's is.
+pub(super) fn release<'a>(
+    cx: &HostedContext<'a>,
+    cluster: &Value,
+    pool: &Value,
+) -> Result<&'a SimRelease, String> {
+    let release = look_up(cx, cluster, text(pool, "/spec/release/image"))
+        .map_err(|unreadable| unreadable.message)?;
+    let ended = history(cluster).find(|entry| entry["completionTime"].is_string());
+    let wanted = || {
+        cx.state
+            .release(text(cluster, "/spec/release/image"))
+            .map_or("", |release| &release.version)
+    };
+    let newest = ended.map_or_else(wanted, |entry| text(entry, "/version"));
+    let current = pool["status"]["version"].as_str();
+    unsupported(release, current, &name_of(ordinal(&parse(newest)))).map_or(Ok(release), Err)
+}
+
+fn history(cluster: &Value) -> impl Iterator<Item = &Value> {
+    cluster["status"]["version"]["history"]
+        .as_array()
+        .into_iter()
+        .flatten()
+}
+
+/// The conditions that are judged before the release.
+pub(super) fn early(pool: &Value) -> PoolConditions {
+    let scaling = if pool["spec"]["autoScaling"].is_null() {
+        no("AsExpected", "")
+    } else {
+        yes("")
+    };
+    vec![
+        ("AutoscalingEnabled", scaling),
+        ("UpdateManagementEnabled", yes("")),
+    ]
+}
+
+/// The conditions that are judged only with a valid release, and otherwise stay as they were.
+pub(super) fn late(
+    cx: &HostedContext<'_>,
+    (cluster, pool): (&Value, &Value),
+    target: &PoolTarget,
+    in_place_set: &Value,
+    machines: &[Arc<Value>],
+) -> PoolConditions {
+    let updating = |differs: bool, what: &str, wanted: &str| {
+        if !differs {
+            no("AsExpected", "")
+        } else if has_annotation(in_place_set, UPGRADE_FAILED) {
+            no(
+                "InplaceUpgradeFailed",
+                annotation(in_place_set, UPGRADE_FAILED),
+            )
+        } else if has_annotation(in_place_set, UPGRADE_GOES_ON) {
+            yes(annotation(in_place_set, UPGRADE_GOES_ON))
+        } else {
+            yes(format!(
+                "Updating {what} in progress. Target {what}: {wanted}"
+            ))
+        }
+    };
+    let has_booted = condition_is(pool, "ReachedIgnitionEndpoint", "True")
+        || machines
+            .iter()
+            .any(|machine| !machine["status"]["nodeRef"].is_null());
+    let mut all = vec![
+        (
+            "ValidReleaseImage",
+            yes(format!(
+                "Using release image: {}",
+                text(pool, "/spec/release/image")
+            )),
+        ),
+        ("ValidArchPlatform", yes("")),
+        (
+            "ReconciliationActive",
+            reconciliation_active(pool, "ReconciliationActive", cx.now),
+        ),
+        ("SupportedVersionSkew", skew(cluster, &target.version)),
+        ("ValidMachineConfig", yes("")),
+        (
+            "UpdatingConfig",
+            updating(
+                annotation(pool, CURRENT_CONFIG) != target.config,
+                "config",
+                &target.config,
+            ),
+        ),
+        (
+            "UpdatingVersion",
+            updating(
+                pool["status"]["version"] != target.version,
+                "version",
+                &target.version,
+            ),
+        ),
+        (
+            "ValidGeneratedPayload",
+            yes("Payload generated successfully"),
+        ),
+        (
+            "ReachedIgnitionEndpoint",
+            if has_booted {
+                yes("")
+            } else {
+                no("ignitionNotReached", "")
+            },
+        ),
+        ("AllMachinesReady", summed(pool, machines, "Ready", "ready")),
+        (
+            "AllNodesHealthy",
+            summed(pool, machines, "NodeHealthy", "healthy"),
+        ),
+        ("ValidPlatformConfig", yes("All is well")),
+    ];
+    if pool["spec"]["platform"]["type"] == "KubeVirt" {
+        all.push(("KubeVirtNodesLiveMigratable", yes("All is well")));
+    }
+    all
+}
+
+/// Only reports; the pool rolls regardless.
+fn skew(cluster: &Value, version: &str) -> ConditionValue {
+    let completed = history(cluster).find(|entry| entry["state"] == "Completed");
+    let own = completed
+        .or_else(|| history(cluster).next())
+        .map_or("", |entry| text(entry, "/version"));
+    if own.is_empty() {
+        return ConditionValue::new(
+            "Unknown",
+            "ValidationFailed",
+            "HostedCluster version is not available yet",
+        );
+    }
+    let position = |version: &str| (ordinal(&parse(version)), parse(version).patch);
+    if position(version) > position(own) {
+        no(
+            "UnsupportedSkew",
+            format!(
+                "NodePool version {version} cannot be higher than the HostedCluster version {own}"
+            ),
+        )
+    } else if position(version).0 + MAX_SKEW < position(own).0 {
+        no(
+            "UnsupportedSkew",
+            format!("NodePool version {version} is too old for the HostedCluster version {own}"),
+        )
+    } else {
+        yes("Release image version is valid")
+    }
+}
+
+/// Sums up one condition of all machines.
+fn summed(pool: &Value, machines: &[Arc<Value>], kind: &str, state: &str) -> ConditionValue {
+    if machines.is_empty() && pool["spec"]["replicas"] == 0 {
+        return no("AsExpected", "NodePool set to no replicas");
+    }
+    if machines.is_empty() {
+        return no("NotFound", "No Machines are created");
+    }
+    let failing: Vec<(&str, &str)> = machines
+        .iter()
+        .filter(|machine| !condition_is(machine, kind, "True"))
+        .map(|machine| {
+            (
+                name(machine),
+                condition(machine, kind)
+                    .map_or("WaitingForNodeRef", |found| text(found, "/reason")),
+            )
+        })
+        .collect();
+    let Some((_, reason)) = failing.first() else {
+        return yes("All is well");
+    };
+    let lines: Vec<String> = failing
+        .iter()
+        .map(|(machine, reason)| format!("Machine {machine}: {reason}"))
+        .collect();
+    no(
+        reason,
+        format!(
+            "{} of {} machines are not {state}\n{}\n",
+            failing.len(),
+            machines.len(),
+            lines.join("\n")
+        ),
+    )
+}
+
+/// `status.nodesInfo`.
+pub(super) fn nodes_info(machines: &[Arc<Value>]) -> Value {
+    let mut counts: BTreeMap<(&str, &str), [usize; 2]> = BTreeMap::new();
+    for machine in machines
+        .iter()
+        .filter(|machine| !machine["status"]["nodeInfo"].is_null())
+    {
+        let versions = (
+            annotation(machine, RELEASE_VERSION),
+            text(machine, "/status/nodeInfo/kubeletVersion"),
+        );
+        counts.entry(versions).or_default()
+            [usize::from(condition_is(machine, "NodeHealthy", "True"))] += 1;
+    }
+    let entry = |((release, kubelet), [unready, ready]): ((&str, &str), [usize; 2])| {
+        json!({
+            "ocpVersion": release,
+            "kubeletVersion": kubelet,
+            "readyNodeCount": ready,
+            "unreadyNodeCount": unready,
+        })
+    };
+    if counts.is_empty() {
+        return Value::Null;
+    }
+    json!({ "nodeVersions": counts.into_iter().map(entry).collect::<Vec<_>>() })
+}

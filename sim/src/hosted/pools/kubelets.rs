@@ -1,0 +1,121 @@
+//! The kubelets of hosted nodes, and the cloud controller that removes the nodes of lost instances.
+
+use serde_json::{Value, json};
+
+use super::common::NODE_POOL;
+use crate::hosted::context::HostedContext;
+use crate::hosted::guest::SimInstance;
+use crate::hosted::state::ClusterKey;
+use crate::rng::Rng;
+use crate::store::resources::{NODEPOOLS, NODES};
+use crate::world::json::{ConditionValue, name, node_ready, put, set_condition, text};
+use crate::world::nodes::{allocatable, capacity, install, kubelet_conditions};
+use crate::world::shape::NodeSize;
+
+pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
+    let guest = &cx.state.guests[key];
+    if !guest.is_up_on(cx.site) {
+        return;
+    }
+    let inside = cx.inside(guest);
+    let instances = guest.lock().instances.clone();
+    for node in inside.store.list(&NODES) {
+        let id = text(&node, "/spec/providerID");
+        if id.is_empty() || instances.contains_key(id) {
+            continue;
+        }
+        if !id.starts_with("agent://") {
+            inside.delete(&NODES, "", name(&node));
+        } else if node_ready(&node) {
+            show(&inside, name(&node), false);
+        }
+    }
+    let stranded = guest.lock().stranded;
+    for (id, instance) in &instances {
+        let is_ready = !stranded
+            && instance.back_at.is_none()
+            && !guest.lock().silent.contains(&instance.node);
+        match instance.shown_ready {
+            None if is_ready && cx.reached(instance.joins_at) => {
+                let pool = cx
+                    .get(&NODEPOOLS, &key.namespace, &instance.pool)
+                    .unwrap_or_default();
+                // A host that is installed again comes back under its old name.
+                inside.delete(&NODES, "", &instance.node);
+                inside.create(&NODES, node(cx, key, (id, instance), &pool));
+            }
+            Some(shown) if shown != is_ready => show(&inside, &instance.node, is_ready),
+            None | Some(_) => continue,
+        }
+        guest.change(id, |instance| instance.shown_ready = Some(is_ready));
+    }
+}
+
+/// Shows a node as ready, or its kubelet as silent.
+pub(super) fn show(inside: &HostedContext<'_>, node: &str, ready: bool) {
+    inside.modify(&NODES, "", node, |node| {
+        if ready {
+            kubelet_conditions(node, inside.now);
+        } else {
+            let silent = ConditionValue::new(
+                "Unknown",
+                "NodeStatusUnknown",
+                "Kubelet stopped posting node status.",
+            );
+            set_condition(node, "Ready", &silent, inside.now);
+        }
+    });
+}
+
+/// A boot id that differs for each node and time.
+pub(super) fn boot_id(cx: &HostedContext<'_>, node: &str) -> String {
+    Rng::new(cx.state.seed)
+        .fork(&format!("{node} {}", cx.now))
+        .uuid()
+        .to_string()
+}
+
+/// A node that has just joined. It has no machine config annotations before its first in-place
+/// update.
+fn node(
+    cx: &HostedContext<'_>,
+    key: &ClusterKey,
+    (id, instance): (&str, &SimInstance),
+    pool: &Value,
+) -> Value {
+    let mut labels = json!({
+        "kubernetes.io/arch": "amd64",
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/hostname": instance.node,
+        "node-role.kubernetes.io/worker": "",
+        NODE_POOL: instance.pool,
+    });
+    for (label, value) in pool["spec"]["nodeLabels"].as_object().into_iter().flatten() {
+        labels[label] = value.clone();
+    }
+    let mut node = json!({
+        "metadata": {
+            "name": instance.node,
+            "labels": labels,
+            "annotations": {
+                "cluster.x-k8s.io/machine": instance.machine,
+                "cluster.x-k8s.io/cluster-namespace": key.control_plane(),
+            },
+        },
+        "spec": { "providerID": id },
+        "status": {
+            "addresses": [{ "type": "Hostname", "address": instance.node }],
+            "capacity": capacity(NodeSize::default()),
+            "allocatable": allocatable(NodeSize::default()),
+            "nodeInfo": {
+                "architecture": "amd64",
+                "operatingSystem": "linux",
+                "bootID": boot_id(cx, &instance.node),
+            },
+        },
+    });
+    put(&mut node["spec"], "taints", pool["spec"]["taints"].clone());
+    install(&mut node, &instance.release);
+    kubelet_conditions(&mut node, cx.now);
+    node
+}

@@ -1,0 +1,12 @@
+//! Node pools: from the NodePool through Cluster API and its providers to the hosted nodes.
+
+mod common;
+mod conditions;
+mod drain;
+pub(super) mod health;
+pub(super) mod in_place;
+pub(super) mod kubelets;
+pub(super) mod machines;
+pub(super) mod node_pool;
+pub(super) mod providers;
+pub(super) mod sets;

@@ -1,0 +1,351 @@
+//! The hypershift operator's NodePool controller.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::common::{
+    CLUSTER_NAME, CURRENT_CONFIG, CURRENT_CONFIG_VERSION, MACHINE_TEMPLATE, MAX_UNAVAILABLE,
+    NODE_POOL, PoolTarget, RELEASE_VERSION, TARGET_CONFIG_VERSION, delete_machine, of_pool, scaled,
+};
+use super::conditions::{self, PoolConditions};
+use crate::hosted::context::{
+    CAPI_PAUSED, FINALIZER, HostedContext, content, count, is_deleting, no, short_hash, spec_id,
+    stamp, unannotate, yes,
+};
+use crate::hosted::ledger::DestructionCause;
+use crate::hosted::state::ClusterKey;
+use crate::store::ResourceType;
+use crate::store::resources::{
+    AGENTMACHINES, AWSMACHINES, CAPI_MACHINEDEPLOYMENTS, CAPI_MACHINEHEALTHCHECKS, CAPI_MACHINES,
+    CAPI_MACHINESETS, HOSTEDCLUSTERS, KUBEVIRTMACHINES, NODEPOOLS,
+};
+use crate::world::json::{
+    annotate, annotation, condition, condition_is, has_annotation, name, namespace, put, text,
+};
+
+pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
+    if !cx.operator_runs() {
+        return;
+    }
+    let cluster = cx.living(&HOSTEDCLUSTERS, &key.namespace, &key.name);
+    for pool in cx.store.list_in(&NODEPOOLS, &key.namespace) {
+        if pool["spec"]["clusterName"] != key.name {
+            continue;
+        }
+        match &cluster {
+            Some(_) if is_deleting(&pool) => delete(cx, key, &pool, DestructionCause::PoolDeleted),
+            None if is_deleting(&pool) => delete(cx, key, &pool, DestructionCause::ClusterDeleted),
+            Some(cluster) if cx.has_noticed(&pool) => PoolSync {
+                cx,
+                ns: key.control_plane(),
+                cluster,
+                pool: &pool,
+            }
+            .run(),
+            Some(_) | None => {}
+        }
+    }
+}
+
+/// Deletes what belongs to a pool, and lets the pool go once its machines are gone.
+fn delete(cx: &HostedContext<'_>, key: &ClusterKey, pool: &Value, cause: DestructionCause) {
+    let ns = key.control_plane();
+    for r in [
+        &CAPI_MACHINEDEPLOYMENTS,
+        &CAPI_MACHINESETS,
+        &CAPI_MACHINEHEALTHCHECKS,
+    ] {
+        for object in of_pool(cx, r, &ns, pool) {
+            cx.delete(r, &ns, name(&object));
+        }
+    }
+    let machines = of_pool(cx, &CAPI_MACHINES, &ns, pool);
+    for machine in &machines {
+        delete_machine(cx, &cx.state.guests[key], machine, cause);
+    }
+    if machines.is_empty() {
+        cx.finalize(&NODEPOOLS, pool, FINALIZER);
+    }
+}
+
+/// One round for one pool.
+struct PoolSync<'a> {
+    cx: &'a HostedContext<'a>,
+    /// The control plane's namespace.
+    ns: String,
+    cluster: &'a Value,
+    pool: &'a Value,
+}
+
+impl PoolSync<'_> {
+    fn run(&self) {
+        let Self { cx, pool, .. } = *self;
+        let machines = of_pool(cx, &CAPI_MACHINES, &self.ns, pool);
+        let mut found = conditions::early(pool);
+        let mut rolled = None;
+        match conditions::release(cx, self.cluster, pool) {
+            Err(why) => found.push((
+                "ValidReleaseImage",
+                no(
+                    "ValidationFailed",
+                    format!("Failed to get release image: {why}"),
+                ),
+            )),
+            Ok(release) => {
+                let target = self.target(&release.version);
+                let set = cx
+                    .get(&CAPI_MACHINESETS, &self.ns, name(pool))
+                    .unwrap_or_default();
+                found.extend(conditions::late(
+                    cx,
+                    (self.cluster, pool),
+                    &target,
+                    &set,
+                    &machines,
+                ));
+                rolled = self.apply(&target, &mut found).map(|group| (group, target));
+            }
+        }
+        let seen = spec_id(pool);
+        cx.edit(&NODEPOOLS, pool, |pool| {
+            if spec_id(pool) != seen {
+                return;
+            }
+            self.adopt(pool);
+            for (kind, value) in &found {
+                stamp(pool, kind, value, cx.now);
+            }
+            put(
+                &mut pool["status"],
+                "nodesInfo",
+                conditions::nodes_info(&machines),
+            );
+            if let Some((group, target)) = &rolled {
+                report_rollout(pool, group, target);
+            }
+        });
+    }
+
+    fn adopt(&self, pool: &mut Value) {
+        let metadata = &mut pool["metadata"];
+        let mut finalizers = metadata["finalizers"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        if !finalizers.iter().any(|finalizer| finalizer == FINALIZER) {
+            finalizers.push(json!(FINALIZER));
+            metadata["finalizers"] = json!(finalizers);
+        }
+        metadata["ownerReferences"] = json!([{
+            "apiVersion": self.cluster["apiVersion"],
+            "kind": self.cluster["kind"],
+            "name": name(self.cluster),
+            "uid": self.cluster["metadata"]["uid"],
+        }]);
+    }
+
+    fn target(&self, version: &str) -> PoolTarget {
+        let cluster = &self.cluster["spec"];
+        let pool = &self.pool["spec"];
+        let config = short_hash(&json!([
+            cluster["pullSecret"],
+            cluster["additionalTrustBundle"],
+            cluster["imageContentSources"],
+            cluster["configuration"]["proxy"],
+            cluster["configuration"]["image"],
+            pool["config"],
+            pool["tuningConfig"],
+        ]));
+        PoolTarget {
+            version: version.to_owned(),
+            config_version: short_hash(&json!([config, version])),
+            config,
+            template: format!("{}-{}", name(self.pool), short_hash(&pool["platform"])),
+        }
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.pool["spec"]["management"]["upgradeType"] == "InPlace"
+    }
+
+    /// Writes the pool's MachineDeployment or MachineSet and returns it, unless the pool must wait.
+    fn apply(&self, target: &PoolTarget, found: &mut PoolConditions) -> Option<Arc<Value>> {
+        let Self { cx, pool, .. } = *self;
+        let r = if self.is_in_place() {
+            &CAPI_MACHINESETS
+        } else {
+            &CAPI_MACHINEDEPLOYMENTS
+        };
+        if self.cluster["status"]["kubeconfig"].is_null() {
+            return None;
+        }
+        if cx.waits_for_pause(pool) {
+            cx.modify(r, &self.ns, name(pool), |group| {
+                annotate(group, CAPI_PAUSED, "true");
+            });
+            return None;
+        }
+        cx.ensure(r, &self.ns, name(pool), || self.fields());
+        let group = cx.modify(r, &self.ns, name(pool), |group| {
+            self.shape_group(group, target);
+        })?;
+        let template = if annotation(pool, MACHINE_TEMPLATE) == target.template {
+            no("AsExpected", "")
+        } else {
+            yes(format!(
+                "platform machine template update in progress. Target template: {}",
+                target.template
+            ))
+        };
+        found.push(("UpdatingPlatformMachineTemplate", template));
+        if let Some(mut ready) = condition(&group, "Ready").map(content) {
+            if ready.reason.is_empty() {
+                "AsExpected".clone_into(&mut ready.reason);
+            }
+            found.push(("Ready", ready));
+        }
+        self.apply_health_check(found);
+        Some(group)
+    }
+
+    /// The first fields of a Cluster API object of this pool.
+    fn fields(&self) -> Value {
+        let infra_id = &self.cluster["spec"]["infraID"];
+        json!({
+            "metadata": {
+                "labels": { CLUSTER_NAME: infra_id },
+                "annotations": { NODE_POOL: self.reference() },
+            },
+            "spec": { "clusterName": infra_id, "selector": { "matchLabels": self.labels() } },
+        })
+    }
+
+    fn reference(&self) -> String {
+        format!("{}/{}", namespace(self.pool), name(self.pool))
+    }
+
+    /// The labels of the pool's machines.
+    fn labels(&self) -> Value {
+        let infra_id = text(self.cluster, "/spec/infraID");
+        let own = format!("{infra_id}-{}-{}", name(self.cluster), name(self.pool));
+        json!({ CLUSTER_NAME: infra_id, &own: own })
+    }
+
+    fn shape_group(&self, group: &mut Value, target: &PoolTarget) {
+        let spec = &self.pool["spec"];
+        unannotate(group, CAPI_PAUSED);
+        let replicas = if spec["autoScaling"].is_null() {
+            count(spec, "/replicas")
+        } else {
+            count(group, "/spec/replicas")
+                .min(count(spec, "/autoScaling/max"))
+                .max(count(spec, "/autoScaling/min"))
+        };
+        group["spec"]["replicas"] = json!(replicas);
+        group["spec"]["template"] = self.template(target);
+        if self.is_in_place() {
+            let allowed = scaled(
+                &spec["management"]["inPlace"]["maxUnavailable"],
+                count(spec, "/replicas"),
+                false,
+            );
+            annotate(group, MAX_UNAVAILABLE, &allowed.max(1).to_string());
+            annotate(group, TARGET_CONFIG_VERSION, &target.config_version);
+            if !has_annotation(group, CURRENT_CONFIG_VERSION) {
+                annotate(group, CURRENT_CONFIG_VERSION, &target.config_version);
+            }
+        } else {
+            let replace = &spec["management"]["replace"];
+            group["spec"]["strategy"] = json!({ "type": replace["strategy"] });
+            put(
+                &mut group["spec"]["strategy"],
+                "rollingUpdate",
+                replace["rollingUpdate"].clone(),
+            );
+        }
+    }
+
+    fn template(&self, target: &PoolTarget) -> Value {
+        let spec = &self.pool["spec"];
+        let platform: &ResourceType = match text(spec, "/platform/type") {
+            "Agent" => &AGENTMACHINES,
+            "KubeVirt" => &KUBEVIRTMACHINES,
+            _ => &AWSMACHINES,
+        };
+        let user_data = format!("user-data-{}-{}", name(self.pool), target.config_version);
+        let mut template = json!({
+            "metadata": { "labels": self.labels(), "annotations": { NODE_POOL: self.reference() } },
+            "spec": {
+                "clusterName": self.cluster["spec"]["infraID"],
+                "version": target.version,
+                "bootstrap": { "dataSecretName": user_data },
+                "infrastructureRef": {
+                    "apiVersion": platform.api_version(),
+                    "kind": format!("{}Template", platform.kind),
+                    "namespace": self.ns,
+                    "name": target.template,
+                },
+            },
+        });
+        for timeout in ["nodeDrainTimeout", "nodeVolumeDetachTimeout"] {
+            put(&mut template["spec"], timeout, spec[timeout].clone());
+        }
+        if !self.is_in_place() {
+            annotate(&mut template, RELEASE_VERSION, &target.version);
+        }
+        template
+    }
+
+    /// An annotation that pauses the check stays.
+    fn apply_health_check(&self, found: &mut PoolConditions) {
+        let Self { cx, pool, .. } = *self;
+        if pool["spec"]["management"]["autoRepair"] != true {
+            cx.delete(&CAPI_MACHINEHEALTHCHECKS, &self.ns, name(pool));
+            found.push(("AutorepairEnabled", no("AsExpected", "")));
+            return;
+        }
+        if !condition_is(pool, "ReachedIgnitionEndpoint", "True") {
+            return;
+        }
+        cx.ensure(&CAPI_MACHINEHEALTHCHECKS, &self.ns, name(pool), || {
+            let timeout = if pool["spec"]["platform"]["type"] == "Agent" {
+                "16m0s"
+            } else {
+                "8m0s"
+            };
+            let unready = ["False", "Unknown"]
+                .map(|status| json!({ "type": "Ready", "status": status, "timeout": timeout }));
+            let mut check = self.fields();
+            check["spec"]["unhealthyConditions"] = json!(unready);
+            check["spec"]["maxUnhealthy"] = json!(2);
+            check["spec"]["nodeStartupTimeout"] = json!("20m0s");
+            check
+        });
+        found.push(("AutorepairEnabled", yes("")));
+    }
+}
+
+/// The pool's version and hashes move only when all nodes are there.
+fn report_rollout(pool: &mut Value, group: &Value, target: &PoolTarget) {
+    pool["status"]["replicas"] = json!(count(group, "/status/availableReplicas"));
+    let is_complete = if group["kind"] == CAPI_MACHINESETS.kind {
+        annotation(group, CURRENT_CONFIG_VERSION) == target.config_version
+    } else {
+        let counts = [
+            "/status/replicas",
+            "/status/updatedReplicas",
+            "/status/availableReplicas",
+        ];
+        group["status"]["observedGeneration"] == group["metadata"]["generation"]
+            && counts
+                .iter()
+                .all(|at| count(group, at) == count(group, "/spec/replicas"))
+    };
+    if is_complete {
+        pool["status"]["version"] = json!(target.version);
+        annotate(pool, CURRENT_CONFIG, &target.config);
+        annotate(pool, CURRENT_CONFIG_VERSION, &target.config_version);
+        annotate(pool, MACHINE_TEMPLATE, &target.template);
+    }
+}

@@ -1,0 +1,1 @@
+//! Backups, restores and deletion of hosted clusters.

@@ -77,7 +77,7 @@ impl LocalUse {
                 .ok(),
             crate::HOSTED_RESTART => input.to::<hosted::restart::HostedRestart>().map(drop).ok(),
             crate::HOSTED_RESTORE => input.to::<hosted::restore::HostedRestore>().map(drop).ok(),
-            crate::HOSTED_UPDATE => input.to::<hosted::update::HostedUpdate>().map(drop).ok(),
+            crate::HOSTED_UPDATE => input.to().map(|input| found.hosted_update(input)).ok(),
             _ => None,
         };
         if read.is_none() {
@@ -117,12 +117,7 @@ impl LocalUse {
                 .upstream
                 .map(|url| format!("request the update graph from {url}")),
         );
-        self.others.extend(
-            terms
-                .graphs
-                .iter()
-                .map(|file| format!("read the update graph in {}", quote(file))),
-        );
+        self.graphs(&terms.graphs);
         let Some(CredentialsSpec {
             manifests_dir: Some(dir),
             use_commands,
@@ -149,6 +144,16 @@ impl LocalUse {
     fn etcd_snapshot(&mut self, file: Option<String>) {
         let upload = |file| format!("read {} and upload it to the cluster", quote(file));
         self.others.extend(file.map(upload));
+    }
+
+    fn hosted_update(&mut self, input: hosted::update::HostedUpdate) {
+        self.probes.push(input.probes);
+        self.graphs(&input.query.graphs);
+    }
+
+    fn graphs(&mut self, files: &[String]) {
+        let line = |file: &String| format!("read the update graph in {}", quote(file));
+        self.others.extend(files.iter().map(line));
     }
 
     fn disks(&mut self, access: Option<HostAccess>) {

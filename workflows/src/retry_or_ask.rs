@@ -19,23 +19,32 @@ where
 {
     let mut asked = 0;
     loop {
-        let outcome = step(asked).await;
-        let error = match &outcome {
-            Err(WorkflowError::Activity {
-                summary,
-                error: why,
-            }) if asked < MAX_QUESTIONS => format!("{summary}: {why}"),
-            Ok(_) | Err(_) => return outcome,
+        let error = match step(asked).await {
+            Ok(done) => return Ok(done),
+            Err(error) => error,
         };
-        asked += 1;
-        let question = format!(
-            "Try this step again? It failed: {error}\nFix the cause, then approve. Rejecting ends \
-             the run."
-        );
-        match ctx.gate(Gate::new(format!("retry-{name}"), question)).await {
-            Ok(_) => {}
-            Err(WorkflowError::Rejected { .. }) => return Err(WorkflowError::Failed(error)),
-            Err(cancelled) => return Err(cancelled),
-        }
+        ask_to_retry(ctx, name, &mut asked, error).await?;
+    }
+}
+
+/// The same for a step that has failed. Returns `Ok` if it is to be tried again.
+pub(crate) async fn ask_to_retry(
+    ctx: &WorkflowContext,
+    name: &str,
+    asked: &mut u32,
+    failure: WorkflowError,
+) -> WorkflowResult<()> {
+    if !matches!(failure, WorkflowError::Activity { .. }) || *asked >= MAX_QUESTIONS {
+        return Err(failure);
+    }
+    *asked += 1;
+    let question = format!(
+        "Try this step again? It failed: {failure}\nFix the cause, then approve. Rejecting ends \
+         the run."
+    );
+    match ctx.gate(Gate::new(format!("retry-{name}"), question)).await {
+        Ok(_) => Ok(()),
+        Err(WorkflowError::Rejected { .. }) => Err(WorkflowError::Failed(failure.to_string())),
+        Err(cancelled) => Err(cancelled),
     }
 }

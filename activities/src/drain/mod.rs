@@ -10,5 +10,5 @@ pub use ahead::{CheckDrains, DrainsChecked};
 pub use blocked::{BlockedDrain, BlockedPods, blocked, explain_blocked_drain};
 pub(crate) use budgets::{Allowance, BudgetIndex};
 pub(crate) use capacity::{ClusterCapacity, SchedulingFailure};
-pub(crate) use predict::homeless;
 pub use predict::{BlockCause, Blocker, PredictedDrain, predict};
+pub(crate) use predict::{homeless, predict_every_node};

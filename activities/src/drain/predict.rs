@@ -110,6 +110,11 @@ pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
     if !facts.are_drained() {
         return Vec::new();
     }
+    predict_every_node(facts)
+}
+
+/// The same for clusters that drain even their only node.
+pub(crate) fn predict_every_node(facts: &Facts) -> Vec<PredictedDrain> {
     let look = DrainPredictor::at(facts);
     let mut nodes: Vec<&Node> = facts.nodes.iter().collect();
     nodes.sort_by(|a, b| a.name().cmp(b.name()));

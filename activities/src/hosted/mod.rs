@@ -3,13 +3,22 @@
 pub mod backup;
 pub mod checks;
 pub mod etcd;
+pub mod guest;
+pub mod health;
 pub mod pause;
+pub mod pools;
 pub mod rbac;
+pub mod readiness;
 pub mod relocate;
+pub mod remediation;
+pub mod replace;
+pub mod restart;
 pub mod restore;
 pub mod scale;
+mod state;
 mod target;
 pub(crate) mod tenants;
+pub mod update;
 pub mod wait;
 
 pub use target::{HostedRef, ManagementApi, PeerContext, ResolveHosted};

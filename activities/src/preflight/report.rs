@@ -153,7 +153,7 @@ impl CheckFindings {
     }
 
     /// Records a failed read and its reason.
-    pub(super) fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
+    pub(crate) fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
         self.unchecked
             .extend(read.unreadable().map(|why| format!("{what} {why}")));
     }

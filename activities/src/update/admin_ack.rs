@@ -78,7 +78,7 @@ impl ClusterActivity for ReadGates {
 pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
 
 /// A later hop's gates appear only after the previous hop, so the plan always lists one.
-fn unknown_gates(hops: u32) -> AdminGates {
+pub(crate) fn unknown_gates(hops: u32) -> AdminGates {
     let key = UNKNOWN_UNTIL_HOP.to_owned();
     AdminGates {
         missing: vec![AdminGate {

@@ -230,7 +230,7 @@ pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
 }
 
 /// A run may be resumed from another directory.
-fn whole(path: &Path) -> String {
+pub(super) fn whole(path: &Path) -> String {
     std::path::absolute(path)
         .unwrap_or_else(|_| path.to_owned())
         .display()
@@ -238,7 +238,7 @@ fn whole(path: &Path) -> String {
 }
 
 /// Treats the user's bound as P90, and half of it as P50.
-fn half_of(most: Duration) -> Spread {
+pub(super) fn half_of(most: Duration) -> Spread {
     Spread {
         p50_seconds: most.as_secs().div_ceil(2),
         p90_seconds: most.as_secs(),
@@ -246,7 +246,7 @@ fn half_of(most: Duration) -> Spread {
 }
 
 /// An option that may be repeated, or given a list: `a, b`.
-fn listed(texts: &[String]) -> Vec<String> {
+pub(super) fn listed(texts: &[String]) -> Vec<String> {
     let parts = texts.iter().flat_map(|text| text.split(','));
     parts
         .map(str::trim)
@@ -294,13 +294,13 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
         .map_err(|error| Failure::with_advice(FailureClass::Usage, &error.to_string(), otherwise))
 }
 
-fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
+pub(super) fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
     let yaml = text_file::read(path, "the probes")?;
     HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))
 }
 
 /// A rehearsal checks the simulator's alerts. It runs none of the user's commands or HTTP probes.
-fn rehearsal_probes(probes: HealthProbes) -> HealthProbes {
+pub(super) fn rehearsal_probes(probes: HealthProbes) -> HealthProbes {
     let prometheus = probes.prometheus.map(|probe| PrometheusProbe {
         url: "http://simulated/prometheus".to_owned(),
         token_file: None,

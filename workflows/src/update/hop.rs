@@ -194,21 +194,33 @@ pub(super) async fn confirm_acknowledgements(
     release: &Release,
 ) -> WorkflowResult<Vec<admin_ack::AdminGate>> {
     let wanted = ctx.run(ReadGates {}).await?;
-    if !wanted.missing.is_empty() {
-        let texts: Vec<String> = wanted
-            .missing
-            .iter()
-            .map(|gate| format!("- {}\n  ({})", gate.text, gate.key))
-            .collect();
-        let question = format!(
-            "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the \
-             cluster in your name; it then accepts the update. Rejecting ends the run.",
-            release.title(),
-            texts.join("\n")
-        );
-        ctx.gate(Gate::new(ack_gate(name), question)).await?;
-    }
+    confirm_gates(ctx, name, release, &wanted.missing).await?;
     Ok(wanted.missing)
+}
+
+/// Shows acknowledgements at the hop's gate, if there are any.
+pub(crate) async fn confirm_gates(
+    ctx: &WorkflowContext,
+    name: &str,
+    release: &Release,
+    missing: &[admin_ack::AdminGate],
+) -> WorkflowResult<()> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let texts: Vec<String> = missing
+        .iter()
+        .map(|gate| format!("- {}\n  ({})", gate.text, gate.key))
+        .collect();
+    let question = format!(
+        "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the \
+         cluster in your name; it then accepts the update. Rejecting ends the run.",
+        release.title(),
+        texts.join("\n")
+    );
+    ctx.gate(Gate::new(ack_gate(name), question))
+        .await
+        .map(drop)
 }
 
 /// Layered products are updated after each hop, before the next starts.

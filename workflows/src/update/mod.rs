@@ -38,6 +38,7 @@ use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
 use hop::FirstHopApproval;
+pub(crate) use hop::confirm_gates;
 
 /// Activities used by both updates and their plans.
 pub(crate) const ACTIVITIES: &[Activities] = &[

@@ -32,7 +32,7 @@ impl<T> OptionalRead<T> {
 
     /// Classifies a read's outcome. A transient error (API server restart, login renewal) aborts
     /// the attempt; a denial does not.
-    pub(super) fn of(outcome: Result<T, CallError>) -> Result<Self, ActivityError> {
+    pub(crate) fn of(outcome: Result<T, CallError>) -> Result<Self, ActivityError> {
         match outcome {
             Ok(seen) => Ok(Self::Seen(seen)),
             Err(error) if error.is_not_found() => Ok(Self::Absent),

@@ -170,7 +170,7 @@ fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
 }
 
 /// Returns whether this pod was evicted. A PDB that forbids it now may allow it later.
-async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
+pub(crate) async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
     match cluster
         .evict(pod.namespace_name(), pod.name(), pod.uid_text())
         .await

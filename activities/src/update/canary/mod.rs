@@ -25,6 +25,7 @@ pub use dissolve::{
     AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted,
     WaveState, WaveUnlabelled,
 };
+pub(crate) use evict::evict;
 pub use evict::{DrainNode, NodeDrained};
 pub use form::{
     AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered,

@@ -1,0 +1,111 @@
+//! The health of a hosted cluster before a disruptive step, and at the end of a run.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{Conditions as _, Status, View as _};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::pools::observation::{paused_pool, pool_changes};
+use super::state::{HostedState, about_hosted, state_permissions};
+use super::target::HostedRef;
+use super::wait::poll;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Concern, Reason, Verdict};
+use crate::rbac::Permission;
+use crate::text::plural::count;
+use crate::text::requests::ASSUMED;
+
+/// Waits until the hosted cluster is healthy three times in a row.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitHostedHealthy {
+    pub cluster: HostedRef,
+    /// Whether operators and nodes are checked in the hosted API.
+    pub with_api: bool,
+    /// Whether it must also accept a new minor release.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub before_minor: bool,
+    /// A pool that must not be changing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_pool: Option<String>,
+}
+
+/// Why the HyperShift operator would refuse a new minor release. It takes Unknown for False.
+pub(crate) fn not_upgradeable(state: &HostedState) -> Option<Reason> {
+    let condition = state
+        .hosted
+        .condition("ClusterVersionUpgradeable")
+        .filter(|condition| condition.status != Status::True)?;
+    let what = format!(
+        "does not accept a new minor release: {}",
+        condition.explanation()
+    );
+    Some(
+        about_hosted(&state.cluster, what)
+            .since(condition.since())
+            .graded(Concern::Slow),
+    )
+}
+
+impl AwaitHostedHealthy {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let state = HostedState::read(&self.cluster, world, self.with_api).await?;
+        let mut reasons = state.plane_troubles();
+        reasons.extend(not_upgradeable(&state).filter(|_| self.before_minor));
+        for pool in &state.pools {
+            if self.steady_pool.as_deref() == Some(pool.name()) {
+                reasons.extend(paused_pool(&self.cluster, pool, state.now));
+                reasons.extend(pool_changes(&self.cluster, pool));
+            }
+        }
+        reasons.extend(state.guest_troubles());
+        Ok(Verdict::from_reasons(reasons, || {
+            let plane = count(state.workloads.len(), "component");
+            match state.guest.objects() {
+                None => format!("{plane} available; the hosted API was not checked"),
+                Some(guest) if guest.nodes.is_empty() => format!("{plane} available, no nodes"),
+                Some(guest) => format!(
+                    "{plane} and {} available, {} ready",
+                    count(guest.operators.len(), "operator"),
+                    count(guest.nodes.len(), "node")
+                ),
+            }
+        }))
+    }
+}
+
+impl Activity for AwaitHostedHealthy {
+    const NAME: ActivityName = ActivityName::new("check-hosted-health");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        let further = if self.before_minor {
+            " and accepts a new minor release"
+        } else {
+            ""
+        };
+        format!("wait until {} is healthy{further}", self.cluster)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 3, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitHostedHealthy {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        state_permissions()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
+    }
+}

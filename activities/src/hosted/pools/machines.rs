@@ -1,0 +1,163 @@
+//! The machines of a pool, and their deletion where the pool does not replace them by itself.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::View;
+use windlass_cluster::views::hosted::CapiMachine;
+use windlass_cluster::{Cluster, NodeName};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
+
+use super::observation::{LIST_MACHINES, read_machines};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::rbac::{CAPI, CONTROL_PLANE};
+use crate::hosted::target::HostedRef;
+use crate::rbac::{Permission, within};
+use crate::text::requests::ASSUMED;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListPoolMachines {
+    pub cluster: HostedRef,
+    pub pool: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PoolMachine {
+    pub name: String,
+    pub uid: String,
+    /// The version that it was created with.
+    pub version: String,
+    pub node: Option<NodeName>,
+}
+
+impl Activity for ListPoolMachines {
+    const NAME: ActivityName = ActivityName::new("list-node-pool-machines");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<PoolMachine>;
+
+    fn summary(&self) -> String {
+        format!("list the machines of node pool {}", self.pool)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<PoolMachine>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let machines = read_machines(&self.cluster, &management, Some(&self.pool)).await?;
+        let described = |machine: &CapiMachine| PoolMachine {
+            name: machine.name().to_owned(),
+            uid: machine.uid_text().to_owned(),
+            version: machine.spec.version.clone(),
+            node: machine.node().map(NodeName::new),
+        };
+        Ok(machines.iter().map(described).collect())
+    }
+}
+
+impl ClusterActivity for ListPoolMachines {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_MACHINES]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Deletes a machine by its uid. Cluster API drains its node first.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DeletePoolMachine {
+    pub cluster: HostedRef,
+    pub machine: PoolMachine,
+}
+
+/// The evidence that the object of this uid was deleted, if it was.
+pub(crate) fn deletion_of<K: View>(found: Option<&K>, uid: &str) -> Option<String> {
+    match found.filter(|object| object.uid_text() == uid) {
+        None => Some(format!("uid {uid} no longer exists")),
+        Some(object) => {
+            let deleted = object.meta().deletion_timestamp.as_ref();
+            deleted.map(|_| format!("uid {uid} is being deleted"))
+        }
+    }
+}
+
+/// The outcome check of a deletion.
+pub(crate) fn deletion_outcome(deletion: Option<String>) -> OutcomeCheck<String> {
+    match deletion {
+        Some(evidence) => OutcomeCheck::Happened {
+            output: evidence.clone(),
+            evidence,
+        },
+        None => OutcomeCheck::DidNotHappen("it has no deletion timestamp".to_owned()),
+    }
+}
+
+impl DeletePoolMachine {
+    async fn deletion(&self, management: &Cluster) -> Result<Option<String>, ActivityError> {
+        let namespace = self.cluster.name.control_plane_namespace();
+        let found: Option<CapiMachine> =
+            management.get(Some(&namespace), &self.machine.name).await?;
+        Ok(deletion_of(found.as_ref(), &self.machine.uid))
+    }
+}
+
+impl Activity for DeletePoolMachine {
+    const NAME: ActivityName = ActivityName::new("delete-node-pool-machine");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("delete machine {}", self.machine.name)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let namespace = self.cluster.name.control_plane_namespace();
+        let path = CapiMachine::RESOURCE.path(Some(&namespace));
+        vec![format!("DELETE {path}/{}", self.machine.name)]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        if let Some(evidence) = self.deletion(&management).await? {
+            return Ok(evidence);
+        }
+        let PoolMachine { name, uid, .. } = &self.machine;
+        let namespace = self.cluster.name.control_plane_namespace();
+        management
+            .delete::<CapiMachine>(Some(&namespace), name, uid)
+            .await?;
+        Ok(format!("uid {uid} is being deleted"))
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        Ok(deletion_outcome(self.deletion(&management).await?))
+    }
+}
+
+impl ClusterActivity for DeletePoolMachine {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            within(CONTROL_PLANE, "get", CAPI, "machines"),
+            within(CONTROL_PLANE, "delete", CAPI, "machines"),
+        ]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

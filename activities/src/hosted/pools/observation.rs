@@ -1,0 +1,199 @@
+//! One reading of a node pool with its machines.
+
+use windlass_cluster::views::hosted::{
+    CapiMachine, CapiMachineDeployment, CapiMachineSet, HostAgent, HostedCluster, MachineGroupSpec,
+    NodePool,
+};
+use windlass_cluster::views::{Condition, Conditions as _, LabelSelector, Status, View as _};
+use windlass_cluster::{CallError, Cluster, Query};
+use windlass_engine::{ActivityError, Timestamp};
+
+use crate::condition::{Concern, Reason};
+use crate::hosted::rbac::{CAPI, CONTROL_PLANE, HOSTED, HYPERSHIFT};
+use crate::hosted::state::{condition_text, is_paused, unpause_command};
+use crate::hosted::target::HostedRef;
+use crate::rbac::{Permission, on, within};
+
+pub(crate) const GET_POOL: Permission = within(HOSTED, "get", HYPERSHIFT, "nodepools");
+pub(crate) const LIST_MACHINES: Permission = within(CONTROL_PLANE, "list", CAPI, "machines");
+/// Agents live in a namespace of their own.
+pub(crate) const LIST_AGENTS: Permission = on("list", "agent-install.openshift.io", "agents");
+
+pub(crate) const READ_POOL: &[Permission] = &[
+    GET_POOL,
+    LIST_MACHINES,
+    within(CONTROL_PLANE, "get", CAPI, "machinedeployments"),
+    within(CONTROL_PLANE, "get", CAPI, "machinesets"),
+];
+
+pub(crate) struct NodePoolObservation {
+    pub(crate) cluster: HostedRef,
+    pub(crate) pool: NodePool,
+    /// The spec of its MachineDeployment or MachineSet, once Cluster API has seen it.
+    pub(crate) group: Option<MachineGroupSpec>,
+    pub(crate) machines: Vec<CapiMachine>,
+}
+
+pub(crate) async fn read_pool(
+    cluster: &HostedRef,
+    management: &Cluster,
+    name: &str,
+) -> Result<NodePool, ActivityError> {
+    let namespace = &cluster.name.namespace;
+    let pool: Option<NodePool> = management.get(Some(namespace), name).await?;
+    pool.filter(|pool| pool.spec.cluster_name == cluster.name.name)
+        .ok_or_else(|| {
+            let message = format!(
+                "hosted cluster {cluster} has no node pool {name}; `{} get nodepools` lists them",
+                cluster.oc_in(namespace)
+            );
+            ActivityError::permanent("no-pool", message)
+        })
+}
+
+/// The machines of a hosted cluster or of one of its pools, by name.
+pub(crate) async fn read_machines(
+    cluster: &HostedRef,
+    management: &Cluster,
+    pool: Option<&str>,
+) -> Result<Vec<CapiMachine>, CallError> {
+    let all = cluster.in_control_plane(None);
+    let mut machines: Vec<CapiMachine> = management.list_if_served(&all).await?;
+    machines.retain(|machine| pool.is_none() || machine.pool() == pool);
+    machines.sort_by(|a, b| a.name().cmp(b.name()));
+    Ok(machines)
+}
+
+/// The hosts that a hosted cluster's pools choose from; none on other platforms.
+pub(crate) async fn read_agents(
+    management: &Cluster,
+    hosted: &HostedCluster,
+) -> Result<Vec<HostAgent>, CallError> {
+    let Some(platform) = &hosted.spec.platform.agent else {
+        return Ok(Vec::new());
+    };
+    let query = Query {
+        namespace: Some(platform.agent_namespace.clone()),
+        ..Query::default()
+    };
+    management.list_if_served(&query).await
+}
+
+pub(crate) fn free_agents(agents: &[HostAgent], selector: &LabelSelector) -> usize {
+    let fits = |one: &&HostAgent| one.is_free() && selector.selects(one.metadata.labels.as_ref());
+    agents.iter().filter(fits).count()
+}
+
+pub(crate) fn selector_text(selector: &LabelSelector) -> String {
+    let labels = selector.match_labels.iter();
+    let expressions = selector.match_expressions.iter();
+    let terms: Vec<String> = labels
+        .map(|(key, value)| format!("{key}={value}"))
+        .chain(
+            expressions
+                .map(|one| format!("{} {} ({})", one.key, one.operator, one.values.join(","))),
+        )
+        .collect();
+    if terms.is_empty() {
+        "the empty selector".to_owned()
+    } else {
+        format!("the selector {}", terms.join(","))
+    }
+}
+
+pub(crate) fn about_pool(cluster: &HostedRef, name: &str, what: impl Into<String>) -> Reason {
+    let oc = cluster.oc_in(&cluster.name.namespace);
+    Reason::waiting(format!("node pool {name}"), what)
+        .look(format!("{oc} describe nodepool {name}"))
+}
+
+pub(crate) fn paused_pool(cluster: &HostedRef, pool: &NodePool, now: Timestamp) -> Option<Reason> {
+    is_paused(pool.spec.paused_until.as_deref(), now).then(|| {
+        about_pool(cluster, pool.name(), "is paused")
+            .graded(Concern::Broken)
+            .remedy(unpause_command(cluster, "nodepool", pool.name()))
+    })
+}
+
+/// The condition of an in-place update that has stopped at a degraded node.
+pub(crate) fn in_place_failure(pool: &NodePool) -> Option<&Condition> {
+    let conditions = pool.conditions();
+    conditions
+        .iter()
+        .find(|condition| condition.reason == "InplaceUpgradeFailed")
+}
+
+/// A validation that keeps the operator from acting on the pool's current spec.
+pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
+    // These two are reported without stopping the operator.
+    let is_validation = |kind: &str| {
+        kind.starts_with("Valid")
+            && !matches!(kind, "ValidGeneratedPayload" | "ValidPlatformConfig")
+            || matches!(kind, "UpdateManagementEnabled" | "ReconciliationActive")
+    };
+    pool.conditions().iter().find(|condition| {
+        is_validation(&condition.kind)
+            && condition.status == Status::False
+            && condition.observed_generation >= Some(pool.generation())
+    })
+}
+
+/// What a pool is rolling out.
+pub(crate) fn pool_changes(cluster: &HostedRef, pool: &NodePool) -> Vec<Reason> {
+    const CHANGES: [(&str, &str); 3] = [
+        ("UpdatingVersion", "a new version"),
+        ("UpdatingConfig", "a changed configuration"),
+        (
+            "UpdatingPlatformMachineTemplate",
+            "changed machine settings",
+        ),
+    ];
+    let rolling = CHANGES.iter().filter_map(|(kind, change)| {
+        let condition = pool.holds(kind)?;
+        let what = format!("is rolling out {change}: {}", condition.explanation());
+        Some(about_pool(cluster, pool.name(), what).since(condition.since()))
+    });
+    let failed = in_place_failure(pool).map(|condition| {
+        about_pool(
+            cluster,
+            pool.name(),
+            format!("has {}", condition_text(condition)),
+        )
+        .graded(Concern::Broken)
+    });
+    failed.into_iter().chain(rolling).collect()
+}
+
+impl NodePoolObservation {
+    pub(crate) async fn read(
+        cluster: &HostedRef,
+        management: &Cluster,
+        name: &str,
+    ) -> Result<Self, ActivityError> {
+        let pool = read_pool(cluster, management, name).await?;
+        let namespace = cluster.name.control_plane_namespace();
+        let group = if pool.spec.management.upgrade_type == "InPlace" {
+            let set: Option<CapiMachineSet> = management.get(Some(&namespace), name).await?;
+            // The in-place upgrader does not wait for Cluster API.
+            set.map(|set| set.spec)
+        } else {
+            let found: Option<CapiMachineDeployment> =
+                management.get(Some(&namespace), name).await?;
+            found
+                .filter(|one| one.status.observed_generation >= one.generation())
+                .map(|one| one.spec)
+        };
+        Ok(Self {
+            cluster: cluster.clone(),
+            machines: read_machines(cluster, management, Some(name)).await?,
+            pool,
+            group,
+        })
+    }
+
+    /// Whether its machines were told to move to a version. From then on nodes are drained.
+    pub(crate) fn has_started(&self, version: &str) -> bool {
+        let is_target = |group: &MachineGroupSpec| group.template.spec.version == version;
+        self.pool.status.version == version || self.group.as_ref().is_some_and(is_target)
+    }
+}

@@ -1,0 +1,152 @@
+//! Checks of node pools, machines and drains.
+
+use windlass_cluster::views::hosted::{CapiMachine, NodePool};
+use windlass_cluster::views::{Conditions as _, LabelSelector, Status, View as _};
+
+use super::cluster::lines;
+use super::facts::MachineFacts;
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::pools::drains::DrainObstacles;
+use crate::hosted::pools::observation::{
+    failed_validation, free_agents, pool_changes, selector_text,
+};
+use crate::hosted::remediation::CAPI_PAUSED;
+use crate::hosted::state::{HostedState, condition_text};
+use crate::preflight::{Check, CheckFindings};
+use crate::text::plural::count;
+
+/// `continued` are the pools whose rollout the run takes over.
+pub(crate) fn steady(state: &HostedState, facts: &MachineFacts, continued: &[&str]) -> Check {
+    let mut found = CheckFindings::default();
+    for pool in &state.pools {
+        let mut changes = lines(pool_changes(&state.cluster, pool));
+        changes.extend(unsteady(pool, &facts.machines));
+        // An autoscaled pool is often between two sizes.
+        let only_scales =
+            pool.spec.auto_scaling.is_some() && pool_changes(&state.cluster, pool).is_empty();
+        if continued.contains(&pool.name()) || only_scales {
+            found.warn(changes);
+        } else {
+            found.block(changes);
+        }
+    }
+    found.fine(format!("{} at rest", count(state.pools.len(), "node pool")));
+    let remedy = format!(
+        "wait until the pool has settled; see `{} get nodepools`",
+        state.cluster.oc_in(&state.cluster.name.namespace)
+    );
+    HostedCheck::POOLS_STEADY.judge(found, &remedy)
+}
+
+fn unsteady(pool: &NodePool, machines: &[CapiMachine]) -> Vec<String> {
+    let name = pool.name();
+    let available = pool.status.replicas;
+    let short = pool
+        .spec
+        .replicas
+        .filter(|wanted| *wanted != available && pool.spec.platform.kind != "None")
+        .map(|wanted| format!("node pool {name} has {available} of {wanted} nodes available"));
+    let invalid = failed_validation(pool)
+        .filter(|condition| condition.kind != "ReconciliationActive")
+        .map(|condition| format!("node pool {name} has {}", condition_text(condition)));
+    let leaving = machines
+        .iter()
+        .filter(|one| one.pool() == Some(name) && one.metadata.deletion_timestamp.is_some())
+        .map(|one| format!("machine {} is being deleted", one.name()));
+    short.into_iter().chain(invalid).chain(leaving).collect()
+}
+
+/// `obstacles` is `None` without the hosted API.
+pub(crate) fn drains(obstacles: Option<DrainObstacles>) -> Check {
+    let mut found = CheckFindings::default();
+    match obstacles {
+        Some(DrainObstacles { hanging, harmful }) => {
+            found.block(hanging);
+            found.warn(harmful);
+            found.fine("no pod or PDB would hold a drain");
+        }
+        None => found.unknown(
+            "the pods and PDBs are in the hosted API",
+            "make the hosted API reachable",
+        ),
+    }
+    HostedCheck::DRAINS.judge(
+        found,
+        "in the hosted cluster, relax the PDB, or add replicas or nodes; move data off the nodes",
+    )
+}
+
+pub(crate) fn remediation(facts: &MachineFacts) -> Check {
+    let mut found = CheckFindings::default();
+    let marked = facts
+        .machines
+        .iter()
+        .filter(|machine| machine.says("OwnerRemediated") == Status::False);
+    found.block(marked.map(|one| format!("machine {} is being remediated", one.name())));
+    found.warn(facts.machine_checks.iter().filter_map(|check| {
+        let by = check.annotation(CAPI_PAUSED)?;
+        Some(format!(
+            "machine health check {} is paused by {by:?}, and stays so",
+            check.name()
+        ))
+    }));
+    for check in &facts.node_checks {
+        if check.status.phase == "Remediating" {
+            found.block([format!("node health check {} is remediating", check.name())]);
+        }
+    }
+    found.fine(format!(
+        "{} active and idle",
+        count(
+            facts.machine_checks.len() + facts.node_checks.len(),
+            "health check"
+        )
+    ));
+    HostedCheck::REMEDIATION.judge(
+        found,
+        "wait until the machine is back; ask the owner of a pause whether it is still needed",
+    )
+}
+
+/// The machines that a pool needs in addition to its own.
+pub(crate) struct SpareNeed<'a> {
+    pub(crate) pool: &'a NodePool,
+    pub(crate) machines: u32,
+}
+
+pub(crate) fn spare(facts: &MachineFacts, needs: &[SpareNeed<'_>], remedy: &str) -> Check {
+    let mut found = CheckFindings::default();
+    for SpareNeed { pool, machines } in needs {
+        let machines = *machines as usize;
+        let platform = &pool.spec.platform;
+        let needs = format!("node pool {} needs", pool.name());
+        if platform.kind != "Agent" {
+            found.fine(format!(
+                "{needs} {} on {}; quotas are not checked",
+                count(machines, "more machine"),
+                platform.kind
+            ));
+            continue;
+        }
+        found.unread("the agents", &facts.agents);
+        let Some(agents) = facts.agents.seen() else {
+            continue;
+        };
+        let selector: &LabelSelector = &platform.agent.agent_label_selector;
+        let free = free_agents(agents, selector);
+        let line = format!(
+            "{needs} {}, and {} finds {free}",
+            count(machines, "free agent"),
+            selector_text(selector)
+        );
+        if free < machines {
+            found.block([line]);
+        } else {
+            found.fine(line);
+        }
+    }
+    if needs.is_empty() {
+        found.fine("no pool needs more machines than it has");
+    }
+    HostedCheck::SPARE_MACHINES.judge(found, remedy)
+}

@@ -1,0 +1,67 @@
+//! The checks before a restart.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::facts::PlaneFacts;
+use super::{cluster, management};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::target::HostedRef;
+use crate::preflight::PlanFindings;
+use crate::rbac::Permission;
+
+/// Needs no hosted API: a restart is often meant to bring it back.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckHostedRestart {
+    pub cluster: HostedRef,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RestartFindings {
+    pub findings: PlanFindings,
+    pub single_replica: bool,
+}
+
+impl Activity for CheckHostedRestart {
+    const NAME: ActivityName = ActivityName::new("check-hosted-restart");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = RestartFindings;
+
+    fn summary(&self) -> String {
+        format!("check whether {} is ready for a restart", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<RestartFindings, ActivityError> {
+        let facts = Box::pin(PlaneFacts::read(&cx, &self.cluster, false)).await?;
+        let state = &facts.state;
+        let checks = vec![
+            cluster::health(state, false, None),
+            cluster::leftovers(&facts, &[], false),
+            cluster::replicas(state),
+            management::room(&facts),
+            management::operator(&facts),
+            management::images(state, &[]),
+            cluster::certificates(&facts, true),
+        ];
+        Ok(RestartFindings {
+            findings: PlanFindings::of(checks).fact("hosted cluster", facts.describe()),
+            single_replica: state.hosted.is_single_replica(),
+        })
+    }
+}
+
+impl ClusterActivity for CheckHostedRestart {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|found: &mut RestartFindings| &mut found.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        PlaneFacts::permissions()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

@@ -1,0 +1,127 @@
+//! Drains cordoned nodes of a hosted cluster. It heeds every PDB, and never forces.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, NodeName};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::Verdict;
+use crate::hosted::guest::{CONNECT, GuestState};
+use crate::hosted::pools::drains::{explain_drain, pods_on};
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::Permission;
+use crate::text::list;
+use crate::text::requests::ASSUMED;
+use crate::update::canary::evict;
+
+/// Pods without a controller stay: nothing would recreate them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrainHostedNodes {
+    pub cluster: HostedRef,
+    pub nodes: Vec<NodeName>,
+}
+
+impl DrainHostedNodes {
+    pub const TIME: Spread = Spread::minutes(3, 15);
+
+    /// Evicts what the PDBs allow now.
+    async fn round(&self, world: &Cluster, began: Timestamp) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let hosted = self.cluster.read(&management).await?;
+        let state = GuestState::read(&management, &hosted, true).await;
+        let Some(guest) = state.objects() else {
+            let reasons = state.outage().into_iter().collect();
+            return Ok(Verdict::NotYet { reasons });
+        };
+        let mut reasons = Vec::new();
+        let mut bare = Vec::new();
+        for node in self
+            .nodes
+            .iter()
+            .filter_map(|name| guest.node(name.as_str()))
+        {
+            let name = node.name();
+            if !node.spec.unschedulable {
+                return Ok(Verdict::Failed {
+                    code: "not-cordoned",
+                    message: format!(
+                        "node {name} was uncordoned, so its pods would come back; cordon it again"
+                    ),
+                });
+            }
+            let pods = pods_on(&guest.api, name).await?;
+            let (movable, fixed): (Vec<Pod>, Vec<Pod>) =
+                pods.into_iter().partition(Pod::has_controller);
+            bare.extend(
+                fixed
+                    .iter()
+                    .map(|pod| format!("{}/{}", pod.namespace_name(), pod.name())),
+            );
+            for pod in &movable {
+                if pod.metadata.deletion_timestamp.is_none() {
+                    evict(&guest.api, pod).await?;
+                }
+            }
+            if !movable.is_empty() {
+                reasons.push(explain_drain(guest, name, Some(began), management.time()).await);
+            }
+        }
+        Ok(Verdict::from_reasons(reasons, || {
+            let drained = format!("{} drained", self.names());
+            match bare[..] {
+                [] => drained,
+                _ => format!(
+                    "{drained}, except for pods that no controller would recreate: {}",
+                    list::and_more(&bare, 10)
+                ),
+            }
+        }))
+    }
+
+    fn names(&self) -> String {
+        list::and_more(&self.nodes, self.nodes.len())
+    }
+}
+
+impl Activity for DrainHostedNodes {
+    const NAME: ActivityName = ActivityName::new("drain-hosted-nodes");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("drain {}", self.names())
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![format!(
+            "POST /api/v1/namespaces/…/pods/…/eviction for each pod of {}, with the pod's uid \
+             (hosted API)",
+            self.names()
+        )]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let began = cx.world().time();
+        poll(&cx, 1, &|| Box::pin(self.round(cx.world(), began))).await
+    }
+}
+
+impl ClusterActivity for DrainHostedNodes {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        CONNECT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Self::TIME
+    }
+}

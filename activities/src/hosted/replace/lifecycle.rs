@@ -1,0 +1,277 @@
+//! Creates the new pool, and deletes the old one.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use windlass_cluster::Cluster;
+use windlass_cluster::views::hosted::NodePool;
+use windlass_cluster::views::{Conditions as _, Node, Pod, View as _};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
+
+use super::design::{PoolChanges, REPLACES};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Reason, Verdict};
+use crate::hosted::guest::{connect, hosted_oc};
+use crate::hosted::pools::drains::pods_on;
+use crate::hosted::pools::machines::{deletion_of, deletion_outcome};
+use crate::hosted::pools::observation::{GET_POOL, LIST_MACHINES, about_pool, read_machines};
+use crate::hosted::pools::{AwaitNodePool, NodePoolGoal};
+use crate::hosted::rbac::{HOSTED, HYPERSHIFT};
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::{Permission, within};
+use crate::text::requests::ASSUMED;
+
+/// Creates a pool under a fixed name, unless it exists for the same replacement.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CreateNodePool {
+    pub cluster: HostedRef,
+    pub manifest: Value,
+    /// What the created pool must have.
+    pub changes: PoolChanges,
+}
+
+impl CreateNodePool {
+    fn name(&self) -> &str {
+        self.manifest["metadata"]["name"]
+            .as_str()
+            .unwrap_or_default()
+    }
+}
+
+impl Activity for CreateNodePool {
+    const NAME: ActivityName = ActivityName::new("create-node-pool");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        format!("create node pool {}", self.name())
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let path = NodePool::RESOURCE.path(Some(&self.cluster.name.namespace));
+        vec![format!("POST {path} {}", self.manifest)]
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let namespace = self.cluster.name.namespace.as_str();
+        let name = self.name();
+        let read = || management.one_object(NodePool::RESOURCE, (namespace, name), false);
+        if read().await?.is_none() {
+            management
+                .create::<NodePool>(Some(namespace), &self.manifest)
+                .await?;
+        }
+        let pool = read().await?.unwrap_or_default();
+        let replaced = |pool: &Value| pool["metadata"]["annotations"][REPLACES].clone();
+        if replaced(&pool) != replaced(&self.manifest) {
+            let message = format!("a different node pool {name} exists; plan again with --name");
+            return Err(ActivityError::permanent("name-taken", message));
+        }
+        // The server silently drops fields that it does not know.
+        let missing = self.changes.missing_in(&pool["spec"]);
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "node pool {name} was created without {}; check the spelling with `oc explain \
+             nodepool.spec`, delete the new pool, and plan again",
+            missing.join(", ")
+        );
+        Err(ActivityError::permanent("field-dropped", message))
+    }
+}
+
+impl ClusterActivity for CreateNodePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_POOL, within(HOSTED, "create", HYPERSHIFT, "nodepools")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Deletes a pool by its uid, if its nodes are drained and its successor is ready.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DeleteNodePool {
+    pub cluster: HostedRef,
+    pub pool: String,
+    pub uid: String,
+    pub successor: String,
+}
+
+impl DeleteNodePool {
+    async fn deletion(&self, management: &Cluster) -> Result<Option<String>, ActivityError> {
+        let namespace = &self.cluster.name.namespace;
+        let found: Option<NodePool> = management.get(Some(namespace), &self.pool).await?;
+        Ok(deletion_of(found.as_ref(), &self.uid))
+    }
+
+    /// The approval may be days old.
+    async fn guard(&self, world: &Cluster, management: &Cluster) -> Result<(), ActivityError> {
+        let successor = AwaitNodePool {
+            cluster: self.cluster.clone(),
+            pool: self.successor.clone(),
+            goal: NodePoolGoal::Ready,
+            with_api: true,
+            expected: Spread::ZERO,
+        };
+        let verdict = Box::pin(successor.observe(world, Duration::MAX)).await?;
+        if !verdict.is_met() {
+            let message = format!("node pool {} is not ready: {verdict}", self.successor);
+            return Err(ActivityError::permanent("successor-not-ready", message));
+        }
+        let api = connect(&self.cluster, world).await?;
+        let machines = read_machines(&self.cluster, management, Some(&self.pool)).await?;
+        for name in machines.iter().filter_map(|machine| machine.node()) {
+            let node: Option<Node> = api.get(None, name).await?;
+            let pods = pods_on(&api, name).await?;
+            if node.is_some_and(|node| !node.spec.unschedulable)
+                || pods.iter().any(Pod::has_controller)
+            {
+                let message = format!(
+                    "node {name} of node pool {} is not drained; run {} adm drain {name} \
+                     --ignore-daemonsets --delete-emptydir-data",
+                    self.pool,
+                    hosted_oc(&self.cluster.name)
+                );
+                return Err(ActivityError::permanent("not-drained", message));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Activity for DeleteNodePool {
+    const NAME: ActivityName = ActivityName::new("delete-node-pool");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("delete node pool {}", self.pool)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let path = NodePool::RESOURCE.path(Some(&self.cluster.name.namespace));
+        vec![format!("DELETE {path}/{}", self.pool)]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        if let Some(evidence) = self.deletion(&management).await? {
+            return Ok(evidence);
+        }
+        self.guard(cx.world(), &management).await?;
+        management
+            .delete::<NodePool>(Some(&self.cluster.name.namespace), &self.pool, &self.uid)
+            .await?;
+        Ok(format!("uid {} is being deleted", self.uid))
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        Ok(deletion_outcome(self.deletion(&management).await?))
+    }
+}
+
+impl ClusterActivity for DeleteNodePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let mut all = AwaitNodePool::permissions();
+        all.push(within(HOSTED, "delete", HYPERSHIFT, "nodepools"));
+        all
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Waits until a deleted pool is gone. Its finalizer waits for all its machines.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitNodePoolGone {
+    pub cluster: HostedRef,
+    pub pool: String,
+    pub uid: String,
+}
+
+impl AwaitNodePoolGone {
+    pub const TIME: Spread = Spread::minutes(5, 20);
+
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let cluster = &self.cluster;
+        let management = cluster.management(world).await?;
+        let found: Option<NodePool> = management
+            .get(Some(&cluster.name.namespace), &self.pool)
+            .await?;
+        if found.is_none_or(|pool| pool.uid_text() != self.uid) {
+            let evidence = format!("node pool {} and its machines are gone", self.pool);
+            return Ok(Verdict::Met { evidence });
+        }
+        let mut reasons = vec![about_pool(cluster, &self.pool, "is being deleted")];
+        for machine in read_machines(cluster, &management, Some(&self.pool)).await? {
+            let name = machine.name();
+            let step = machine.condition("Ready");
+            let step = step.map_or("no reason given", |ready| ready.explanation());
+            let look = format!("{} describe machines.cluster.x-k8s.io {name}", cluster.oc());
+            let what = format!("still exists: {step}");
+            reasons.push(Reason::waiting(format!("machine {name}"), what).look(look));
+        }
+        Ok(Verdict::NotYet { reasons })
+    }
+}
+
+impl Activity for AwaitNodePoolGone {
+    const NAME: ActivityName = ActivityName::new("await-node-pool-gone");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("wait until node pool {} is gone", self.pool)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitNodePoolGone {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_POOL, LIST_MACHINES]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Self::TIME
+    }
+}

@@ -1,0 +1,20 @@
+//! Updates of a hosted cluster. The HyperShift operator accepts any release that it supports, so
+//! path, risks and skew are guarded here.
+
+mod check;
+mod choose;
+mod path;
+mod prepare;
+mod release;
+mod request;
+mod wait;
+
+pub use check::{CheckHostedUpdate, PoolChoice, UpdateFindings};
+pub use path::{HostedPath, HostedPathQuery, HostedTarget};
+pub use prepare::{AwaitHostedOffer, ReadHostedGates, RemoveForcedUpdate, SetHostedChannel};
+pub use release::ReleaseChange;
+pub use request::{
+    AwaitReleaseAccepted, ReleaseWithdrawal, RequestHostedRelease, RequestPoolRelease,
+    WithdrawHostedRelease,
+};
+pub use wait::{AwaitHostedControlPlane, HOP_TIME};

@@ -1,0 +1,284 @@
+//! What must be in place before a release is requested.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Status, View as _};
+use windlass_cluster::{Channel, Cluster, Patch};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::choose::{ReleaseChooser, risk_text};
+use super::path::as_cluster_version;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Concern, Verdict};
+use crate::hosted::guest::{CONNECT, connect};
+use crate::hosted::rbac::{GET_HOSTED, PATCH_HOSTED};
+use crate::hosted::readiness::cluster::FORCE_UPGRADE;
+use crate::hosted::state::about_hosted;
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::Permission;
+use crate::text::requests::{ASSUMED, patch_line};
+use crate::update::admin_ack::{self, AdminGates, open_gates, unknown_gates};
+use crate::update::release::Release;
+
+fn request_line(cluster: &HostedRef, patch: &Patch) -> Vec<String> {
+    let name = &cluster.name;
+    vec![patch_line::<HostedCluster>(
+        Some(&name.namespace),
+        &name.name,
+        patch,
+    )]
+}
+
+/// Sends a patch to a HostedCluster unless `is_done`.
+async fn declare(
+    cluster: &HostedRef,
+    world: &Cluster,
+    patch: &Patch,
+    is_done: impl Fn(&HostedCluster) -> bool,
+) -> Result<(), ActivityError> {
+    let management = cluster.management(world).await?;
+    let hosted = cluster.read(&management).await?;
+    if !is_done(&hosted) {
+        management
+            .patch::<HostedCluster>(Some(hosted.namespace_name()), hosted.name(), patch)
+            .await?;
+    }
+    Ok(())
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SetHostedChannel {
+    pub cluster: HostedRef,
+    pub channel: Channel,
+}
+
+impl SetHostedChannel {
+    fn patch(&self) -> Patch {
+        Patch::Merge(json!({"spec": {"channel": self.channel}}))
+    }
+}
+
+impl Activity for SetHostedChannel {
+    const NAME: ActivityName = ActivityName::new("set-hosted-channel");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        format!("set the update channel to {}", self.channel)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        request_line(&self.cluster, &self.patch())
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let is_set = |hosted: &HostedCluster| hosted.spec.channel == self.channel.as_str();
+        declare(&self.cluster, cx.world(), &self.patch(), is_set).await
+    }
+}
+
+impl ClusterActivity for SetHostedChannel {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED, PATCH_HOSTED]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Removes a force-upgrade-to annotation. It switches off the operator's only gate for the image
+/// that it names, and can block every other one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RemoveForcedUpdate {
+    pub cluster: HostedRef,
+}
+
+impl RemoveForcedUpdate {
+    fn patch() -> Patch {
+        Patch::Merge(json!({"metadata": {"annotations": {FORCE_UPGRADE: null}}}))
+    }
+}
+
+impl Activity for RemoveForcedUpdate {
+    const NAME: ActivityName = ActivityName::new("remove-forced-update");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        "remove the force-upgrade-to annotation".to_owned()
+    }
+
+    fn requests(&self) -> Vec<String> {
+        request_line(&self.cluster, &Self::patch())
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let is_gone = |hosted: &HostedCluster| hosted.annotation(FORCE_UPGRADE).is_none();
+        declare(&self.cluster, cx.world(), &Self::patch(), is_gone).await
+    }
+}
+
+impl ClusterActivity for RemoveForcedUpdate {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED, PATCH_HOSTED]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Reads the acknowledgements that the hosted cluster requires to leave its minor release.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReadHostedGates {
+    pub cluster: HostedRef,
+    /// The updates before this step. A plan can't know what is required after one.
+    pub hops_done: u32,
+}
+
+impl Activity for ReadHostedGates {
+    const NAME: ActivityName = ActivityName::new("read-hosted-gates");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = AdminGates;
+
+    fn summary(&self) -> String {
+        "read the acknowledgements that the next minor release requires".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<AdminGates, ActivityError> {
+        let api = connect(&self.cluster, cx.world()).await?;
+        let version: ClusterVersion = api.must_get(None, "version").await?;
+        let (gates, acks) = admin_ack::read(&api).await?;
+        Ok(open_gates(&version, &gates, &acks))
+    }
+}
+
+impl ClusterActivity for ReadHostedGates {
+    const PLANNING: Planning<Self> =
+        Planning::Predict(|read, _| (read.hops_done > 0).then(|| unknown_gates(read.hops_done)));
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        CONNECT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Waits until the hosted cluster itself offers a release, with only accepted risks. A plan may be
+/// weeks old.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitHostedOffer {
+    pub cluster: HostedRef,
+    pub release: Release,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_risks: Vec<String>,
+    /// With a saved graph the cluster may have no list, and only its objections count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_saved_graph: bool,
+}
+
+impl AwaitHostedOffer {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let version = as_cluster_version(&self.cluster.read(&management).await?);
+        let chooser = ReleaseChooser {
+            graph: None,
+            version: &version,
+            accepted: &self.accepted_risks,
+        };
+        let here = version.status.desired.version.parse();
+        let offers = here.map(|here| chooser.offers(&here)).unwrap_or_default();
+        let wanted = &self.release.version;
+        let offer = offers
+            .iter()
+            .find(|offer| offer.release.digest() == self.release.digest());
+        let what = match offer.map(|offer| chooser.open_risks(offer)) {
+            Some(open) if open.is_empty() => {
+                let evidence = format!("{wanted} is offered, without unaccepted risks");
+                return Ok(Verdict::Met { evidence });
+            }
+            Some(open) => {
+                let open: Vec<String> = open.into_iter().map(risk_text).collect();
+                let what = format!("offers {wanted} only with risks: {}", open.join("; "));
+                let reason = about_hosted(&self.cluster, what)
+                    .graded(Concern::Broken)
+                    .remedy("cancel this run, and plan again with --accept-risk or another --to");
+                return Ok(Verdict::not_yet(reason));
+            }
+            None if self.from_saved_graph || version.status.desired.image == self.release.image => {
+                let evidence = format!("the hosted cluster knows no risk of {wanted}");
+                return Ok(Verdict::Met { evidence });
+            }
+            None => match version.condition("RetrievedUpdates") {
+                Some(one) if one.status == Status::False => {
+                    format!("has no list of updates: {}", one.explanation())
+                }
+                Some(_) | None => {
+                    format!(
+                        "does not offer {wanted} in channel {} yet",
+                        version.spec.channel
+                    )
+                }
+            },
+        };
+        Ok(Verdict::not_yet(about_hosted(&self.cluster, what)))
+    }
+}
+
+impl Activity for AwaitHostedOffer {
+    const NAME: ActivityName = ActivityName::new("await-hosted-offer");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait until {} offers {}",
+            self.cluster, self.release.version
+        )
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitHostedOffer {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
+    }
+}

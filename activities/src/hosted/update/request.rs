@@ -1,0 +1,320 @@
+//! Requests a release once, waits for the operator's answer, and withdraws a request that it has
+//! not accepted: such a request would start by itself later, at any hour.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
+
+use super::path::as_cluster_version;
+use super::release::{OperatorAnswer, ReleaseChange};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Concern, Reason, Verdict};
+use crate::hosted::pools::observation::{GET_POOL, READ_POOL};
+use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, PATCH_HOSTED};
+use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
+use crate::hosted::wait::poll;
+use crate::rbac::{Permission, within};
+use crate::text::requests::ASSUMED;
+
+/// A registry that misses one request causes a refusal that ends by itself.
+const BRIEF_REFUSAL: Duration = Duration::from_secs(60);
+/// The operator reacts to a change within seconds.
+const USUAL_ANSWER: Duration = Duration::from_secs(2 * 60);
+const LONGEST_ANSWER: Duration = Duration::from_secs(10 * 60);
+const BETWEEN_READS: Duration = Duration::from_secs(5);
+
+const PATCH_POOL: Permission = within(HOSTED, "patch", HYPERSHIFT, "nodepools");
+const READ_ANSWER: &[Permission] = &[GET_HOSTED, GET_CONTROL_PLANE];
+
+fn request_summary(change: &ReleaseChange) -> String {
+    format!(
+        "ask {} to update to {} ({})",
+        change.subject(),
+        change.to.version,
+        change.to.short_digest()
+    )
+}
+
+/// Requests a release for the control plane, unless another one was requested in the meantime.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RequestHostedRelease(pub ReleaseChange);
+
+impl Activity for RequestHostedRelease {
+    const NAME: ActivityName = ActivityName::new("request-hosted-release");
+    const EFFECT: Effect = Effect::Once;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        request_summary(&self.0)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        self.0.request_lines(&self.0.to.image)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        self.0.request(cx.world()).await
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        self.0.outcome(cx.world()).await
+    }
+}
+
+impl ClusterActivity for RequestHostedRelease {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED, PATCH_HOSTED]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// The same for a node pool, whose nodes then drain. The control plane must have completed the
+/// release: the operator would let the pool overtake it by a patch.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RequestPoolRelease(pub ReleaseChange);
+
+impl Activity for RequestPoolRelease {
+    const NAME: ActivityName = ActivityName::new("request-node-pool-release");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        request_summary(&self.0)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        self.0.request_lines(&self.0.to.image)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let ReleaseChange { cluster, to, .. } = &self.0;
+        let management = cluster.management(cx.world()).await?;
+        let version = as_cluster_version(&cluster.read(&management).await?);
+        let completed = version
+            .completed()
+            .map_or("no release", |entry| &entry.version);
+        if !completed
+            .parse()
+            .is_ok_and(|completed| to.version <= completed)
+        {
+            let message = format!(
+                "{} would get ahead of the control plane, which has completed {completed}; wait \
+                 until that has completed {}",
+                self.0.subject(),
+                to.version
+            );
+            return Err(ActivityError::permanent("version-skew", message));
+        }
+        self.0.request(cx.world()).await
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        self.0.outcome(cx.world()).await
+    }
+}
+
+impl ClusterActivity for RequestPoolRelease {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED, GET_POOL, PATCH_POOL]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Waits until the operator has passed a release on. Fails if it refuses, or stays silent.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitReleaseAccepted(pub ReleaseChange);
+
+impl AwaitReleaseAccepted {
+    async fn observe(&self, world: &Cluster, waited: Duration) -> Result<Verdict, ActivityError> {
+        let change = &self.0;
+        let management = change.cluster.management(world).await?;
+        let status = change.status(&management).await?;
+        let failed = |code, message| Ok(Verdict::Failed { code, message });
+        if status.image != change.to.image {
+            return failed("retargeted", change.retargeted(&status.image));
+        }
+        let release = format!("{} for {}", change.to.version, change.subject());
+        let look = format!("{} get pods", change.cluster.oc_in(OPERATOR_NAMESPACE));
+        let (what, limit) = match status.answer {
+            OperatorAnswer::Accepted => {
+                let evidence = format!("the HyperShift operator has accepted {release}");
+                return Ok(Verdict::Met { evidence });
+            }
+            OperatorAnswer::Refused(why) => (format!("refuses {release}: {why}"), BRIEF_REFUSAL),
+            OperatorAnswer::Pending => (format!("has not passed on {release}"), LONGEST_ANSWER),
+            OperatorAnswer::Silent if waited < USUAL_ANSWER => (
+                format!("has not seen the request for {release} yet"),
+                LONGEST_ANSWER,
+            ),
+            OperatorAnswer::Silent => (
+                format!(
+                    "has not reacted to the request for {release}: it is down, or does not serve \
+                     this hosted cluster"
+                ),
+                LONGEST_ANSWER,
+            ),
+        };
+        if waited >= limit {
+            return failed("update-refused", format!("the HyperShift operator {what}"));
+        }
+        let concern = if waited < USUAL_ANSWER {
+            Concern::Waiting
+        } else {
+            Concern::Broken
+        };
+        let reason = Reason::waiting("the HyperShift operator", what).look(look);
+        Ok(Verdict::not_yet(reason.graded(concern)))
+    }
+}
+
+impl Activity for AwaitReleaseAccepted {
+    const NAME: ActivityName = ActivityName::new("await-hosted-acceptance");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait until {} is accepted for {}",
+            self.0.to.version,
+            self.0.subject()
+        )
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let began = cx.now();
+        poll(&cx, 1, &|| {
+            Box::pin(self.observe(cx.world(), cx.now().since(began)))
+        })
+        .await
+    }
+}
+
+impl ClusterActivity for AwaitReleaseAccepted {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_ANSWER, READ_POOL].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
+    }
+}
+
+/// Puts the old image back, unless the operator has accepted the new one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WithdrawHostedRelease(pub ReleaseChange);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReleaseWithdrawal {
+    /// The spec no longer names the release.
+    Withdrawn,
+    /// The update has started, and continues by itself.
+    TooLate,
+}
+
+impl Activity for WithdrawHostedRelease {
+    const NAME: ActivityName = ActivityName::new("withdraw-hosted-release");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = ReleaseWithdrawal;
+
+    fn summary(&self) -> String {
+        format!(
+            "withdraw {} for {}, unless it was accepted",
+            self.0.to.version,
+            self.0.subject()
+        )
+    }
+
+    fn requests(&self) -> Vec<String> {
+        self.0.request_lines(&self.0.from)
+    }
+
+    fn assumed(&self) -> Option<ReleaseWithdrawal> {
+        Some(ReleaseWithdrawal::Withdrawn)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<ReleaseWithdrawal, ActivityError> {
+        let change = &self.0;
+        let management = change.cluster.management(cx.world()).await?;
+        let began = cx.now();
+        loop {
+            let status = change.status(&management).await?;
+            match status.answer {
+                _ if status.image != change.to.image => return Ok(ReleaseWithdrawal::Withdrawn),
+                OperatorAnswer::Accepted => return Ok(ReleaseWithdrawal::TooLate),
+                // It may be passing the release on at this moment.
+                OperatorAnswer::Pending | OperatorAnswer::Silent
+                    if cx.now().since(began) < USUAL_ANSWER =>
+                {
+                    cx.progress("waiting for the HyperShift operator to accept or refuse");
+                    cx.sleep(BETWEEN_READS).await;
+                }
+                OperatorAnswer::Refused(_) | OperatorAnswer::Pending | OperatorAnswer::Silent => {
+                    // The operator updates a HostedCluster's status before it passes a release on,
+                    // so either that write or this one meets a conflict.
+                    let unchanged = (
+                        "/metadata/resourceVersion",
+                        status.resource_version.as_str(),
+                    );
+                    let patch = ReleaseChange::patch(&change.from, unchanged);
+                    change.send(&management, &patch).await?;
+                    return Ok(ReleaseWithdrawal::Withdrawn);
+                }
+            }
+        }
+    }
+}
+
+impl ClusterActivity for WithdrawHostedRelease {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_ANSWER, READ_POOL, &[PATCH_HOSTED, PATCH_POOL]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

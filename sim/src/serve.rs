@@ -121,7 +121,7 @@ impl SimServer {
         Ok(())
     }
 
-    /// A kubeconfig with these contexts, each a name and a path prefix. The first is the current one.
+    /// A kubeconfig with these contexts, each a name and a path prefix. The first is current.
     pub(crate) fn kubeconfig_with(&self, contexts: &[(&str, &str)], clock: &SimClock) -> String {
         kubeconfig_for(
             self.address,

@@ -32,7 +32,7 @@ use crate::store::{ApiError, Store};
 use crate::update_service::UpdateServer;
 use crate::world::alerts::active;
 use crate::world::graph::{SimGraph, SimRelease};
-use crate::world::json::{name, node_ready, text};
+use crate::world::json::{name, text};
 use crate::world::shape::{ClusterShape, CniPlugin, Platform};
 use crate::world::{overlay, populate};
 
@@ -104,25 +104,21 @@ impl Sim {
         let mut sites = vec![sim.service()];
         sites.extend(second.iter().map(|(target, _)| target.service()));
         let hosted = SimHosted::install(&shape, sites, &sim.graph)?;
-        sim.run(controllers());
+        sim.tasks.extend(controllers().spawn());
         if let Some((mut target, controllers)) = second {
-            target.run(controllers());
+            target.tasks.extend(controllers().spawn());
             sim.target = Some(Box::new(target));
         }
         overlay(sim.store(), &shape)?;
         if let Some((hosted, driver)) = hosted {
             for guest in hosted.guests() {
                 let controllers = Controllers::for_workloads(guest.clone(), shape.seed);
-                sim.tasks.extend(spawn(controllers, guest.store().clone()));
+                sim.tasks.extend(controllers.spawn());
             }
             sim.tasks.push(tokio::spawn(driver.run()).abort_handle());
             sim.hosted = Some(hosted);
         }
         Ok(sim)
-    }
-
-    fn run(&mut self, controllers: Controllers) {
-        self.tasks.extend(spawn(controllers, self.store().clone()));
     }
 
     /// Populates a server's store. The returned function makes the controllers, which take what is
@@ -388,15 +384,6 @@ impl Drop for Sim {
     }
 }
 
-/// Starts a cluster's controllers, and the part of its kubelets that ends pods.
-fn spawn(controllers: Controllers, store: Store) -> [AbortHandle; 2] {
-    let end_pods = async move { store.end_pods(is_held).await };
-    [
-        tokio::spawn(controllers.run()).abort_handle(),
-        tokio::spawn(end_pods).abort_handle(),
-    ]
-}
-
 /// A small, healthy management cluster at the release of the first.
 fn second_management(first: &ClusterShape) -> ClusterShape {
     ClusterShape {
@@ -495,13 +482,4 @@ fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>)
             .unwrap_or_else(PoisonError::into_inner)
             .applies(risk)
     })
-}
-
-/// Whether a pod's termination is blocked by an unresponsive kubelet.
-fn is_held(store: &Store, pod: &Value) -> bool {
-    let node = text(pod, "/spec/nodeName");
-    !node.is_empty()
-        && store
-            .get(&NODES, None, node)
-            .is_some_and(|n| !node_ready(&n))
 }

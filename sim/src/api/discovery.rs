@@ -95,6 +95,24 @@ pub(super) fn of_group(
         .filter(move |r| r.group == group && r.version == version)
 }
 
+/// The answer at `/version`.
+pub(super) fn version(version: &str) -> Value {
+    let mut numbers = version.trim_start_matches('v').split('.');
+    let major = numbers.next().unwrap_or("1");
+    let minor = numbers.next().unwrap_or("29");
+    json!({
+        "major": major,
+        "minor": minor,
+        "gitVersion": version,
+        "gitCommit": "",
+        "gitTreeState": "clean",
+        "buildDate": "1970-01-01T00:00:00Z",
+        "goVersion": "",
+        "compiler": "",
+        "platform": "linux/amd64",
+    })
+}
+
 fn core_versions() -> Value {
     json!({ "kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": [] })
 }

@@ -5,10 +5,11 @@ use http::request::Parts;
 use serde_json::{Value, json};
 
 use super::incoming::{HOSTS, IncomingRequest};
+use super::refusal::scripted;
 use super::reply::{self, Reply};
 use super::request::Verb;
 use super::review;
-use super::service::{ApiService, ConnectionLost, scripted};
+use super::service::{ApiService, ConnectionLost};
 use crate::audit::{AuditRecord, ReadKey};
 use crate::containers::Output;
 use crate::faults::{FaultDecision, FaultEffect};

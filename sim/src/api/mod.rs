@@ -16,6 +16,7 @@ mod prometheus;
 mod protobuf;
 mod query;
 mod read;
+mod refusal;
 mod reply;
 mod request;
 mod review;

@@ -14,12 +14,13 @@ use http_body::Body;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::auth::Authenticator;
 use super::body::SimBody;
 use super::incoming::{IncomingRequest, is_host};
 use super::prometheus::{Monitoring, PROMETHEUS_PATH};
+use super::refusal::{forbidden, scripted};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
@@ -696,20 +697,7 @@ impl ApiService {
             .version
             .read()
             .unwrap_or_else(PoisonError::into_inner);
-        let mut numbers = version.trim_start_matches('v').split('.');
-        let major = numbers.next().unwrap_or("1");
-        let minor = numbers.next().unwrap_or("29");
-        json!({
-            "major": major,
-            "minor": minor,
-            "gitVersion": *version,
-            "gitCommit": "",
-            "gitTreeState": "clean",
-            "buildDate": "1970-01-01T00:00:00Z",
-            "goVersion": "",
-            "compiler": "",
-            "platform": "linux/amd64",
-        })
+        discovery::version(&version)
     }
 
     fn stamped(&self, mut reply: Reply) -> Reply {
@@ -750,73 +738,6 @@ where
         }
         Box::pin(async move { service.handle(request).await })
     }
-}
-
-pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError {
-    let (reason, message) = match code {
-        429 => (
-            "TooManyRequests",
-            "the server has received too many requests and has asked us to try again later",
-        ),
-        500 => (
-            "InternalError",
-            "Internal error occurred: etcdserver: leader changed",
-        ),
-        503 => (
-            "ServiceUnavailable",
-            "the server is currently unable to handle the request",
-        ),
-        504 => (
-            "Timeout",
-            "the server was unable to return a response in the time allotted, but may still be \
-             processing the request",
-        ),
-        _ => ("", "this response was injected by the simulation"),
-    };
-    let error = ApiError::new(code, reason, message);
-    match retry_after_seconds {
-        Some(seconds) => error.retry_after(seconds),
-        None => error,
-    }
-}
-
-fn forbidden(incoming: &IncomingRequest) -> ApiError {
-    let subject = incoming.subject();
-    let Some(target) = &incoming.target else {
-        return ApiError::new(
-            403,
-            "Forbidden",
-            format!(
-                "forbidden: User \"{}\" cannot {} path \"{}\"",
-                review::USER,
-                subject.verb,
-                incoming.path
-            ),
-        );
-    };
-    let r = target.resource;
-    let name = subject.name;
-    let plural = target
-        .subresource
-        .as_ref()
-        .map_or_else(|| r.plural.to_owned(), |s| format!("{}/{s}", r.plural));
-    let scope = match target.ns() {
-        Some(ns) => format!("in the namespace \"{ns}\""),
-        None => "at the cluster scope".to_owned(),
-    };
-    let named = if name.is_empty() {
-        r.qualified()
-    } else {
-        format!("{} \"{name}\"", r.qualified())
-    };
-    let message = format!(
-        "{named} is forbidden: User \"{}\" cannot {} resource \"{plural}\" in API group \"{}\" \
-         {scope}",
-        review::USER,
-        subject.verb,
-        r.group
-    );
-    ApiError::new(403, "Forbidden", message).about(r, name, &[])
 }
 
 /// Sends a request over an in-memory connection, because only a connection can be upgraded.

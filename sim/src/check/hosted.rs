@@ -61,8 +61,8 @@ impl HostedBaseline {
         }
     }
 
-    /// Checks all invariants of an update of one cluster's control plane through these releases, and
-    /// of these pools to the last of them.
+    /// Checks all invariants of an update of one cluster's control plane through these releases,
+    /// and of these pools to the last of them.
     pub fn check_update(
         &self,
         sim: &Sim,
@@ -234,10 +234,9 @@ impl HostedFootprint {
 
 fn pause_of(object: &Value) -> Option<String> {
     let spec = &object["spec"];
-    if !spec["pausedUntil"].is_null() {
-        Some(format!("pausedUntil {}", spec["pausedUntil"]))
-    } else {
-        (spec["paused"] == true || has_annotation(object, HEALTH_CHECK_PAUSED))
-            .then(|| "a pause".to_owned())
-    }
+    let is_marked = spec["paused"] == true || has_annotation(object, HEALTH_CHECK_PAUSED);
+    let until = spec["pausedUntil"]
+        .as_str()
+        .map(|until| format!("pausedUntil {until}"));
+    until.or_else(|| is_marked.then(|| "a pause".to_owned()))
 }

@@ -38,6 +38,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use fault_schedule::FaultSchedule;
 use serde_json::Value;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 
 use crate::api::ApiService;
 use crate::clock::minutes;
@@ -47,11 +48,11 @@ use crate::machine_daemon::Units;
 use crate::openstack::OpenStack;
 use crate::rng::Rng;
 use crate::scenario::WorldFault;
-use crate::store::resources::NAMESPACES;
+use crate::store::resources::{NAMESPACES, NODES};
 use crate::store::{ResourceType, Store};
 use crate::world::CLUSTER_AGE;
 use crate::world::graph::{SimGraph, ordinal, parse};
-use crate::world::json::time;
+use crate::world::json::{node_ready, text, time};
 use crate::world::network::Network;
 use crate::world::shape::{ClusterShape, CniPlugin};
 use crate::world::signers::ClientCa;
@@ -379,8 +380,17 @@ impl Controllers {
         all
     }
 
-    /// Runs indefinitely.
-    pub(crate) async fn run(mut self) {
+    /// Starts the controllers, and the part of the kubelets that ends pods.
+    pub(crate) fn spawn(self) -> [AbortHandle; 2] {
+        let store = self.store.clone();
+        let end_pods = async move { store.end_pods(is_held).await };
+        [
+            tokio::spawn(self.run()).abort_handle(),
+            tokio::spawn(end_pods).abort_handle(),
+        ]
+    }
+
+    async fn run(mut self) {
         let mut changes = self.store.changes();
         let clock = self.store.clock().clone();
         let units = Arc::clone(&self.shared.units);
@@ -452,4 +462,13 @@ impl Controllers {
                 .note(change, now);
         })
     }
+}
+
+/// Whether a pod's termination is blocked by an unresponsive kubelet.
+fn is_held(store: &Store, pod: &Value) -> bool {
+    let node = text(pod, "/spec/nodeName");
+    !node.is_empty()
+        && store
+            .get(&NODES, None, node)
+            .is_some_and(|n| !node_ready(&n))
 }

@@ -124,7 +124,7 @@ pub(super) const ALL: &[Hazard] = &[
     ),
     hazard(
         83,
-        "shop has pausedUntil \"null\", which an older CRD accepts and which pauses nothing",
+        "shop has pausedUntil \"null\", which an older CRD accepts as no pause",
         |shape| {
             managed(shape).validates_pause = false;
             let object = hosted_cluster(shape, json!({ "spec": { "pausedUntil": "null" } }));

@@ -236,11 +236,12 @@ fn serving_certificate(cx: &HostedContext<'_>, key: &ClusterKey) -> Value {
             params.self_signed(&rcgen::KeyPair::generate()?)
         },
     );
-    let pem = signed
-        .map(|certificate| certificate.pem())
-        .unwrap_or_else(|error| {
+    let pem = match signed {
+        Ok(certificate) => certificate.pem(),
+        Err(error) => {
             tracing::error!(%error, "failed to make a hosted API server's certificate");
             String::new()
-        });
+        }
+    };
     json!({ "type": "Opaque", "data": { "tls.crt": BASE64.encode(pem) } })
 }

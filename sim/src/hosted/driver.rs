@@ -30,11 +30,14 @@ const MAX_PASSES: u32 = 1_000;
 
 pub(crate) struct HostedDriver {
     state: Arc<HostedState>,
-    /// For each management cluster, its controllers and when each is due.
-    sites: Vec<Vec<(Box<dyn HostedController>, Option<DateTime<Utc>>)>>,
+    /// For each management cluster, its controllers.
+    sites: Vec<Vec<Slot>>,
     /// The revision seen last of each store, in the order of [`stores`].
     revisions: Vec<u64>,
 }
+
+/// A controller, and when it is due.
+type Slot = (Box<dyn HostedController>, Option<DateTime<Utc>>);
 
 /// The stage of the simulation.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -434,7 +434,10 @@ fn apply_capi_cluster(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value)
         infra_name,
         || json!({ "metadata": metadata(), "spec": {}, "status": { "ready": true } }),
     );
-    let reference = |r: &ResourceType, name: &str| json!({ "apiVersion": r.api_version(), "kind": r.kind, "namespace": ns, "name": name });
+    let reference = |r: &ResourceType, name: &str| {
+        let version = r.api_version();
+        json!({ "apiVersion": version, "kind": r.kind, "namespace": ns, "name": name })
+    };
     let capi = cx.ensure(&CAPI_CLUSTERS, &ns, infra_id, || {
         let spec = json!({
             "controlPlaneRef": reference(&HOSTEDCONTROLPLANES, &key.name),

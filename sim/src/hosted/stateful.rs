@@ -87,16 +87,7 @@ fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {
         .iter()
         .filter(|(index, pod)| *index >= wanted && !is_deleting(pod))
     {
-        cx.delete(&PODS, ns, name(pod));
-        if set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
-            for template in templates(set) {
-                cx.delete(
-                    &PERSISTENTVOLUMECLAIMS,
-                    ns,
-                    &format!("{}-{}", name(template), name(pod)),
-                );
-            }
-        }
+        remove(cx, set, pod);
     }
     let is_updated =
         |pod: &Value| label(pod, REVISION_HASH) == Some(&revision) && !is_deleting(pod);
@@ -128,6 +119,21 @@ fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {
     });
     if set["status"] != status {
         cx.edit(&STATEFULSETS, set, |set| set["status"] = status);
+    }
+}
+
+/// Deletes a surplus pod, and its claims if the set says so.
+fn remove(cx: &HostedContext<'_>, set: &Value, pod: &Value) {
+    let ns = namespace(set);
+    cx.delete(&PODS, ns, name(pod));
+    if set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
+        for template in templates(set) {
+            cx.delete(
+                &PERSISTENTVOLUMECLAIMS,
+                ns,
+                &format!("{}-{}", name(template), name(pod)),
+            );
+        }
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) const CURRENT_CONFIG: &str = "hypershift.openshift.io/nodePoolCurrent
 pub(super) const CURRENT_CONFIG_VERSION: &str =
     "hypershift.openshift.io/nodePoolCurrentConfigVersion";
 pub(super) const TARGET_CONFIG_VERSION: &str =
-    "hypershift.openshift.io/nodePoolTargetConfigVersion";
+    "hypershift.openshift.io/nodeWantedNodesConfigVersion";
 pub(super) const MACHINE_TEMPLATE: &str = "hypershift.openshift.io/nodePoolPlatformMachineTemplate";
 pub(super) const MAX_UNAVAILABLE: &str = "hypershift.openshift.io/nodePoolMaxUnavailable";
 pub(super) const UPGRADE_GOES_ON: &str = "hypershift.openshift.io/nodePoolUpgradeInProgressTrue";
@@ -30,7 +30,7 @@ pub(super) const CLUSTER_NAME: &str = "cluster.x-k8s.io/cluster-name";
 pub(super) const SET_NAME: &str = "cluster.x-k8s.io/set-name";
 
 /// What a pool's nodes shall run, in the terms by which changes are detected.
-pub(super) struct PoolTarget {
+pub(super) struct WantedNodes {
     pub(super) version: String,
     /// The hash of its configuration.
     pub(super) config: String,

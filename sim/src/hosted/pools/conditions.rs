@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::common::{CURRENT_CONFIG, PoolTarget, RELEASE_VERSION, UPGRADE_FAILED, UPGRADE_GOES_ON};
+use super::common::{
+    CURRENT_CONFIG, RELEASE_VERSION, UPGRADE_FAILED, UPGRADE_GOES_ON, WantedNodes,
+};
 use crate::hosted::context::{HostedContext, no, reconciliation_active, yes};
 use crate::hosted::operator::{look_up, unsupported};
 use crate::world::graph::{SimRelease, name_of, ordinal, parse};
@@ -61,26 +63,12 @@ pub(super) fn early(pool: &Value) -> PoolConditions {
 pub(super) fn late(
     cx: &HostedContext<'_>,
     (cluster, pool): (&Value, &Value),
-    target: &PoolTarget,
+    target: &WantedNodes,
     in_place_set: &Value,
     machines: &[Arc<Value>],
 ) -> PoolConditions {
-    let updating = |differs: bool, what: &str, wanted: &str| {
-        if !differs {
-            no("AsExpected", "")
-        } else if has_annotation(in_place_set, UPGRADE_FAILED) {
-            no(
-                "InplaceUpgradeFailed",
-                annotation(in_place_set, UPGRADE_FAILED),
-            )
-        } else if has_annotation(in_place_set, UPGRADE_GOES_ON) {
-            yes(annotation(in_place_set, UPGRADE_GOES_ON))
-        } else {
-            yes(format!(
-                "Updating {what} in progress. Target {what}: {wanted}"
-            ))
-        }
-    };
+    let config = annotation(pool, CURRENT_CONFIG);
+    let version = text(pool, "/status/version");
     let has_booted = condition_is(pool, "ReachedIgnitionEndpoint", "True")
         || machines
             .iter()
@@ -102,19 +90,11 @@ pub(super) fn late(
         ("ValidMachineConfig", yes("")),
         (
             "UpdatingConfig",
-            updating(
-                annotation(pool, CURRENT_CONFIG) != target.config,
-                "config",
-                &target.config,
-            ),
+            updating("config", config, &target.config, in_place_set),
         ),
         (
             "UpdatingVersion",
-            updating(
-                pool["status"]["version"] != target.version,
-                "version",
-                &target.version,
-            ),
+            updating("version", version, &target.version, in_place_set),
         ),
         (
             "ValidGeneratedPayload",
@@ -139,6 +119,24 @@ pub(super) fn late(
         all.push(("KubeVirtNodesLiveMigratable", yes("All is well")));
     }
     all
+}
+
+/// False both when an update is complete and when an in-place update has failed.
+fn updating(what: &str, current: &str, wanted: &str, in_place_set: &Value) -> ConditionValue {
+    if current == wanted {
+        no("AsExpected", "")
+    } else if has_annotation(in_place_set, UPGRADE_FAILED) {
+        no(
+            "InplaceUpgradeFailed",
+            annotation(in_place_set, UPGRADE_FAILED),
+        )
+    } else if has_annotation(in_place_set, UPGRADE_GOES_ON) {
+        yes(annotation(in_place_set, UPGRADE_GOES_ON))
+    } else {
+        yes(format!(
+            "Updating {what} in progress. Target {what}: {wanted}"
+        ))
+    }
 }
 
 /// Only reports; the pool rolls regardless.

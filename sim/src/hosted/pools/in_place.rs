@@ -115,7 +115,8 @@ impl InPlaceUpdate<'_> {
             None => (
                 UPGRADE_GOES_ON,
                 format!(
-                    "Nodepool update in progress. Target Config version: {target}. Total Nodes: {}. Upgraded: {done}",
+                    "Nodepool update in progress. Target Config version: {target}. Total \
+                     Nodes: {}. Upgraded: {done}",
                     nodes.len()
                 ),
             ),
@@ -176,7 +177,8 @@ impl InPlaceUpdate<'_> {
             } else if self.shape.is_some_and(|shape| shape.degrades)
                 && self.cx.once(format!("degraded {}", name(self.set)))
             {
-                let reason = "unexpected on-disk state: content mismatch for file \"/etc/kubernetes/kubelet.conf\"";
+                let reason = "unexpected on-disk state: content mismatch for file \
+                     \"/etc/kubernetes/kubelet.conf\"";
                 self.note(node, &[("state", "Degraded"), ("reason", reason)]);
             } else {
                 self.reboot(node);

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::common::{
     CLUSTER_NAME, CURRENT_CONFIG, CURRENT_CONFIG_VERSION, MACHINE_TEMPLATE, MAX_UNAVAILABLE,
-    NODE_POOL, PoolTarget, RELEASE_VERSION, TARGET_CONFIG_VERSION, delete_machine, of_pool, scaled,
+    NODE_POOL, RELEASE_VERSION, TARGET_CONFIG_VERSION, WantedNodes, delete_machine, of_pool,
+    scaled,
 };
 use super::conditions::{self, PoolConditions};
 use crate::hosted::context::{
@@ -36,7 +37,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         match &cluster {
             Some(_) if is_deleting(&pool) => delete(cx, key, &pool, DestructionCause::PoolDeleted),
             None if is_deleting(&pool) => delete(cx, key, &pool, DestructionCause::ClusterDeleted),
-            Some(cluster) if cx.has_noticed(&pool) => PoolSync {
+            Some(cluster) if cx.has_noticed(&pool) => NodePoolRound {
                 cx,
                 ns: key.control_plane(),
                 cluster,
@@ -70,7 +71,7 @@ fn delete(cx: &HostedContext<'_>, key: &ClusterKey, pool: &Value, cause: Destruc
 }
 
 /// One round for one pool.
-struct PoolSync<'a> {
+struct NodePoolRound<'a> {
     cx: &'a HostedContext<'a>,
     /// The control plane's namespace.
     ns: String,
@@ -78,7 +79,7 @@ struct PoolSync<'a> {
     pool: &'a Value,
 }
 
-impl PoolSync<'_> {
+impl NodePoolRound<'_> {
     fn run(&self) {
         let Self { cx, pool, .. } = *self;
         let machines = of_pool(cx, &CAPI_MACHINES, &self.ns, pool);
@@ -145,7 +146,7 @@ impl PoolSync<'_> {
         }]);
     }
 
-    fn target(&self, version: &str) -> PoolTarget {
+    fn target(&self, version: &str) -> WantedNodes {
         let cluster = &self.cluster["spec"];
         let pool = &self.pool["spec"];
         let config = short_hash(&json!([
@@ -157,7 +158,7 @@ impl PoolSync<'_> {
             pool["config"],
             pool["tuningConfig"],
         ]));
-        PoolTarget {
+        WantedNodes {
             version: version.to_owned(),
             config_version: short_hash(&json!([config, version])),
             config,
@@ -170,7 +171,7 @@ impl PoolSync<'_> {
     }
 
     /// Writes the pool's MachineDeployment or MachineSet and returns it, unless the pool must wait.
-    fn apply(&self, target: &PoolTarget, found: &mut PoolConditions) -> Option<Arc<Value>> {
+    fn apply(&self, target: &WantedNodes, found: &mut PoolConditions) -> Option<Arc<Value>> {
         let Self { cx, pool, .. } = *self;
         let r = if self.is_in_place() {
             &CAPI_MACHINESETS
@@ -232,7 +233,7 @@ impl PoolSync<'_> {
         json!({ CLUSTER_NAME: infra_id, &own: own })
     }
 
-    fn shape_group(&self, group: &mut Value, target: &PoolTarget) {
+    fn shape_group(&self, group: &mut Value, target: &WantedNodes) {
         let spec = &self.pool["spec"];
         unannotate(group, CAPI_PAUSED);
         let replicas = if spec["autoScaling"].is_null() {
@@ -266,7 +267,7 @@ impl PoolSync<'_> {
         }
     }
 
-    fn template(&self, target: &PoolTarget) -> Value {
+    fn template(&self, target: &WantedNodes) -> Value {
         let spec = &self.pool["spec"];
         let platform: &ResourceType = match text(spec, "/platform/type") {
             "Agent" => &AGENTMACHINES,
@@ -327,7 +328,7 @@ impl PoolSync<'_> {
 }
 
 /// The pool's version and hashes move only when all nodes are there.
-fn report_rollout(pool: &mut Value, group: &Value, target: &PoolTarget) {
+fn report_rollout(pool: &mut Value, group: &Value, target: &WantedNodes) {
     pool["status"]["replicas"] = json!(count(group, "/status/availableReplicas"));
     let is_complete = if group["kind"] == CAPI_MACHINESETS.kind {
         annotation(group, CURRENT_CONFIG_VERSION) == target.config_version

@@ -1,7 +1,5 @@
 //! The APIs of management clusters and hosted clusters.
 
-use std::time::Instant;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::Method;
@@ -14,8 +12,8 @@ use windlass_sim::store::resources::{NODEPOOLS, NODES, SECRETS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
 use super::support::{
-    CLUSTERS, attempt, cluster, hosted, inside, managing, object, only, pass, request, set, staged,
-    state, status_of, until,
+    CLUSTERS, attempt, cluster, hosted, inside, managing, object, only, pass, set, staged, state,
+    status_of, until,
 };
 use crate::world_support::{calm, patch};
 
@@ -66,31 +64,6 @@ async fn the_default_clusters_start_healthy_and_stay_as_they_are() {
     let baseline = HostedBaseline::of(&sim);
     pass(&sim, 24 * 60).await;
     assert_eq!(baseline.check_maintenance(&sim, "none"), []);
-}
-
-#[tokio::test(start_paused = true)]
-async fn timing() {
-    for _ in 0..3 {
-        let t = Instant::now();
-        drop(crate::world_support::start(
-            ClusterShape {
-                hosted: None,
-                ..ClusterShape::management(HostedShape::default())
-            },
-            vec![],
-        ));
-        println!("plain {:?}", t.elapsed());
-        let t = Instant::now();
-        let sim = only("shop");
-        pass(&sim, 1).await;
-        println!("start {:?}", t.elapsed());
-        request(&sim, "hostedclusters/shop", "4.16.25").await;
-        pass(&sim, 60).await;
-        println!("cp {:?}", t.elapsed());
-        request(&sim, "nodepools/shop-a", "4.16.25").await;
-        pass(&sim, 60).await;
-        println!("np {:?} {:?}", t.elapsed(), hosted(&sim).ledger());
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,5 +2,8 @@
 
 mod api;
 mod backup;
+mod control_plane;
 mod etcd;
+mod management;
+mod pools;
 mod support;

@@ -133,6 +133,8 @@ impl ReplicaSetController {
             }
             Some(pod) if pod.terminating || pod.object["status"]["phase"] != "Pending" => {}
             Some(pod) if pod.node.is_empty() => self.place(cx, key),
+            // It has started, and one of its init containers fails.
+            Some(pod) if pod.object["status"]["initContainerStatuses"].is_array() => {}
             // DaemonSet pods already have a node.
             Some(_) if !self.starting.contains_key(key) => {
                 self.starting

@@ -189,7 +189,10 @@ fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng)
         }
     };
     let volume = json!({ "size": "8Gi", "storageClassName": "fast" });
-    let storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
+    let mut storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
+    if let Some(url) = shape.etcd.restore_url() {
+        storage["restoreSnapshotURL"] = json!([url]);
+    }
     let active_key = json!({ "name": format!("{name}-etcd-encryption-key") });
     let mut spec = json!({
         "release": { "image": release.image() },

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup::BackupShape;
-use super::etcd::EtcdShape;
+use super::etcd::shape::EtcdShape;
 use crate::ClusterShape;
 
 /// The hosted clusters and the operator that runs them.

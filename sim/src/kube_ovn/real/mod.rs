@@ -10,7 +10,7 @@ mod pod;
 mod rpc;
 mod script;
 mod server;
-mod tools;
+pub(crate) mod tools;
 
 use std::collections::BTreeMap;
 use std::io;

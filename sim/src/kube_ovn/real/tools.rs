@@ -49,7 +49,7 @@ pub fn missing() -> Option<String> {
     ))
 }
 
-pub(super) fn find(name: &str) -> Option<PathBuf> {
+pub(crate) fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let places = std::env::split_paths(&path).chain(MORE_PLACES.iter().map(PathBuf::from));
     places
@@ -66,7 +66,7 @@ pub(super) fn schema(database: OvnDb) -> PathBuf {
 }
 
 /// A command that is killed when its parent thread exits, however this process ends.
-pub(super) fn tethered(program: &str) -> io::Result<Command> {
+pub(crate) fn tethered(program: &str) -> io::Result<Command> {
     let find = |name: &str| {
         find(name).ok_or_else(|| {
             io::Error::new(io::ErrorKind::NotFound, format!("{name} is not installed"))
@@ -84,7 +84,7 @@ pub(super) fn tethered(program: &str) -> io::Result<Command> {
 ///
 /// # Errors
 /// If it can't be started or was killed.
-pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
+pub(crate) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

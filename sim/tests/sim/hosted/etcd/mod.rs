@@ -1,1 +1,8 @@
-//! The etcd of hosted clusters.
+//! The etcd of hosted clusters, through the Kubernetes API.
+
+mod commands;
+mod members;
+mod real;
+mod recovery;
+mod restores;
+mod support;

@@ -1,0 +1,159 @@
+//! Members that fail, restart and are replaced.
+
+use serde_json::json;
+use windlass_sim::hosted::etcd::{EtcdShape, EtcdState};
+use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
+
+use super::support::{CONNECT, EtcdAdmin, peer_url, unattended};
+use crate::world_support::send;
+
+#[tokio::test(start_paused = true)]
+async fn writes_to_the_hosted_api_reach_every_member() {
+    let admin = EtcdAdmin::new(unattended());
+    admin.assert_whole();
+    let keys = admin.etcd.keys("etcd-1").unwrap();
+    assert!(
+        keys.keys()
+            .any(|key| key.starts_with("/kubernetes.io/minions/"))
+    );
+    let before = admin.etcd.members()[0].clone();
+    let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "n" } });
+    let path = "/hosted/clusters/shop/api/v1/namespaces";
+    send(&admin.sim, http::Method::POST, path, Some(namespace)).await;
+    assert!(
+        admin
+            .values("/kubernetes.io/namespaces/n")
+            .iter()
+            .all(Option::is_some)
+    );
+    let after = admin.etcd.members()[0].clone();
+    assert!(after.revision > before.revision && after.hash != before.hash);
+    let old = admin
+        .json(
+            "etcd-2",
+            &format!("endpoint hashkv --rev={}", before.revision),
+        )
+        .await;
+    assert_eq!(old[0]["HashKV"]["hash"], before.hash);
+}
+
+pub async fn replace_a_broken_member(admin: &EtcdAdmin) {
+    let old = admin.etcd.members()[1].id;
+    admin.etcd.corrupt("etcd-1").unwrap();
+    admin.etcd.put("during", "outage").unwrap();
+    admin.delete("pods", "etcd-1").await;
+    admin.pass(60).await;
+    assert_eq!(
+        admin.ready(),
+        2,
+        "the pod alone comes back with its broken disk"
+    );
+    let state = &admin.pod_status("etcd-1")["containerStatuses"][0]["state"];
+    assert_eq!(state["waiting"]["reason"], "CrashLoopBackOff");
+    assert!(admin.try_exec("etcd-1", "sync", None).await.is_err());
+
+    let claim = admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-1");
+    admin.replace("etcd-1").await;
+    admin
+        .until("all members are ready", |admin| admin.ready() == 3)
+        .await;
+    assert_ne!(admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-1"), claim);
+    assert_ne!(admin.etcd.members()[1].id, old);
+    assert_eq!(admin.values("during")[1].as_deref(), Some("outage"));
+    admin.assert_whole();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_disk_is_exchanged_while_the_others_answer() {
+    replace_a_broken_member(&EtcdAdmin::new(unattended())).await;
+}
+
+pub async fn add_a_missing_member(admin: &EtcdAdmin) {
+    assert_eq!(admin.etcd.members()[0].listed, ["etcd-0", "etcd-1"]);
+    admin.replace("etcd-2").await;
+    admin.pass(20).await;
+    assert_eq!(admin.ready(), 2, "an empty disk alone is not enough");
+    let add = format!("member add etcd-2 --peer-urls={}", peer_url("etcd-2"));
+    let added = admin.json("etcd-0", &add).await;
+    assert!(added["member"]["name"].is_null() && added["member"]["ID"].is_u64());
+    admin.replace("etcd-2").await;
+    admin
+        .until("all members are ready", |admin| admin.ready() == 3)
+        .await;
+    admin.assert_whole();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_member_must_be_added_before_its_disk_is_replaced() {
+    let state = EtcdState::MemberMissing;
+    add_a_missing_member(&EtcdAdmin::new(EtcdShape {
+        state,
+        ..unattended()
+    }))
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_quorum_the_survivor_gives_status_and_snapshot_but_no_list() {
+    let state = EtcdState::QuorumLost;
+    let admin = EtcdAdmin::new(EtcdShape {
+        state,
+        ..EtcdShape::default()
+    });
+    assert_eq!(admin.ready(), 0);
+    assert!(
+        admin
+            .condition("EtcdAvailable")
+            .unwrap()
+            .starts_with("False")
+    );
+    let recovery = admin.condition("EtcdRecoveryActive");
+    assert_eq!(recovery.as_deref(), Some("False/EtcdRecoveryJobFailed"));
+    let status = &admin.json("etcd-0", "endpoint status").await[0]["Status"];
+    assert_eq!(status["errors"], json!(["etcdserver: no leader"]));
+    assert!(status["leader"].is_null());
+    admin
+        .run("etcd-0", &format!("etcdctl snapshot save /tmp/s {CONNECT}"))
+        .await;
+    assert_eq!(
+        admin
+            .failure("etcd-0", &format!("etcdctl member list {CONNECT}"))
+            .await
+            .0,
+        1
+    );
+
+    admin.mount("etcd-2").await;
+    let inspect = "etcdctl snapshot status /var/lib/data/member/snap/db -w json";
+    let oldest: serde_json::Value = admin.run("disk", inspect).await.parse().unwrap();
+    assert!(oldest["revision"].as_u64().unwrap() < status["header"]["revision"].as_u64().unwrap());
+    assert!(admin.etcd.violations()[0].ends_with("pod disk still mounts data-etcd-2"));
+
+    // A member that starts without a quorum serves no client.
+    admin.etcd.crash("etcd-0").unwrap();
+    admin.pass(30).await;
+    assert_eq!(
+        admin
+            .failure("etcd-0", &format!("etcdctl endpoint status {CONNECT}"))
+            .await
+            .0,
+        1
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleting_a_second_member_is_a_violation() {
+    let admin = EtcdAdmin::new(unattended());
+    let old = admin.uid(&PODS, "etcd-0");
+    admin.delete("pods", "etcd-0").await;
+    admin
+        .until("it is back", |a| {
+            a.uid(&PODS, "etcd-0") != old && a.ready() == 3
+        })
+        .await;
+    admin.assert_whole();
+    admin.etcd.corrupt("etcd-2").unwrap();
+    admin.delete("pods", "etcd-1").await;
+    admin.pass(1).await;
+    assert!(admin.etcd.violations()[0].contains("deleting pod etcd-1 cost the quorum"));
+}

@@ -235,6 +235,7 @@ mod tests {
                 crate::OVN_CENTRAL_REPLACE => {
                     json!({"node": "a", "with": "b", "terms": {"access": ssh}})
                 }
+                hosted if hosted.starts_with("hosted-") => on_hosted_cluster(hosted, &terms),
                 _ => json!({"node": "a", "terms": {"access": ssh}}),
             };
             let input = Json::of(&input).unwrap();
@@ -251,5 +252,24 @@ mod tests {
                 );
             }
         }
+    }
+
+    fn on_hosted_cluster(workflow: &str, terms: &Value) -> Value {
+        let mut input = match workflow {
+            crate::HOSTED_UPDATE => {
+                json!({"to": "4.18", "probes": terms["probes"], "graphs": ["X1"]})
+            }
+            crate::HOSTED_POOL_REPLACE => {
+                json!({"pool": "a", "name": "b", "changes": {}, "wave_size": 1})
+            }
+            crate::HOSTED_ETCD_REPLACE => json!({"member": "etcd-1"}),
+            crate::HOSTED_ETCD_RESTORE => json!({"from": "X1"}),
+            crate::HOSTED_BACKUP => json!({"keep_seconds": 1}),
+            crate::HOSTED_RESTORE => json!({"from": "nightly"}),
+            crate::HOSTED_MOVE => json!({"to_context": "X1"}),
+            _ => json!({}),
+        };
+        input["terms"] = json!({"cluster": "clusters/shop"});
+        input
     }
 }

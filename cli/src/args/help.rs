@@ -124,9 +124,26 @@ const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Each workflow's required arguments, for the examples.
-const NEEDED: [(&str, &str); 5] = [
+const NEEDED: [(&str, &str); 13] = [
     ("eus-update", " --to 4.18"),
     ("cluster-update", " --to latest"),
+    ("hosted-update", " --cluster clusters/shop --to 4.18"),
+    ("hosted-restart", " --cluster clusters/shop"),
+    (
+        "hosted-pool-replace",
+        " --cluster clusters/web --pool web-a --upgrade-type InPlace",
+    ),
+    (
+        "hosted-etcd-replace",
+        " --cluster clusters/shop --member etcd-1",
+    ),
+    ("hosted-etcd-restore", " --cluster clusters/shop"),
+    ("hosted-backup", " --cluster clusters/shop"),
+    ("hosted-restore", " --cluster clusters/shop --from nightly"),
+    (
+        "hosted-move",
+        " --cluster clusters/shop --to-context target",
+    ),
     ("ovn-central-remove", " --node control-plane-2"),
     ("ovn-central-add", " --node worker-0"),
     (

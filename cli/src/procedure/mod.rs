@@ -200,7 +200,10 @@ impl Procedure {
                 shape.network = CniPlugin::Kuryr;
                 shape.suit_kuryr();
             }
-            Self::Hosted(hosted) => hosted.args().suit(shape),
+            Self::Hosted(hosted) => {
+                shape.hosted.get_or_insert_default();
+                hosted.args().suit(shape);
+            }
             Self::EusUpdate(_) | Self::ClusterUpdate(_) => {}
         }
     }

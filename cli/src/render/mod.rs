@@ -10,6 +10,7 @@ pub(crate) mod essentials;
 pub(crate) mod event;
 pub(crate) mod explain;
 pub(crate) mod history;
+mod hosted_rehearsal;
 pub(crate) mod leftovers;
 pub(crate) mod list;
 pub(crate) mod logbook;

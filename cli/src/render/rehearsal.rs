@@ -9,13 +9,16 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_sim::Sim;
-use windlass_sim::check::{CloudBaseline, ClusterBaseline, Violation, requested_targets};
+use windlass_sim::check::{
+    CloudBaseline, ClusterBaseline, HostedBaseline, Violation, requested_targets,
+};
 use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::CniPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
 use crate::output::format::{self, PushLine as _};
 use crate::render::comparison::Comparison;
+use crate::render::hosted_rehearsal::{self, HostedRehearsal};
 
 /// How many nodes are named in a line.
 const NAMED: usize = 12;
@@ -36,12 +39,50 @@ pub(crate) struct Rehearsal {
     cloud_writes: BTreeMap<String, usize>,
     violations: Vec<String>,
     #[serde(skip)]
-    is_update: bool,
-    #[serde(skip)]
-    reboots_all: bool,
+    kind: RehearsalKind,
     still_held: Vec<String>,
     events: u64,
     journal: PathBuf,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RehearsalKind {
+    Update,
+    Migration,
+    Membership,
+    Hosted,
+}
+
+impl RehearsalKind {
+    fn of(view: &RunView, sim: &Sim) -> Self {
+        if sim.kube_ovn().is_some() {
+            Self::Membership
+        } else if destination(&view.state.workflow).is_some() {
+            Self::Migration
+        } else if HostedRehearsal::of(view, sim).is_some() {
+            Self::Hosted
+        } else {
+            Self::Update
+        }
+    }
+
+    fn verified(self) -> &'static str {
+        match self {
+            Self::Update => {
+                "Verified: each update requested once, no extra reboots, no PDB violated, \
+                 everything unpaused\n"
+            }
+            Self::Migration => {
+                "Verified: network migrated, two reboots per node, old plugin removed, \
+                 everything unpaused\n"
+            }
+            Self::Membership => {
+                "Verified: both databases healthy, members match NODE_IPS, no server removed \
+                 twice, every client updated\n"
+            }
+            Self::Hosted => hosted_rehearsal::VERIFIED,
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -56,6 +97,7 @@ struct RehearsedStep {
 pub(crate) struct RehearsalBaseline {
     cluster: ClusterBaseline,
     cloud: Option<CloudBaseline>,
+    hosted: HostedBaseline,
 }
 
 impl RehearsalBaseline {
@@ -63,6 +105,26 @@ impl RehearsalBaseline {
         Self {
             cluster: ClusterBaseline::of(sim),
             cloud: sim.openstack().map(CloudBaseline::of),
+            hosted: HostedBaseline::of(sim),
+        }
+    }
+
+    /// The invariants that the run violated.
+    async fn violations(&self, view: &RunView, sim: &Sim) -> Vec<String> {
+        let state = view.status();
+        let is_done = state == RunStatus::Completed;
+        if let Some(hosted) = HostedRehearsal::of(view, sim) {
+            return hosted.violations(view, &self.hosted);
+        }
+        match (sim.kube_ovn(), destination(&view.state.workflow)) {
+            (Some(kube_ovn), _) if is_done => kube_ovn.violations().await,
+            (None, Some(to)) if is_done => {
+                let mut found = describe(&self.cluster.check_migration(sim, to));
+                found.extend(self.of_cloud(sim));
+                found
+            }
+            (None, None) => of_update(view, state, sim, &self.cluster),
+            (Some(_), _) | (None, Some(_)) => Vec::new(),
         }
     }
 
@@ -126,10 +188,12 @@ impl Rehearsal {
         before: &RehearsalBaseline,
         journal: PathBuf,
     ) -> Self {
-        let baseline = &before.cluster;
         let end = view.ended_at.unwrap_or(view.state.last_at);
         let audit = sim.audit().records();
-        let updates_asked_for = requested_targets(&audit);
+        let (updates_asked_for, reboots) = match HostedRehearsal::of(view, sim) {
+            Some(hosted) => (hosted.requested(), hosted.rolls()),
+            None => (requested_targets(&audit), sim.reboot_counts()),
+        };
         let mut writes: BTreeMap<String, usize> = BTreeMap::new();
         for record in &audit {
             let path = record.path.split('?').next().unwrap_or_default();
@@ -149,34 +213,19 @@ impl Rehearsal {
                 ))
                 .or_default() += 1;
         }
-        let state = view.status();
-        let violations = match sim.kube_ovn() {
-            Some(kube_ovn) if state == RunStatus::Completed => kube_ovn.violations().await,
-            Some(_) => Vec::new(),
-            None => match destination(&view.state.workflow) {
-                Some(to) if state == RunStatus::Completed => {
-                    let mut found = describe(&baseline.check_migration(sim, to));
-                    found.extend(before.of_cloud(sim));
-                    found
-                }
-                Some(_) => Vec::new(),
-                None => of_update(view, state, sim, baseline),
-            },
-        };
         Self {
             run: view.state.run.to_string(),
             workflow: view.state.workflow.clone(),
-            state,
+            state: view.status(),
             simulated_seconds: end.since(view.state.started_at).as_secs(),
             steps: steps(view),
             planned: Comparison::of(plan, view),
-            reboots: sim.reboot_counts(),
+            reboots,
             writes: grouped(writes),
             cloud_writes,
             updates_asked_for,
-            violations,
-            is_update: sim.kube_ovn().is_none() && destination(&view.state.workflow).is_none(),
-            reboots_all: destination(&view.state.workflow).is_some(),
+            violations: before.violations(view, sim).await,
+            kind: RehearsalKind::of(view, sim),
             still_held: view
                 .state
                 .held
@@ -224,7 +273,7 @@ impl Rehearsal {
             ));
         }
         text.push_str(&self.planned.text(columns));
-        if self.is_update || self.reboots_all {
+        if self.kind != RehearsalKind::Membership && !self.reboots.is_empty() {
             self.add_reboots(&mut text);
         }
         text.push_str("\nwrites to the cluster\n");
@@ -238,7 +287,7 @@ impl Rehearsal {
             text.line(format!("  {times:>3}  {write}"));
         }
         text.push('\n');
-        if self.is_update {
+        if self.kind == RehearsalKind::Update || !self.updates_asked_for.is_empty() {
             text.line(format!(
                 "updates requested: {}",
                 self.updates_asked_for.join(", then ")
@@ -286,18 +335,7 @@ impl Rehearsal {
         }
         if self.violations.is_empty() {
             text.push_str(match self.state {
-                RunStatus::Completed if self.reboots_all => {
-                    "Verified: network migrated, two reboots per node, old plugin removed, \
-                     everything unpaused\n"
-                }
-                RunStatus::Completed if !self.is_update => {
-                    "Verified: both databases healthy, members match NODE_IPS, no server removed \
-                     twice, every client updated\n"
-                }
-                RunStatus::Completed => {
-                    "Verified: each update requested once, no extra reboots, no PDB violated, \
-                     everything unpaused\n"
-                }
+                RunStatus::Completed => self.kind.verified(),
                 RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => {
                     "All temporary changes were reverted\n"
                 }

@@ -8,6 +8,7 @@ mod pool_replace;
 mod relocate;
 mod restart;
 mod restore;
+mod roles;
 mod update;
 
 /// The same as in the binary: the simulator allocates many small JSON values.

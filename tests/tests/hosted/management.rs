@@ -1,1 +1,5 @@
-//! Tests.
+//! The management cluster: its own update, and what all workflows on hosted clusters share.
+
+mod connections;
+mod open_runs;
+mod own_update;

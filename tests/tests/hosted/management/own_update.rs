@@ -1,0 +1,65 @@
+//! An update of the management cluster knows the hosted clusters on it (P52).
+
+use serde_json::{Value, json};
+use windlass_sim::check::ClusterBaseline;
+use windlass_sim::hosted::HostedShape;
+use windlass_sim::{ClusterShape, Scenario, hazards};
+use windlass_tests::{RunOutcome, TestCluster};
+
+fn patch_update() -> Value {
+    json!({"wanted": "newest", "pause_days": 14})
+}
+
+fn management_cluster(hazard: Option<u8>) -> TestCluster {
+    let mut shape = ClusterShape {
+        hosted: Some(HostedShape::default()),
+        ..ClusterShape::default()
+    };
+    let mut scenario = Scenario::calm();
+    if let Some(hazard) = hazard.and_then(hazards::numbered) {
+        (hazard.apply)(&mut shape);
+        scenario = (hazard.scenario)();
+    }
+    TestCluster::new("cluster-update", shape, scenario)
+}
+
+async fn hosted_blockers(cluster: &TestCluster) -> String {
+    let mut blockers = cluster.blockers(&patch_update()).await.unwrap();
+    blockers.retain(|line| line.starts_with("hosted-clusters: "));
+    blockers.join("\n")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_healthy_management_cluster_is_updated() {
+    let cluster = management_cluster(None);
+    let baseline = ClusterBaseline::of(&cluster.sim);
+    let plan = cluster.plan(&patch_update()).await.unwrap();
+    assert_eq!(plan.blockers, [""; 0]);
+    cluster
+        .start(&patch_update(), &plan.gates(), None, None)
+        .await
+        .unwrap();
+    assert_eq!(cluster.ending(), RunOutcome::Completed);
+    let violations = baseline.check_reverted(&cluster.sim);
+    assert!(violations.is_empty(), "{violations:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn f94_a_single_replica_cluster_is_named() {
+    let blockers = hosted_blockers(&management_cluster(Some(94))).await;
+    assert!(
+        blockers.contains("hosted cluster clusters/shop is SingleReplica"),
+        "{blockers}"
+    );
+    assert!(!blockers.contains("clusters/web"), "{blockers}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn f95_two_members_on_one_node_are_named() {
+    let blockers = hosted_blockers(&management_cluster(Some(95))).await;
+    assert!(
+        blockers.contains("hosted cluster clusters/shop has etcd-")
+            && blockers.contains("its quorum depends on that node"),
+        "{blockers}"
+    );
+}

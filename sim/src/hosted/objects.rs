@@ -209,7 +209,7 @@ fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng)
         },
         "etcd": { "managementType": "Managed", "managed": { "storage": storage } },
         "secretEncryption": { "type": "aescbc", "aescbc": { "activeKey": active_key } },
-        "services": services(name),
+        "services": services(name, shape.platform),
         "pullSecret": { "name": format!("{name}-pull-secret") },
     });
     let stable = format!("stable-{}", name_of(release.ordinal()));
@@ -220,15 +220,20 @@ fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng)
     spec
 }
 
-fn services(cluster: &str) -> Value {
+fn services(cluster: &str, platform: SimHostedPlatform) -> Value {
     let published = |service: &str, host: &str, (kind, field): (&str, &str)| {
         let hostname = format!("{host}.{cluster}.example.com");
         let strategy = json!({ "type": kind, field: { "hostname": hostname } });
         json!({ "service": service, "servicePublishingStrategy": strategy })
     };
     let route = ("Route", "route");
+    let api = if platform == SimHostedPlatform::Aws {
+        route
+    } else {
+        ("LoadBalancer", "loadBalancer")
+    };
     json!([
-        published("APIServer", "api", ("LoadBalancer", "loadBalancer")),
+        published("APIServer", "api", api),
         published("OAuthServer", "oauth", route),
         published("Konnectivity", "konnectivity", route),
         published("Ignition", "ignition", route),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::backup::BackupShape;
+use super::backup::shape::BackupShape;
 use super::etcd::shape::EtcdShape;
 use crate::ClusterShape;
 

@@ -1,1 +1,7 @@
-//! Backups, restores and deletion of hosted clusters.
+//! Backups, restores, moves and deletion of hosted clusters.
+
+mod admin;
+mod backups;
+mod deletion;
+mod moves;
+mod restores;

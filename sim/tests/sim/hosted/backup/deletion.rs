@@ -1,0 +1,84 @@
+//! The deletion of a HostedCluster.
+
+use serde_json::json;
+use windlass_sim::store::resources::{
+    AGENTMACHINES, AGENTS, CAPI_CLUSTERS, CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, NAMESPACES,
+    NODEPOOLS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS,
+};
+
+use super::admin::{KEEP_NAMESPACE, SHOP, SiteAdmin, WEB};
+use crate::hosted::support::{hosted, only, pass};
+
+#[tokio::test(start_paused = true)]
+async fn deleting_a_paused_cluster_destroys_its_machines() {
+    for (name, ns) in [("web", WEB), ("shop", SHOP), ("lab", "clusters-lab")] {
+        let sim = only(name);
+        let admin = SiteAdmin::source(&sim);
+        let machines = hosted(&sim).instances(name).len();
+        let pause = json!({ "spec": { "pausedUntil": "true" } });
+        admin.patch_all(&HOSTEDCLUSTERS, "clusters", pause).await;
+        pass(&sim, 1).await;
+        assert_eq!(admin.list(&CAPI_CLUSTERS, ns)[0]["spec"]["paused"], true);
+        admin.delete_cluster().await;
+        pass(&sim, 1).await;
+        assert_eq!(hosted(&sim).lost_machines().len(), machines, "{name}");
+        assert!(!hosted(&sim).is_up(name));
+        assert!(admin.get(&NAMESPACES, "", ns).is_none());
+        assert!(admin.list(&PODS, ns).is_empty());
+        assert!(admin.list(&NODEPOOLS, "clusters").is_empty());
+        // The pull secret and the encryption key are the administrator's.
+        assert_eq!(admin.list(&SECRETS, "clusters").len(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_operator_restores_its_finalizer_and_a_fenced_deletion_hangs() {
+    let sim = only("web");
+    let admin = SiteAdmin::source(&sim);
+    admin.fence(WEB).await;
+    let strip = json!({ "metadata": { "finalizers": null } });
+    admin.patch_all(&HOSTEDCLUSTERS, "clusters", strip).await;
+    pass(&sim, 1).await;
+    let finalizers = &admin.cluster("web")["metadata"]["finalizers"];
+    assert_eq!(*finalizers, json!(["hypershift.openshift.io/finalizer"]));
+    admin.delete_all(&HOSTEDCLUSTERS, "clusters").await;
+    pass(&sim, 60).await;
+    assert!(admin.cluster("web")["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!(admin.list(&CAPI_CLUSTERS, WEB)[0]["spec"]["paused"], false);
+    assert_eq!(hosted(&sim).lost_machines(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hosts_survive_with_paused_agent_machines_and_a_safe_cluster_deployment() {
+    // Whether the namespace is kept, `preserveOnDelete`, then lost hosts and deleted Agents.
+    for (keep, preserve, loses, deletes) in [
+        (false, false, true, false),
+        (false, true, false, true),
+        (true, false, false, false),
+    ] {
+        let sim = only("shop");
+        let admin = SiteAdmin::source(&sim);
+        let hosts = hosted(&sim).instances("shop").len();
+        let agents = admin.list(&AGENTS, "hosts").len();
+        let body = json!({ "spec": { "preserveOnDelete": preserve } });
+        admin.patch_all(&CLUSTERDEPLOYMENTS, SHOP, body).await;
+        let body = json!({ "metadata": { "annotations": { KEEP_NAMESPACE: keep.to_string() } } });
+        admin.patch_all(&HOSTEDCLUSTERS, "clusters", body).await;
+        admin.pause(true).await;
+        admin.delete_all(&HOSTEDCLUSTERS, "clusters").await;
+        pass(&sim, 20).await;
+        // The provider's hook holds each Machine until its AgentMachine is deleted.
+        assert_eq!(admin.list(&AGENTMACHINES, SHOP).len(), hosts);
+        admin.delete_all(&AGENTMACHINES, SHOP).await;
+        admin.until_gone(&HOSTEDCLUSTERS, "clusters").await;
+        admin.until_gone(&PODS, SHOP).await;
+        let seen = (
+            hosted(&sim).lost_machines().len(),
+            agents - admin.list(&AGENTS, "hosts").len(),
+            admin.list(&PERSISTENTVOLUMECLAIMS, SHOP).len(),
+        );
+        let count = |happens: bool, all: usize| usize::from(happens) * all;
+        let expected = (count(loses, hosts), count(deletes, hosts), count(keep, 3));
+        assert_eq!(seen, expected, "keep {keep}, preserve {preserve}");
+    }
+}

@@ -32,6 +32,8 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// etcd changes its member list only after its peers have been connected for 5 seconds.
 const CONNECTED_FOR: Duration = Duration::from_millis(5500);
+/// etcd commits applied entries to its database file every 100 ms.
+const COMMITTED_AFTER: Duration = Duration::from_millis(300);
 /// The timeout of a command that cannot get an answer. The rest passes on the cluster's clock.
 const FUTILE_TIMEOUT: &str = "--command-timeout=300ms";
 const COMMAND_LIMIT: Duration = Duration::from_secs(90);
@@ -56,6 +58,8 @@ pub(super) struct RealEtcd {
     settled: bool,
     /// When a member last became ready.
     connected: Instant,
+    /// When a key was last written.
+    written: Instant,
 }
 
 impl RealEtcd {
@@ -76,6 +80,7 @@ impl RealEtcd {
             logs: tempfile::Builder::new().prefix("ws-etcd-").tempdir()?,
             settled: true,
             connected: Instant::now(),
+            written: Instant::now(),
         })
     }
 
@@ -225,6 +230,9 @@ impl RealEtcd {
             .current_dir(self.logs.path());
         let output = tools::run(tool, COMMAND_LIMIT)?;
         self.settled &= !changes_members;
+        if command.verb == EtcdVerb::Put {
+            self.written = Instant::now();
+        }
         Ok(Output {
             stdout: self.show(command, &output.stdout),
             stderr: self.show(command, &output.stderr),
@@ -268,6 +276,7 @@ impl EtcdBackend for RealEtcd {
     }
 
     fn stop(&mut self, member: &str) -> io::Result<()> {
+        self.flush()?;
         self.settled &= self.members.remove(member).is_none();
         Ok(())
     }
@@ -306,6 +315,12 @@ impl EtcdBackend for RealEtcd {
                 Some(&transaction),
             )?;
         }
+        self.written = Instant::now();
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        thread::sleep(COMMITTED_AFTER.saturating_sub(self.written.elapsed()));
         Ok(())
     }
 

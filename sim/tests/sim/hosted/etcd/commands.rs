@@ -1,9 +1,12 @@
 //! Commands in the pods.
 
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, AttachParams};
 use serde_json::Value;
+use tokio::io::AsyncWriteExt as _;
 use windlass_sim::hosted::etcd::{EtcdShape, EtcdVersion};
 
-use super::support::{CONNECT, EtcdAdmin, text, unattended};
+use super::support::{CONNECT, EtcdAdmin, NS, text, unattended};
 
 #[tokio::test(start_paused = true)]
 async fn dd_ends_with_its_count_or_with_the_stream() {
@@ -27,6 +30,30 @@ async fn dd_ends_with_its_count_or_with_the_stream() {
         .unwrap();
     assert_eq!(admin.run("etcd-0", "stat -c %s /tmp/f").await, "65536\n");
     assert_eq!(admin.exec("etcd-1", "test -e /tmp/f").await.code, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_upload_leaves_a_part_that_is_no_snapshot() {
+    let admin = EtcdAdmin::new(unattended());
+    let snapshot = admin.etcd.snapshot().unwrap();
+    let pods: Api<Pod> = Api::namespaced(kube::Client::new(admin.sim.service(), NS), NS);
+    let how = AttachParams::default().stdin(true);
+    let mut upload = pods
+        .exec("etcd-0", ["dd", "of=/tmp/s"], &how)
+        .await
+        .unwrap();
+    let mut stdin = upload.stdin().unwrap();
+    stdin.write_all(&snapshot[..3000]).await.unwrap();
+    admin.pass(1).await;
+    upload.abort();
+    admin.pass(1).await;
+    assert_eq!(
+        admin.exec("etcd-0", "cat /tmp/s").await.stdout,
+        snapshot[..3000]
+    );
+    let restore = "etcdctl snapshot restore /tmp/s --data-dir /tmp/r";
+    let refusal = "Error: snapshot missing hash but --skip-hash-check=false".to_owned();
+    assert_eq!(admin.failure("etcd-0", restore).await, (1, refusal));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,10 @@
 
 use serde_json::json;
 use windlass_sim::hosted::etcd::{EtcdShape, EtcdState};
+use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
 
-use super::support::{CONNECT, EtcdAdmin, peer_url, unattended};
+use super::support::{CONNECT, EtcdAdmin, peer_url, shape, unattended};
 use crate::world_support::send;
 
 #[tokio::test(start_paused = true)]
@@ -156,4 +157,38 @@ async fn deleting_a_second_member_is_a_violation() {
     admin.delete("pods", "etcd-1").await;
     admin.pass(1).await;
     assert!(admin.etcd.violations()[0].contains("deleting pod etcd-1 cost the quorum"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_is_away_with_its_node_and_catches_up() {
+    let admin = EtcdAdmin::new(EtcdShape::default());
+    let pod = admin.get(&PODS, "etcd-1").unwrap();
+    admin.sim.disturb(WorldFault::NodeSilent {
+        when: When::default(),
+        node: pod["spec"]["nodeName"].as_str().unwrap().to_owned(),
+        minutes: Some(3.0),
+    });
+    admin
+        .until("it is not ready", |admin| admin.ready() == 2)
+        .await;
+    assert!(admin.etcd.keys("etcd-1").is_err());
+    admin.etcd.put("during", "outage").unwrap();
+    admin.until("it is back", |admin| admin.ready() == 3).await;
+    assert_eq!(admin.values("during")[1].as_deref(), Some("outage"));
+    assert_eq!(admin.condition("EtcdRecoveryActive"), None);
+    admin.assert_whole();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_replica_keeps_its_keys_over_a_restart() {
+    let mut shape = shape(EtcdShape::default());
+    shape.hosted.as_mut().unwrap().clusters[0].single_replica = true;
+    let admin = EtcdAdmin::of(shape);
+    admin.etcd.put("before", "restart").unwrap();
+    admin.delete("pods", "etcd-0").await;
+    admin.until("it is away", |admin| admin.ready() == 0).await;
+    admin.until("it is back", |admin| admin.ready() == 1).await;
+    assert_eq!(admin.etcd.members()[0].listed, ["etcd-0"]);
+    assert_eq!(admin.etcd.keys("etcd-0").unwrap()["before"], "restart");
+    assert_eq!(admin.etcd.violations(), [""; 0]);
 }

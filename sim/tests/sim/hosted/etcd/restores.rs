@@ -44,6 +44,21 @@ pub async fn restore_the_first_member_only(admin: &EtcdAdmin) {
     assert!(admin.values("later").iter().all(Option::is_some));
     assert_eq!(admin.values("kept"), [Some("yes".to_owned()), None, None]);
     assert!(admin.etcd.violations()[0].contains("etcd-0 and etcd-1 have different data"));
+
+    // A replaced member gets the leader's data, and the leader may be one of the empty members.
+    let members = admin.etcd.members();
+    let leader = members
+        .iter()
+        .position(|member| member.leader == Some(member.id));
+    let leader = leader.unwrap();
+    let replaced = if leader == 1 { 2 } else { 1 };
+    admin.replace(MEMBERS[replaced]).await;
+    admin
+        .until("all members are ready", |admin| admin.ready() == 3)
+        .await;
+    let kept = admin.values("kept");
+    println!("{} led, and the members now have {kept:?}", MEMBERS[leader]);
+    assert_eq!(kept[replaced].is_some(), leader == 0);
 }
 
 #[tokio::test(start_paused = true)]

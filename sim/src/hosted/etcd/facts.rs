@@ -104,7 +104,7 @@ impl EtcdPlane {
                 ));
             }
         }
-        // A difference that the shape set up is nobody's fault.
+        // A difference that the shape set up is no violation.
         if !self.restarted {
             return found;
         }

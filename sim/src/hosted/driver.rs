@@ -298,6 +298,7 @@ fn control_plane_controllers(etcd: &SimHostedEtcd) -> Vec<Box<dyn HostedControll
                 &HOSTEDCLUSTERS,
                 &HOSTEDCONTROLPLANES,
                 &SECRETS,
+                &NODEPOOLS,
                 &CAPI_CLUSTERS,
             ],
             &[],

@@ -15,6 +15,7 @@ mod ledger;
 mod objects;
 mod operator;
 mod pools;
+mod releases;
 pub mod shape;
 mod state;
 mod stateful;

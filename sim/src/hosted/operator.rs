@@ -7,21 +7,23 @@ use super::context::{
     CLUSTER, FINALIZER, HostedContext, RESTART_DATE, content, is_deleting, no,
     reconciliation_active, stamp, unannotate, yes,
 };
-use super::objects::{ADMIN_KUBECONFIG, OLDEST_SUPPORTED};
+use super::objects::ADMIN_KUBECONFIG;
+use super::releases::{look_up, unsupported};
 use super::state::ClusterKey;
 use crate::clock::rfc3339;
 use crate::store::ResourceType;
 use crate::store::resources::{
     AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
-    KUBEVIRTCLUSTERS, NAMESPACES, SECRETS,
+    KUBEVIRTCLUSTERS, NAMESPACES, NODEPOOLS, SECRETS,
 };
 use crate::world::graph::{SimRelease, name_of, ordinal, parse};
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition, condition_is, drop_condition, has_annotation,
-    namespace, put, text,
+    name, namespace, put, text,
 };
 
 const FORCE_UPGRADE: &str = "hypershift.openshift.io/force-upgrade-to";
+const LIVE_MIGRATABLE: &str = "KubeVirtNodesLiveMigratable";
 const PREVIOUS_RESTART_DATE: &str = "hypershift.openshift.io/previous-restart-date";
 const RESTORED_FROM_BACKUP: &str = "hypershift.openshift.io/restored-from-backup";
 
@@ -111,6 +113,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
     let kubeconfig = format!("{}-{ADMIN_KUBECONFIG}", key.name);
     let has_kubeconfig = cx.get(&SECRETS, &key.namespace, &kubeconfig).is_some();
     let release = look_up(cx, seen, control_plane_image(seen));
+    let migratable = live_migratable(cx, seen);
     let is_seen =
         |cluster: &Value| cluster["metadata"]["generation"] == seen["metadata"]["generation"];
     let written = cx.edit(&HOSTEDCLUSTERS, seen, |cluster| {
@@ -122,6 +125,9 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
         }
         copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
         judge(cx, cluster, &release);
+        if let Some(migratable) = &migratable {
+            stamp(cluster, LIVE_MIGRATABLE, migratable, cx.now);
+        }
     });
     written.filter(|cluster| is_seen(cluster))
 }
@@ -233,14 +239,6 @@ fn judge(
     ] {
         stamp(cluster, kind, &value, cx.now);
     }
-    if cluster["spec"]["platform"]["type"] == "KubeVirt" {
-        stamp(
-            cluster,
-            "KubeVirtNodesLiveMigratable",
-            &yes("All is well"),
-            cx.now,
-        );
-    }
     let progressing = match release {
         Err(unreadable) => no("Blocked", unreadable.message.as_str()),
         Ok(release) => progressing(cluster, release),
@@ -301,63 +299,25 @@ fn control_plane_image(cluster: &Value) -> &str {
     own.unwrap_or_else(|| text(cluster, "/spec/release/image"))
 }
 
-/// Reads a release from the registry with the cluster's pull secret.
-pub(super) fn look_up<'a>(
-    cx: &HostedContext<'a>,
-    cluster: &Value,
-    image: &str,
-) -> Result<&'a SimRelease, ConditionValue> {
-    let secret = text(cluster, "/spec/pullSecret/name");
-    if cx.get(&SECRETS, namespace(cluster), secret).is_none() {
-        return Err(no(
-            "SecretNotFound",
-            format!("failed to get pull secret: Secret \"{secret}\" not found"),
-        ));
+/// On KubeVirt, whether the machines of all pools can be moved.
+fn live_migratable(cx: &HostedContext<'_>, cluster: &Value) -> Option<ConditionValue> {
+    if cluster["spec"]["platform"]["type"] != "KubeVirt" {
+        return None;
     }
-    let state = cx.state;
-    let is_mirrored = |release: &&SimRelease| {
-        let mut clusters = state.shape.clusters.iter();
-        !state.shape.stale_mirror
-            || clusters.any(|cluster| {
-                state.first_version(cluster) == release.version
-                    || cluster
-                        .pools
-                        .iter()
-                        .any(|pool| pool.version.as_ref() == Some(&release.version))
-            })
-    };
-    let missing = || {
-        no(
-            "InvalidImage",
-            format!("failed to lookup release image: {image}: manifest unknown"),
-        )
-    };
-    state.release(image).filter(is_mirrored).ok_or_else(missing)
-}
-
-/// Why a release is refused. Only minor releases are compared, and the path is not.
-pub(super) fn unsupported(
-    wanted: &SimRelease,
-    current: Option<&str>,
-    newest: &str,
-) -> Option<String> {
-    let version = &wanted.version;
-    if let Some(current) = current.filter(|current| ordinal(&parse(current)) > wanted.ordinal()) {
-        Some(format!(
-            "y-stream downgrade from \"{current}\" to \"{version}\" is not supported"
-        ))
-    } else if wanted.ordinal() > ordinal(&parse(&format!("{newest}.0"))) {
-        Some(format!(
-            "the latest version supported is: \"{newest}\". Attempting to use: \"{version}\""
-        ))
-    } else if wanted.ordinal() < OLDEST_SUPPORTED {
-        let oldest = name_of(OLDEST_SUPPORTED);
-        Some(format!(
-            "the minimum version supported is: \"{oldest}\". Attempting to use: \"{version}\""
-        ))
+    let pools = cx.store.list_in(&NODEPOOLS, namespace(cluster));
+    let fixed = pools.iter().filter(|pool| {
+        pool["spec"]["clusterName"] == name(cluster) && condition_is(pool, LIVE_MIGRATABLE, "False")
+    });
+    let fixed: Vec<&str> = fixed.map(|pool| name(pool)).collect();
+    let message = format!(
+        "Nodes that can't be live-migrated are in: {}",
+        fixed.join(", ")
+    );
+    Some(if fixed.is_empty() {
+        yes("All is well")
     } else {
-        None
-    }
+        no("KubeVirtNodesNotLiveMigratable", message)
+    })
 }
 
 /// Returns whether objects may be created in it.

@@ -81,6 +81,8 @@ pub struct NodePoolShape {
     pub reboot_minutes: Option<f64>,
     /// Whether the first node to be updated in place degrades, until its state is reset.
     pub degrades: bool,
+    /// Whether its machines can be moved between management nodes, on KubeVirt.
+    pub live_migratable: bool,
 }
 
 /// How a pool's nodes get a new release.
@@ -217,6 +219,7 @@ impl NodePoolShape {
             auto_repair: true,
             reboot_minutes: None,
             degrades: false,
+            live_migratable: true,
         }
     }
 }

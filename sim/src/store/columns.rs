@@ -207,6 +207,26 @@ pub(super) const APIREQUESTCOUNTS: &[Column] = &[
     number("RequestsInCurrentHour", "/status/currentHour/requestCount"),
     number("RequestsInLast24h", "/status/requestCount"),
 ];
+pub(super) const HOSTEDCLUSTERS: &[Column] = &[
+    NAME,
+    computed("Version", |cluster| {
+        completed_version(&json!({ "status": cluster["status"]["version"] }))
+    }),
+    text("KubeConfig", "/status/kubeconfig/name"),
+    text("Progress", "/status/version/history/0/state"),
+    status("Available", "Available"),
+    status("Progressing", "Progressing"),
+];
+pub(super) const NODEPOOLS: &[Column] = &[
+    NAME,
+    text("Cluster", "/spec/clusterName"),
+    number("Desired Nodes", "/spec/replicas"),
+    number("Current Nodes", "/status/replicas"),
+    status("Autorepair", "AutorepairEnabled"),
+    text("Version", "/status/version"),
+    status("UpdatingVersion", "UpdatingVersion"),
+    status("UpdatingConfig", "UpdatingConfig"),
+];
 pub(super) const CLUSTERVERSIONS: &[Column] = &[
     NAME,
     computed("Version", completed_version),

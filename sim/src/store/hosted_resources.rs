@@ -1,7 +1,7 @@
 //! The resources that only a management cluster serves.
 
-use super::ResourceType;
 use super::builders::{builtin, custom};
+use super::{ResourceType, columns};
 
 /// What a management cluster serves in addition to the usual resources.
 pub const HOSTED: &[&ResourceType] = &[
@@ -44,7 +44,8 @@ pub const HOSTEDCLUSTERS: ResourceType = custom(
     &["hc", "hcs"],
 )
 .namespaced()
-.with_status();
+.with_status()
+.shown_as(columns::HOSTEDCLUSTERS);
 pub const HOSTEDCONTROLPLANES: ResourceType = custom(
     "hypershift.openshift.io",
     "v1beta1",
@@ -77,7 +78,8 @@ pub const NODEPOOLS: ResourceType = custom(
 )
 .namespaced()
 .with_status()
-.scalable();
+.scalable()
+.shown_as(columns::NODEPOOLS);
 pub const HCPETCDBACKUPS: ResourceType = custom(
     "hypershift.openshift.io",
     "v1beta1",

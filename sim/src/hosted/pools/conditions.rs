@@ -9,7 +9,7 @@ use super::common::{
     CURRENT_CONFIG, RELEASE_VERSION, UPGRADE_FAILED, UPGRADE_GOES_ON, WantedNodes,
 };
 use crate::hosted::context::{HostedContext, no, reconciliation_active, yes};
-use crate::hosted::operator::{look_up, unsupported};
+use crate::hosted::releases::{look_up, unsupported};
 use crate::world::graph::{SimRelease, name_of, ordinal, parse};
 use crate::world::json::{
     ConditionValue, annotation, condition, condition_is, has_annotation, name, text,
@@ -116,7 +116,10 @@ pub(super) fn late(
         ("ValidPlatformConfig", yes("All is well")),
     ];
     if pool["spec"]["platform"]["type"] == "KubeVirt" {
-        all.push(("KubeVirtNodesLiveMigratable", yes("All is well")));
+        all.push((
+            "KubeVirtNodesLiveMigratable",
+            live_migratable(cx, cluster, pool),
+        ));
     }
     all
 }
@@ -136,6 +139,22 @@ fn updating(what: &str, current: &str, wanted: &str, in_place_set: &Value) -> Co
         yes(format!(
             "Updating {what} in progress. Target {what}: {wanted}"
         ))
+    }
+}
+
+fn live_migratable(cx: &HostedContext<'_>, cluster: &Value, pool: &Value) -> ConditionValue {
+    let mut shapes = cx
+        .state
+        .cluster_shape(name(cluster))
+        .into_iter()
+        .flat_map(|shape| &shape.pools);
+    if shapes.any(|shape| shape.name == name(pool) && !shape.live_migratable) {
+        no(
+            "DisksNotLiveMigratable",
+            "The machines have disks that are not shared",
+        )
+    } else {
+        yes("All is well")
     }
 }
 

@@ -77,7 +77,11 @@ fn illness(inside: &HostedContext<'_>, check: &Value, machine: &Value) -> Option
     }
     let node = text(machine, "/status/nodeRef/name");
     if node.is_empty() {
-        let since = time(machine, "/metadata/creationTimestamp")?;
+        let provisioned =
+            condition(machine, "InfrastructureReady").filter(|found| found["status"] == "True");
+        let since = provisioned
+            .and_then(|found| time(found, "/lastTransitionTime"))
+            .or_else(|| time(machine, "/metadata/creationTimestamp"))?;
         return inside
             .reached(since + duration(text(check, "/spec/nodeStartupTimeout")))
             .then_some("NodeStartupTimeout");

@@ -11,7 +11,9 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Sim};
 
-use super::support::{attempt, cluster, hosted, object, only, pass, staged, state, until};
+use super::support::{
+    attempt, cluster, hosted, managing, object, only, pass, staged, state, until,
+};
 use crate::world_support::start;
 
 fn roll_workers(sim: &Sim) {
@@ -101,5 +103,23 @@ async fn every_hazard_makes_a_management_cluster_that_starts() {
         faults.apply(&mut shape);
         let script = faults.scenario(&shape).expect("a scenario").world;
         assert!(start(shape, script).hosted().is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_that_cannot_be_migrated_shows_on_its_cluster() {
+    for (migratable, shown) in [
+        (true, "True AsExpected"),
+        (false, "False KubeVirtNodesNotLiveMigratable"),
+    ] {
+        let mut shape = HostedShape::only("lab");
+        shape.cluster_mut("lab").pools[0].live_migratable = migratable;
+        assert_eq!(
+            state(
+                &cluster(&managing(shape), "lab"),
+                "KubeVirtNodesLiveMigratable"
+            ),
+            shown
+        );
     }
 }

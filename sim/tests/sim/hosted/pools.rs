@@ -190,7 +190,7 @@ async fn a_drain_timeout_overrides_a_budget_only_where_machines_are_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_health_check_wipes_a_slow_node_unless_it_is_paused() {
-    for (paused, lost) in [(true, 0), (false, 2)] {
+    for (paused, lost) in [(true, 0), (false, 1)] {
         let sim = staged(78, "shop");
         let annotations = json!({ "cluster.x-k8s.io/paused": paused.then_some("") });
         patch(
@@ -203,8 +203,8 @@ async fn a_health_check_wipes_a_slow_node_unless_it_is_paused() {
         pass(&sim, 15).await;
         assert_eq!(causes(&sim), []);
         pass(&sim, 5).await;
-        assert_eq!(causes(&sim), vec![DestructionCause::HealthCheck; lost / 2]);
-        assert_eq!(hosted(&sim).lost_machines().len(), lost / 2);
+        assert_eq!(causes(&sim), vec![DestructionCause::HealthCheck; lost]);
+        assert_eq!(hosted(&sim).lost_machines().len(), lost);
     }
 }
 

@@ -48,12 +48,6 @@ impl HostedChanges {
         self.all || self.here.iter().any(|change| change.resource == *r)
     }
 
-    pub(crate) fn within(&self, r: &ResourceType, ns: &str) -> bool {
-        let fits =
-            |change: &Arc<StoreChange>| change.resource == *r && namespace(&change.object) == ns;
-        self.all || self.here.iter().any(fits)
-    }
-
     pub(crate) fn in_guest(&self, key: &ClusterKey, r: &ResourceType) -> bool {
         let mut own = self
             .inside

@@ -16,11 +16,11 @@ pub(crate) struct SimGuest {
     pub(crate) api: ApiService,
     name: String,
     ledger: Arc<Mutex<HostedLedger>>,
-    inner: Mutex<GuestState>,
+    inner: Mutex<SimGuestState>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct GuestState {
+pub(super) struct SimGuestState {
     /// By provider id.
     pub(super) instances: BTreeMap<String, SimInstance>,
     /// The number of instances ever started.
@@ -66,7 +66,7 @@ impl SimGuest {
         }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, GuestState> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, SimGuestState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

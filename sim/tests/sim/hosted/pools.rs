@@ -57,6 +57,14 @@ fn ready_nodes(sim: &Sim, cluster: &str) -> usize {
         .count()
 }
 
+fn free_agents(sim: &Sim) -> usize {
+    let agents = sim.store().list(&AGENTS);
+    agents
+        .iter()
+        .filter(|agent| state(agent, "Bound") == "False Unbound")
+        .count()
+}
+
 fn with_upgrade(cluster: &str, upgrade: SimUpgradeType) -> Sim {
     let mut shape = HostedShape::only(cluster);
     shape.cluster_mut(cluster).pools[0].upgrade = upgrade;
@@ -319,13 +327,6 @@ async fn on_delete_replaces_only_the_machines_that_a_client_deletes() {
 #[tokio::test(start_paused = true)]
 async fn pools_are_created_scaled_and_deleted_and_their_agents_become_free() {
     let sim = only("shop");
-    let free = || {
-        sim.store()
-            .list(&AGENTS)
-            .iter()
-            .filter(|agent| state(agent, "Bound") == "False Unbound")
-            .count()
-    };
     let mut spec = pool(&sim, "shop-a")["spec"].clone();
     spec["nodeLabels"] = json!({ "tier": "new" });
     let created = json!({ "metadata": { "name": "shop-c" }, "spec": spec });
@@ -340,7 +341,7 @@ async fn pools_are_created_scaled_and_deleted_and_their_agents_become_free() {
         pool(&sim, "shop-c")["status"]["replicas"] == 2
     })
     .await;
-    assert_eq!(free(), 0);
+    assert_eq!(free_agents(&sim), 0);
     let nodes = inside(&sim, "shop").list(&NODES);
     assert_eq!(
         nodes
@@ -383,7 +384,7 @@ async fn pools_are_created_scaled_and_deleted_and_their_agents_become_free() {
     })
     .await;
     assert_eq!(inside(&sim, "shop").list(&NODES).len(), 2);
-    until(&sim, "the agents are back", || free() == 3).await;
+    until(&sim, "the agents are back", || free_agents(&sim) == 3).await;
     assert_eq!(
         causes(&sim),
         [

@@ -2,6 +2,7 @@
 //!
 //! A name that a Route publishes belongs to external-dns: it stays with its management cluster
 //! until that Route is gone. A person switches any other name, once only the other side serves.
+//! Nodes are ready only on the side that their name leads to.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,16 +11,20 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::records::RecoveryRecords;
+use crate::api::ApiService;
 use crate::hosted::context::{HostedChanges, HostedContext, HostedController, is_paused};
+use crate::hosted::guest::SimGuest;
 use crate::hosted::state::ClusterKey;
+use crate::store::Store;
 use crate::store::resources::{AGENTS, AWSMACHINES, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, ROUTES};
 use crate::world::json::text;
 
 /// The time for the change of a record, and for the old one to leave the caches.
 const SWITCH_SECONDS: f64 = 180.0;
+const API_ROUTE: &str = "kube-apiserver";
 /// The Route of each service.
 const ROUTE_NAMES: [(&str, &str); 4] = [
-    ("APIServer", "kube-apiserver"),
+    ("APIServer", API_ROUTE),
     ("OAuthServer", "oauth"),
     ("Konnectivity", "konnectivity-server"),
     ("Ignition", "ignition-server"),
@@ -61,8 +66,8 @@ pub(super) struct SharedChanges;
 
 impl HostedController for SharedChanges {
     fn concerns(&self, changes: &HostedChanges) -> bool {
-        let mut changed = changes.here.iter();
-        changed.any(|change| [ROUTES, AGENTS, AWSMACHINES].contains(&change.resource))
+        let mut all = changes.here.iter();
+        all.any(|change| [ROUTES, AGENTS, AWSMACHINES].contains(&change.resource))
     }
 
     fn reconcile(&mut self, cx: &HostedContext<'_>) -> Option<DateTime<Utc>> {
@@ -89,49 +94,60 @@ impl ApiNames {
         }
     }
 
-    fn follow(&mut self, cx: &HostedContext<'_>, key: &ClusterKey) -> Option<()> {
+    /// Moves the name once the other management cluster has been its only claimant for a while.
+    fn follow_name(
+        &mut self,
+        cx: &HostedContext<'_>,
+        key: &ClusterKey,
+        guest: &SimGuest,
+        is_route: bool,
+    ) -> usize {
         let switch_at = self.switch_at.remove(key);
-        let guest = cx.state.guest(key)?;
+        let current = self.records.facts().names.get(key).copied().unwrap_or(0);
+        let other = 1 - current;
+        let claims = |site: usize| {
+            if !is_route {
+                return guest.is_up_on(site);
+            }
+            let store = cx.state.sites[site].store();
+            store
+                .get(&ROUTES, Some(&key.control_plane()), API_ROUTE)
+                .is_some()
+        };
+        if claims(current) || !claims(other) {
+            return current;
+        }
+        let at = switch_at.unwrap_or_else(|| cx.after(SWITCH_SECONDS));
+        if !cx.reached(at) {
+            self.switch_at.insert(key.clone(), at);
+            return current;
+        }
+        self.records.facts().names.insert(key.clone(), other);
+        cx.state.wake();
+        other
+    }
+
+    fn follow(&mut self, cx: &HostedContext<'_>, key: &ClusterKey, guest: &SimGuest) {
         if guest.is_up_on(0) && guest.is_up_on(1) {
             let text = format!("hosted cluster {key} was served by two control planes at once");
             self.records.violation(text);
         }
-        let get = |site: usize, r, ns: &str, name| {
-            let store = cx.state.sites.get(site)?.store();
-            store.get(r, Some(ns), name)
+        let mut sites = cx.state.sites.iter().map(ApiService::store);
+        let get = |store: &Store| store.get(&HOSTEDCLUSTERS, Some(&key.namespace), &key.name);
+        let Some(cluster) = sites.find_map(get) else {
+            return;
         };
-        let on = |site| get(site, &HOSTEDCLUSTERS, &key.namespace, &key.name);
-        let cluster = on(0).or_else(|| on(1))?;
         let published = strategy(&cluster, "APIServer");
-        if !has_name(published) {
-            // Clients get the new address with the new kubeconfig. Kubelets keep the old one.
-            let is_stranded = !guest.is_up_on(0) && guest.is_up_on(1);
-            guest.lead_to(None);
-            guest.set_stranded(is_stranded);
-            if self.stranded.insert(key.clone(), is_stranded) != Some(is_stranded) {
-                cx.state.wake();
-            }
-            return None;
-        }
-        let current = self.records.facts().names.get(key).copied().unwrap_or(0);
-        let other = 1 - current;
-        let claims = |site| match text(published, "/type") {
-            "Route" => get(site, &ROUTES, &key.control_plane(), ROUTE_NAMES[0].1).is_some(),
-            _ => guest.is_up_on(site),
-        };
-        guest.lead_to(Some(current));
-        if claims(current) || !claims(other) {
-            return None;
-        }
-        let at = switch_at.unwrap_or_else(|| cx.after(SWITCH_SECONDS));
-        if cx.reached(at) {
-            self.records.facts().names.insert(key.clone(), other);
-            guest.lead_to(Some(other));
+        // Without a name, clients get the new address with their kubeconfig, and kubelets don't.
+        let leads_to = has_name(published)
+            .then(|| self.follow_name(cx, key, guest, published["type"] == "Route"));
+        guest.lead_to(leads_to);
+        let known = leads_to.unwrap_or(0);
+        let is_stranded = !guest.is_up_on(known) && guest.is_up_on(1 - known);
+        guest.set_stranded(is_stranded);
+        if self.stranded.insert(key.clone(), is_stranded) != Some(is_stranded) {
             cx.state.wake();
-        } else {
-            self.switch_at.insert(key.clone(), at);
         }
-        None
     }
 }
 
@@ -141,8 +157,8 @@ impl HostedController for ApiNames {
     }
 
     fn reconcile(&mut self, cx: &HostedContext<'_>) -> Option<DateTime<Utc>> {
-        for cluster in &cx.state.shape.clusters {
-            self.follow(cx, &ClusterKey::from(cluster));
+        for (key, guest) in &cx.state.guests {
+            self.follow(cx, key, guest);
         }
         None
     }

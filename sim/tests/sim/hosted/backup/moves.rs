@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use windlass_sim::Sim;
+use windlass_sim::hosted::HostedShape;
 use windlass_sim::store::resources::{
     AGENTCLUSTERS, AGENTMACHINES, AWSCLUSTERS, AWSMACHINES, CAPI_CLUSTERS, CAPI_MACHINEDEPLOYMENTS,
     CAPI_MACHINES, CAPI_MACHINESETS, CLUSTERDEPLOYMENTS, DATAUPLOADS, DEPLOYMENTS, HOSTEDCLUSTERS,
@@ -9,7 +10,7 @@ use windlass_sim::store::resources::{
 };
 
 use super::admin::{OADP, SHOP, SiteAdmin, WEB, backups, readiness};
-use crate::hosted::support::{hosted, pass, staged, state};
+use crate::hosted::support::{hosted, managing, pass, staged, state, until};
 
 /// Fences the source, and starts the cluster on the target from a backup.
 async fn start_on_target(sim: &Sim, cluster: &str) {
@@ -25,13 +26,17 @@ async fn start_on_target(sim: &Sim, cluster: &str) {
         .await;
     assert_eq!(status["phase"], "Completed");
     target.pause(false).await;
-    pass(sim, 15).await;
+    let serves = || state(&target.cluster(cluster), "KubeAPIServerAvailable").starts_with("True");
+    until(sim, "the target serves", serves).await;
+    pass(sim, 1).await;
 }
 
 async fn move_web(sim: &Sim) {
     start_on_target(sim, "web").await;
     // External-dns keeps the source's records while its Routes exist.
+    pass(sim, 3).await;
     assert!(!hosted(sim).is_up("web"));
+    assert!(readiness(sim, "web").iter().all(|ready| ready == "Unknown"));
     SiteAdmin::source(sim).delete_all(&ROUTES, WEB).await;
     SiteAdmin::target(sim).until_recovered("web").await;
     assert_eq!(backups(sim).leads_to("web"), 1);
@@ -67,6 +72,7 @@ async fn f91_a_moved_cluster_keeps_its_hosts_only_if_they_are_preserved() {
         let etcd = hosted(&sim).etcd();
         etcd.cluster("shop").put("/last", "write").expect("a write");
         start_on_target(&sim, "shop").await;
+        assert_eq!(readiness(&sim, "shop"), vec!["Unknown"; hosts]);
         SiteAdmin::target(&sim).until_recovered("shop").await;
         assert_eq!(backups(&sim).leads_to("shop"), 1);
         let keys = etcd.cluster_on(1, "shop").keys("etcd-1").expect("keys");
@@ -74,12 +80,10 @@ async fn f91_a_moved_cluster_keeps_its_hosts_only_if_they_are_preserved() {
         let body = json!({ "spec": { "preserveOnDelete": preserve } });
         source.patch_all(&CLUSTERDEPLOYMENTS, SHOP, body).await;
         forget(&source, SHOP).await;
-        let (ready, lost) = if preserve {
-            ("True", 0)
-        } else {
-            ("Unknown", hosts)
-        };
-        assert_eq!(readiness(&sim, "shop"), vec![ready; hosts]);
+        let (ready, lost) = if preserve { (hosts, 0) } else { (0, hosts) };
+        let mut nodes = readiness(&sim, "shop");
+        nodes.retain(|status| status == "True");
+        assert_eq!(nodes.len(), ready);
         assert_eq!(hosted(&sim).lost_machines().len(), lost);
         assert_eq!(backups(&sim).violations(), [""; 0]);
     }
@@ -127,6 +131,7 @@ async fn f101_the_source_takes_the_oidc_documents_unless_its_finalizer_is_remove
 async fn f92_a_source_that_resumes_gives_two_live_control_planes() {
     let sim = staged(92, "shop");
     start_on_target(&sim, "shop").await;
+    pass(&sim, 5).await;
     let expected = "hosted cluster clusters/shop was served by two control planes at once";
     assert_eq!(backups(&sim).violations(), [expected]);
     assert_eq!(backups(&sim).leads_to("shop"), 0);
@@ -137,10 +142,33 @@ async fn f93_nodes_that_know_only_an_address_do_not_follow() {
     let sim = staged(93, "shop");
     let hosts = hosted(&sim).instances("shop").len();
     start_on_target(&sim, "shop").await;
+    pass(&sim, 5).await;
     assert!(hosted(&sim).is_up("shop"));
     assert_eq!(readiness(&sim, "shop"), vec!["Unknown"; hosts]);
     SiteAdmin::target(&sim).fence(SHOP).await;
     SiteAdmin::source(&sim).pause(false).await;
     pass(&sim, 10).await;
     assert_eq!(readiness(&sim, "shop"), vec!["True"; hosts]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_target_gets_the_other_clusters_of_the_namespace_and_no_local_snapshot() {
+    let mut shape = HostedShape::only("shop");
+    shape.clusters.extend(HostedShape::only("lab").clusters);
+    shape.second_management = true;
+    let sim = managing(shape);
+    let target = SiteAdmin::target(&sim);
+    let spec = json!({ "spec": { "includedNamespaces": ["clusters", SHOP] } });
+    SiteAdmin::source(&sim)
+        .create(&VELERO_BACKUPS, "local", spec)
+        .await;
+    target.ended(&VELERO_BACKUPS, "local").await;
+    let spec = json!({ "backupName": "local", "includedResources": ["hostedclusters", "pvc"] });
+    assert_eq!(target.restore("all", spec).await["errors"], 3);
+    let created = "restore all created HostedCluster lab of another hosted cluster, clusters/lab";
+    let violations = backups(&sim).violations();
+    assert!(
+        violations.iter().any(|one| one == created),
+        "{violations:?}"
+    );
 }

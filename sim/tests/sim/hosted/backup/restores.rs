@@ -192,3 +192,18 @@ async fn f88_a_restore_of_the_namespace_overwrites_another_cluster() {
         "restore all overwrote HostedCluster lab of another hosted cluster, clusters/lab";
     assert_eq!(backups(&sim).violations(), [expected]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_on_kubevirt_comes_back_with_new_nodes() {
+    let sim = backed_up("lab", &[]);
+    let admin = SiteAdmin::source(&sim);
+    let nodes = hosted(&sim).instances("lab").len();
+    admin.delete_cluster().await;
+    let mut spec = updating("nightly");
+    spec["excludedResources"] = json!(["machines.cluster.x-k8s.io"]);
+    assert_eq!(admin.restore("back", spec).await["phase"], "Completed");
+    admin.until_recovered("lab").await;
+    pass(&sim, 10).await;
+    assert_eq!(hosted(&sim).lost_machines().len(), nodes);
+    assert_eq!(readiness(&sim, "lab"), vec!["True"; nodes]);
+}

@@ -264,7 +264,13 @@ fn follow_agent(cx: &HostedContext<'_>, key: &ClusterKey, agent: &Value) {
     let id = provider_id(agent);
     let bound_to = text(agent, "/spec/clusterDeploymentName/namespace");
     let (state, bound) = if bound_to.is_empty() {
-        guest.destroy(&id, other_cause(cx, key));
+        // A free Agent wipes nothing: after a move, its copy on the target may use the host.
+        let shown = text(agent, "/status/debugInfo/state");
+        if !matches!(shown, "" | "unbinding" | "known-unbound") {
+            for (user, guest) in &cx.state.guests {
+                guest.destroy(&id, other_cause(cx, user));
+            }
+        }
         let is_back = !condition_is(agent, "Bound", "True")
             || cx.elapsed(
                 format!("reclaim {}", spec_id(agent)),

@@ -79,11 +79,9 @@ async fn f91_a_moved_cluster_keeps_its_hosts_only_if_they_are_preserved() {
         assert_eq!(keys["/last"], "write");
         let body = json!({ "spec": { "preserveOnDelete": preserve } });
         source.patch_all(&CLUSTERDEPLOYMENTS, SHOP, body).await;
+        assert_eq!(readiness(&sim, "shop"), vec!["True"; hosts]);
         forget(&source, SHOP).await;
-        let (ready, lost) = if preserve { (hosts, 0) } else { (0, hosts) };
-        let mut nodes = readiness(&sim, "shop");
-        nodes.retain(|status| status == "True");
-        assert_eq!(nodes.len(), ready);
+        let lost = if preserve { 0 } else { hosts };
         assert_eq!(hosted(&sim).lost_machines().len(), lost);
         assert_eq!(backups(&sim).violations(), [""; 0]);
     }

@@ -183,7 +183,8 @@ fn restarted(state: &HostedState) -> Verdict {
         return Verdict::Failed {
             code: "restart-removed",
             message: format!(
-                "{} has no restart-date annotation; check whether a GitOps tool removes it",
+                "{} has no restart-date annotation; check whether a GitOps tool removes it, then \
+                 start a new run",
                 state.cluster
             ),
         };

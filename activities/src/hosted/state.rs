@@ -213,6 +213,11 @@ impl HostedState {
         }
     }
 
+    /// The network operator's rollout waits for its pods on the nodes.
+    pub(crate) fn can_roll(&self, component: &str) -> bool {
+        component != "cluster-network-operator" || self.has_nodes()
+    }
+
     pub(crate) fn paused(&self) -> Option<Reason> {
         paused_reason(&self.cluster, &self.hosted, self.now)
     }
@@ -265,7 +270,8 @@ impl HostedState {
         let incomplete = self.components.iter().filter_map(|component| {
             let rollout = component.condition("RolloutComplete")?;
             let what = format!("has not rolled out: {}", rollout.explanation());
-            (rollout.status != Status::True).then(|| self.about_component(component.name(), what))
+            (rollout.status != Status::True && self.can_roll(component.name()))
+                .then(|| self.about_component(component.name(), what))
         });
         add_new_subjects(&mut reasons, incomplete);
         reasons.extend(self.pods.iter().filter_map(|pod| self.stuck(pod)));

@@ -149,10 +149,12 @@ impl UpdateGraph {
         (0..self.nodes.len()).map(|index| self.release(index))
     }
 
-    /// Whether the graph has a release with exactly this payload.
+    /// Whether the graph has a release with exactly this payload. A tag tells only the version.
     pub(crate) fn has(&self, release: &Release) -> bool {
-        self.releases()
-            .any(|node| node.version == release.version && node.digest() == release.digest())
+        let is_tag = !release.image.contains('@');
+        self.releases().any(|node| {
+            node.version == release.version && (is_tag || node.digest() == release.digest())
+        })
     }
 
     pub fn risk_names(&self) -> BTreeSet<&str> {

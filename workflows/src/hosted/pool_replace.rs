@@ -119,8 +119,9 @@ impl PoolReplacement<'_> {
     fn unfinished_text(&self) -> String {
         let HostedPoolReplace { pool, name, .. } = self.input;
         format!(
-            "node pool {name} of {} was created to replace {pool}, which still exists. To continue, \
-             start the same command again. To go back: {} delete nodepool {name}",
+            "the replacement of node pool {pool} of {} by {name} is unfinished, and both may \
+             exist. To continue, start the same command again. To go back, delete {name}, but only \
+             if this run created it and `{} get nodepool {pool} -o yaml` has no deletionTimestamp",
             self.cluster,
             self.cluster.oc_in(&self.cluster.name.namespace)
         )

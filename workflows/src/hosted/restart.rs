@@ -90,18 +90,17 @@ pub(super) async fn restart_control_plane(
     cluster: &HostedRef,
 ) -> WorkflowResult<String> {
     ctx.status("restarting the control plane");
-    retry_or_ask(ctx, "restart", |_| async {
-        let cluster = || cluster.clone();
+    let cluster = || cluster.clone();
+    let restart = |_| async {
         let seen = ctx.run(ReadRestartValue { cluster: cluster() }).await?;
-        let restart = RestartControlPlane {
-            cluster: cluster(),
-            seen,
-        };
-        ctx.run(restart).await?;
+        let cluster = cluster();
+        ctx.run(RestartControlPlane { cluster, seen }).await
+    };
+    retry_or_ask(ctx, "restart", restart).await?;
+    let wait = |_| {
         ctx.run(AwaitRestart { cluster: cluster() })
             .timeout(wait_limit(RESTART_TIME))
             .retry(WAIT_RETRIES)
-            .await
-    })
-    .await
+    };
+    retry_or_ask(ctx, "restart", wait).await
 }

@@ -29,8 +29,10 @@ pub(crate) const READ_POOL: &[Permission] = &[
 pub(crate) struct NodePoolObservation {
     pub(crate) cluster: HostedRef,
     pub(crate) pool: NodePool,
-    /// The spec of its MachineDeployment or MachineSet, once Cluster API has seen it.
+    /// The spec of its MachineDeployment or MachineSet.
     pub(crate) group: Option<MachineGroupSpec>,
+    /// Whether Cluster API has seen that spec.
+    pub(crate) is_observed: bool,
     pub(crate) machines: Vec<CapiMachine>,
 }
 
@@ -125,7 +127,8 @@ pub(crate) fn in_place_failure(pool: &NodePool) -> Option<&Condition> {
 
 /// A validation that keeps the operator from acting on the pool's current spec.
 pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
-    // These two are reported without stopping the operator.
+    // These two, and an architecture that is unusual for the platform, are reported without
+    // stopping the operator.
     let is_validation = |kind: &str| {
         kind.starts_with("Valid")
             && !matches!(kind, "ValidGeneratedPayload" | "ValidPlatformConfig")
@@ -134,6 +137,7 @@ pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
     pool.conditions().iter().find(|condition| {
         is_validation(&condition.kind)
             && condition.status == Status::False
+            && !condition.message.contains("is not supported for platform")
             && condition.observed_generation >= Some(pool.generation())
     })
 }
@@ -172,6 +176,7 @@ impl NodePoolObservation {
     ) -> Result<Self, ActivityError> {
         let pool = read_pool(cluster, management, name).await?;
         let namespace = cluster.name.control_plane_namespace();
+        let mut is_observed = true;
         let group = if pool.spec.management.upgrade_type == "InPlace" {
             let set: Option<CapiMachineSet> = management.get(Some(&namespace), name).await?;
             // The in-place upgrader does not wait for Cluster API.
@@ -179,15 +184,17 @@ impl NodePoolObservation {
         } else {
             let found: Option<CapiMachineDeployment> =
                 management.get(Some(&namespace), name).await?;
-            found
-                .filter(|one| one.status.observed_generation >= one.generation())
-                .map(|one| one.spec)
+            is_observed = found
+                .iter()
+                .all(|one| one.status.observed_generation >= one.generation());
+            found.map(|one| one.spec)
         };
         Ok(Self {
             cluster: cluster.clone(),
             machines: read_machines(cluster, management, Some(name)).await?,
             pool,
             group,
+            is_observed,
         })
     }
 

@@ -174,6 +174,7 @@ impl PoolWaitFacts {
             cluster,
             pool,
             group,
+            is_observed,
             machines,
         } = &self.seen;
         let about = |what: String| about_pool(cluster, pool.name(), what);
@@ -183,7 +184,11 @@ impl PoolWaitFacts {
                 .filter(|condition| condition.kind != "ReconciliationActive")
                 .map(|one| about(format!("has {}", condition_text(one))).graded(Concern::Broken)),
         );
-        match group.as_ref().map(|group| group.replicas.unwrap_or(1)) {
+        match group
+            .as_ref()
+            .filter(|_| *is_observed)
+            .map(|group| group.replicas.unwrap_or(1))
+        {
             None => reasons.push(about("waits for Cluster API to take it up".to_owned())),
             Some(wanted) if usize::try_from(wanted) != Ok(machines.len()) => {
                 let machines = count(machines.len(), "machine");

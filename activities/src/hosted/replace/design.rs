@@ -79,6 +79,9 @@ impl PoolChanges {
         } else {
             set(&mut spec, "management.inPlace", &Value::Null)?;
         }
+        if spec["management"]["replace"]["strategy"] == "OnDelete" {
+            set(&mut spec, "management.replace.rollingUpdate", &Value::Null)?;
+        }
         let metadata = &old["metadata"];
         let mut annotations = copied(&metadata["annotations"]);
         annotations.insert(REPLACES.to_owned(), metadata["uid"].clone());

@@ -230,6 +230,13 @@ impl HostedPathQuery {
                 .own_list_instead(&version, &channel, &minors, &why)
                 .map(|()| None)?,
         };
+        if minors.len() > 1 && graph.as_ref().is_some_and(|graph| !graph.has(&start)) {
+            return Err(format!(
+                "the graph of channel {channel} does not reach back to {}; update to {} first with \
+                 --pools none, then plan again: the pools still roll once",
+                start.version, minors[0]
+            ));
+        }
         let chooser = ReleaseChooser {
             graph: graph.as_ref(),
             version: &version,
@@ -284,7 +291,13 @@ impl HostedPathQuery {
                 .await
                 .map_err(|error| error.message);
         }
-        let payload = &state.hosted.status.payload_arch;
+        // Older operators report no architecture, and their clusters keep the tag in the status.
+        let multi = "multi".to_owned();
+        let payload = if from.image.ends_with("-multi") {
+            &multi
+        } else {
+            &state.hosted.status.payload_arch
+        };
         let known = std::iter::once(payload).chain(state.pools.iter().map(|pool| &pool.spec.arch));
         let architecture = known
             .map(|name| name.to_lowercase())

@@ -13,7 +13,7 @@ use super::path::as_cluster_version;
 use super::release::{OperatorAnswer, ReleaseChange};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict};
-use crate::hosted::pools::observation::{GET_POOL, READ_POOL};
+use crate::hosted::pools::observation::{GET_POOL, NodePoolObservation, READ_POOL};
 use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, PATCH_HOSTED};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::wait::poll;
@@ -252,6 +252,33 @@ pub enum ReleaseWithdrawal {
     TooLate,
 }
 
+impl WithdrawHostedRelease {
+    /// A pool's status is written after its machines were told, so the precondition can miss that.
+    async fn confirm(
+        cx: &ActivityContext<Cluster>,
+        change: &ReleaseChange,
+        management: &Cluster,
+    ) -> Result<ReleaseWithdrawal, ActivityError> {
+        let Some(pool) = &change.pool else {
+            return Ok(ReleaseWithdrawal::Withdrawn);
+        };
+        let version = change.to.version.to_string();
+        let read = || NodePoolObservation::read(&change.cluster, management, pool);
+        let had_started = read().await?.has_started(&version);
+        cx.sleep(BETWEEN_READS).await;
+        let seen = read().await?;
+        let has_machine = seen.machines.iter().any(|one| one.spec.version == version);
+        if had_started || has_machine || seen.has_started(&version) {
+            let message = format!(
+                "the operator accepted {version} for node pool {pool} just as it was withdrawn, so \
+                 a node may roll forward and back; let the pool settle, then plan again"
+            );
+            return Err(ActivityError::permanent("withdrawn-late", message));
+        }
+        Ok(ReleaseWithdrawal::Withdrawn)
+    }
+}
+
 impl Activity for WithdrawHostedRelease {
     const NAME: ActivityName = ActivityName::new("withdraw-hosted-release");
     const EFFECT: Effect = Effect::Guarded;
@@ -299,7 +326,7 @@ impl Activity for WithdrawHostedRelease {
                     );
                     let patch = ReleaseChange::patch(&change.from, unchanged);
                     change.send(&management, &patch).await?;
-                    return Ok(ReleaseWithdrawal::Withdrawn);
+                    return Self::confirm(&cx, change, &management).await;
                 }
             }
         }

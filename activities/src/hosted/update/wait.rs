@@ -83,19 +83,21 @@ impl AwaitHostedControlPlane {
     }
 
     /// The components that have not started to roll. Once the update is complete, a workload with
-    /// another release is one that this release no longer manages.
+    /// another release is one that this release no longer manages. Without nodes, the network
+    /// operator does not update its own workloads.
     fn outdated(&self, state: &HostedState, is_complete: bool) -> Vec<Reason> {
         let version = self.release.version.to_string();
         let what = format!("has not started on {version}");
         let workloads = state.workloads.iter().filter(|one| {
             one.wanted > 0
-                && (!is_complete || one.name == API_SERVER)
+                && (!is_complete && state.has_nodes() || one.name == API_SERVER)
                 && one
                     .annotation(RELEASE_IMAGE)
                     .is_some_and(|image| image != self.release.image)
         });
         let components = state.components.iter();
-        let components = components.filter(|one| one.status.version != version);
+        let components =
+            components.filter(|one| one.status.version != version && state.can_roll(one.name()));
         workloads
             .map(|one| state.about_workload(one, &what))
             .chain(components.map(|one| state.about_component(one.name(), &what)))

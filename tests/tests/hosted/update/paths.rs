@@ -1,0 +1,131 @@
+//! Which releases and pools a hosted update chooses, and what it refuses to start with.
+
+use serde_json::{Value, json};
+use windlass_activities::hosted::readiness::CertificateValidity;
+use windlass_sim::ClusterShape;
+use windlass_sim::hosted::shape::{managed, target};
+
+use super::support::{HostedTrial, MINUTE, assert_has, hosted, only};
+use super::{PATCH, UPDATE, input};
+
+async fn blockers(trial: &HostedTrial, input: &Value) -> String {
+    trial.cluster.blockers(input).await.unwrap().join("\n")
+}
+
+#[tokio::test(start_paused = true)]
+async fn impossible_targets_are_refused_with_the_reason() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    for (to, words) in [
+        ("4.15", "can't be downgraded"),
+        ("4.16.18", "can't be downgraded"),
+        ("4.16.21", "there is nothing to do"),
+        ("4.16.99", "no update path from 4.16.21 to 4.16.99"),
+        ("4.17.7", "no update path from 4.16.21 to 4.17.7"),
+        ("4.17.10", "--accept-risk MonitoringConfigReset"),
+    ] {
+        assert_has(&blockers(&trial, &input("shop", to)).await, &[words]);
+    }
+    let mut misspelled = input("shop", "4.17");
+    misspelled["accepted_risks"] = json!(["MonitoringReset"]);
+    assert_has(
+        &blockers(&trial, &misspelled).await,
+        &["no update has a risk \"MonitoringReset\""],
+    );
+    let mut unknown = input("shop", PATCH);
+    unknown["pools"] = json!({"only": ["web-a"]});
+    let error = trial.cluster.plan(&unknown).await.unwrap_err().to_string();
+    assert_has(&error, &["has no node pool web-a", "shop-a,shop-b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_operator_and_the_skew_limit_the_target() {
+    let cases: [(fn(&mut ClusterShape), &str); 2] = [
+        (
+            |shape| managed(shape).newest_supported = Some(17),
+            "does not support 4.18.5",
+        ),
+        (
+            |shape| target(shape, "shop").pools[1].version = Some("4.15.30".to_owned()),
+            "shop-b at 4.15.30 would be 3 minor releases behind 4.18.5",
+        ),
+    ];
+    for (change, words) in cases {
+        let mut shape = only("shop");
+        change(&mut shape);
+        let trial = HostedTrial::new(UPDATE, shape).await;
+        assert_has(&trial.refused(&input("shop", "4.18")).await, &[words]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leftovers_block_with_the_command_that_removes_them() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    let input = input("shop", PATCH);
+    let other = hosted(&trial.cluster).image("4.16.23").unwrap();
+    trial.edit_shop(|shop| shop["spec"]["pausedUntil"] = json!("true"));
+    trial.edit_shop(|shop| shop["spec"]["release"]["image"] = json!(other));
+    trial.edit_shop(|shop| shop["spec"]["controlPlaneRelease"] = json!({"image": other}));
+    trial.cluster.sim.clock().sleep(MINUTE).await;
+    let words = [
+        "clusters/shop is paused: oc -n clusters patch hostedcluster shop",
+        "was requested earlier, and starts by itself",
+    ];
+    assert_has(&blockers(&trial, &input).await, &words);
+    assert_has(
+        &blockers(&trial, &input).await,
+        &["spec.controlPlaneRelease holds"],
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_stops_if_the_releases_differ_from_the_plan() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    let mut input = input("shop", "4.16");
+    input["terms"]["planned"] = json!({"the list of releases": "[4.16.23 (image)]"});
+    trial.start(&input, &[]).await;
+    let image = hosted(&trial.cluster).image(PATCH).unwrap();
+    assert_has(
+        &trial.failed(),
+        &[&image, "but the plan has [4.16.23 (image)]"],
+    );
+    assert_eq!(trial.writes(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saved_graph_serves_a_cluster_without_a_channel() {
+    let mut shape = only("shop");
+    target(&mut shape, "shop").channel = Some(String::new());
+    let trial = HostedTrial::new(UPDATE, shape).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        &file,
+        trial.cluster.sim.update_document("stable-4.17").to_string(),
+    )
+    .unwrap();
+    let mut input = input("shop", "4.17");
+    input["graphs"] = json!([file.path()]);
+    input["pools"] = json!({"only": ["shop-a"]});
+    trial.start(&input, &["pool-shop-a"]).await;
+    trial.assert_updated("shop", &["4.17.11"], &["shop-a"]);
+    assert!(!trial.writes().concat().contains("channel"));
+}
+
+#[test]
+fn the_validity_of_a_certificate_is_read_in_both_time_formats() {
+    let mut params = rcgen::CertificateParams::new(["api.example.com".to_owned()]).unwrap();
+    params.not_before = rcgen::date_time_ymd(2026, 2, 3);
+    params.not_after = rcgen::date_time_ymd(2051, 4, 5);
+    let pem = params
+        .self_signed(&rcgen::KeyPair::generate().unwrap())
+        .unwrap()
+        .pem();
+    let validity = CertificateValidity::of_pem(&pem).unwrap();
+    let days = [validity.not_before, validity.not_after]
+        .map(|at| at.to_datetime().date_naive().to_string());
+    assert_eq!(days, ["2026-02-03", "2051-04-05"]);
+    let cut = format!(
+        "{}\n-----END CERTIFICATE-----",
+        pem.lines().take(3).collect::<Vec<_>>().join("\n")
+    );
+    assert_eq!(CertificateValidity::of_pem(&cut), None);
+}

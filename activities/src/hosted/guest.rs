@@ -88,7 +88,12 @@ impl GuestObjects {
         let api = management.hosted_api(hosted).await?;
         let nodes = api.list(&Query::default()).await?;
         let mut operators: Vec<ClusterOperator> = api.list(&Query::default()).await?;
-        operators.retain(ClusterOperator::is_of_release);
+        // The control plane reports for its own components, under operators without an owner.
+        let history = &hosted.status.version.history;
+        operators.retain(|operator| {
+            let version = operator.rolled_out();
+            operator.is_of_release() || history.iter().any(|entry| version == Some(&entry.version))
+        });
         Ok(Self {
             name: hosted.hosted_name(),
             api,

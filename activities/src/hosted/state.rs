@@ -1,13 +1,14 @@
 //! One reading of a hosted cluster and its control plane, and why they are not at rest.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{
     ControlPlaneComponent, HostedCluster, HostedControlPlane, NodePool,
 };
 use windlass_cluster::views::{
-    Condition, Conditions as _, Deployment, Pod, StatefulSet, Status, View as _,
+    Condition, Conditions as _, Deployment, Pod, StatefulSet, Status, View as _, timestamp,
 };
 use windlass_engine::{ActivityError, Timestamp};
 
@@ -22,6 +23,9 @@ use crate::rbac::{Permission, within};
 pub(crate) const RELEASE_IMAGE: &str = "hypershift.openshift.io/release-image";
 pub(crate) const RESTART_DATE: &str = "hypershift.openshift.io/restart-date";
 pub(crate) const API_SERVER: &str = "kube-apiserver";
+
+/// A new pod can't be scheduled until its predecessor has left the node.
+const USUAL_PENDING: Duration = Duration::from_secs(3 * 60);
 
 /// For a state without the hosted API.
 pub(crate) const READ_PLANE: &[Permission] = &[
@@ -284,7 +288,9 @@ impl HostedState {
         if !self.workloads.iter().any(is_owner) {
             return None;
         }
+        let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
         let what = unschedulable(pod)
+            .filter(|_| created.is_none_or(|created| self.now.since(created) >= USUAL_PENDING))
             .map(|why| format!("can't be scheduled: {why}"))
             .or_else(|| {
                 pod.status.containers.iter().find_map(|container| {

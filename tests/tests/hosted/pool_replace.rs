@@ -100,8 +100,8 @@ fn it_survives_the_loss_of_every_reply() {
 async fn each_platform_gets_its_new_pool_and_the_others_stay_untouched() {
     for (cluster, path, value) in [
         ("shop", "management.upgradeType", "Replace"),
-        ("lab", "platform.kubevirt.compute.memory", "16Gi"),
-        ("web", "platform.aws.instanceType", "m6i.2xlarge"),
+        ("lab", "platform.kubevirt.compute.memory", "48Gi"),
+        ("web", "platform.aws.instanceType", "m7i.4xlarge"),
     ] {
         let shape = HostedShape {
             pace: 0.2,

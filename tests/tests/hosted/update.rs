@@ -15,7 +15,9 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::hosted::{HostedShape, NodePoolShape, SimUpgradeType};
 use windlass_sim::shape::AdminGate;
-use windlass_sim::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS};
+use windlass_sim::store::resources::{
+    CAPI_MACHINES, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS,
+};
 use windlass_sim::{ClusterShape, FaultScript};
 use windlass_tests::{
     Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
@@ -47,7 +49,7 @@ fn proof() -> Proof {
     }
     Proof {
         workflow: UPDATE,
-        input: input("shop", "4.17"),
+        input: input("shop", "4.17.11"),
         approvals: names(&["ack-hop-1", "pool-shop-a", "pool-shop-b"]),
         shape,
         hooks: Hooks {
@@ -136,6 +138,7 @@ async fn each_platform_goes_through_two_minors_and_rolls_each_node_once() {
             trial.cluster.approve(&gate).await.unwrap();
         }
         trial.assert_updated(cluster, &TWO_MINORS, pools);
+        assert!(!trial.completed().contains(" 0 operators"));
         super::roles::assert_within_roles(&trial.cluster, UPDATE, cluster);
         assert_eq!(hosted(&trial.cluster).rolls(cluster).len(), nodes);
     }
@@ -164,8 +167,13 @@ async fn on_delete_machines_go_one_at_a_time() {
     let trial = HostedTrial::new(UPDATE, shape).await;
     let fewest = async {
         let mut fewest = 3;
-        for _ in 0..3 * 360 {
-            fewest = fewest.min(hosted(&trial.cluster).instances("web").len());
+        for _ in 0..360 {
+            let mut machines = trial.cluster.sim.store().list(&CAPI_MACHINES);
+            machines.retain(|machine| {
+                machine["status"]["phase"] == "Running"
+                    && machine["metadata"]["deletionTimestamp"].is_null()
+            });
+            fewest = fewest.min(machines.len());
             trial.cluster.sim.clock().sleep(MINUTE / 6).await;
         }
         fewest
@@ -184,7 +192,9 @@ async fn on_delete_machines_go_one_at_a_time() {
 #[tokio::test(start_paused = true)]
 async fn a_later_run_continues_with_the_pools_that_are_left() {
     let trial = HostedTrial::new(UPDATE, only("shop")).await;
-    trial.start(&input("shop", "4.17"), &["pool-shop-b"]).await;
+    trial
+        .start(&input("shop", "4.17.11"), &["pool-shop-b"])
+        .await;
     trial.reject("pool-shop-a").await;
     assert_has(
         &trial.failed(),
@@ -225,7 +235,7 @@ async fn a_later_run_takes_over_what_was_accepted_before_a_cancel() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_written_outside_a_window_and_pools_soak() {
     let trial = HostedTrial::new(UPDATE, only("shop")).await;
-    let mut input = input("shop", "4.17");
+    let mut input = input("shop", "4.17.11");
     let slot = json!({"days": ["mon"], "from": "08:00", "until": "12:00"});
     input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
     input["soak_seconds"] = json!(3600);

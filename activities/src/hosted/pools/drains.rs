@@ -55,7 +55,12 @@ pub(crate) async fn explain_drain(
             return guest.about_node(node, what).since(since);
         }
     };
-    let drain = blocked(&name, &pods, &budgets);
+    let mut drain = blocked(&name, &pods, &budgets);
+    // A pod that is terminating has passed its PDB.
+    for held in &mut drain.held {
+        held.pods.retain(|pod| !drain.terminating.contains(pod));
+    }
+    drain.held.retain(|held| !held.pods.is_empty());
     let holds_for_ever = |budget: &Budget| {
         let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
         budget.blocks_indefinitely()

@@ -154,6 +154,9 @@ impl AwaitNodePool {
         } else if seen.pool.status.version != version {
             let progress = seen.pool.condition("UpdatingVersion");
             let progress = progress.map_or("it has not started", |one| one.explanation());
+            let progress = progress
+                .find("Total Nodes")
+                .map_or(progress, |at| &progress[at..]);
             reasons.push(about(format!("is not at {version} yet: {progress}")));
         }
         if let Some(config) = seen.pool.holds("UpdatingConfig") {

@@ -36,7 +36,7 @@ fn assert_withdrawn(trial: &HostedTrial) {
 #[tokio::test(start_paused = true)]
 async fn f71_a_cluster_that_objects_is_not_asked_until_it_agrees() {
     let trial = trial(71).await;
-    let input = control_plane_only("4.17");
+    let input = control_plane_only("4.17.11");
     let words = "does not accept a new minor release";
     assert_has(&trial.refused(&input).await, &[words, "deprecated field"]);
     let trial = trial.next(UPDATE);
@@ -76,7 +76,7 @@ async fn f71_a_refused_update_does_not_start_after_a_cancel() {
 #[tokio::test(start_paused = true)]
 async fn f72_green_conditions_do_not_end_the_wait() {
     let trial = trial(72).await;
-    trial.start(&input("shop", "4.17"), &[]).await;
+    trial.start(&input("shop", "4.17.11"), &[]).await;
     trial.at_gate("pool-shop-b");
     let shop = &trial.cluster.sim.store().list(&HOSTEDCLUSTERS)[0];
     let head = &shop["status"]["version"]["history"][0];
@@ -228,13 +228,9 @@ async fn f79_a_changed_configuration_is_named_and_awaited() {
     let proxy =
         |port: u16| json!({"proxy": {"httpsProxy": format!("http://proxy.example.com:{port}")}});
     let change = async || trial.edit_shop(|shop| shop["spec"]["configuration"] = proxy(8080));
-    let later = input("shop", "4.17");
+    let later = input("shop", "4.17.11");
     trial
-        .start_until(
-            (&later, &SHOP_GATES),
-            "is being updated and rebooted",
-            change,
-        )
+        .start_until((&later, &SHOP_GATES), "is being drained", change)
         .await;
     trial.completed();
     assert_has(
@@ -264,7 +260,7 @@ async fn f80_without_nodes_the_management_side_is_enough() {
     let error = trial.refused(&input("shop", "4.18")).await;
     assert_has(&error, &["without nodes the first update never completes"]);
     let trial = trial.next(UPDATE);
-    trial.start(&input("shop", "4.17"), &[]).await;
+    trial.start(&input("shop", "4.17.11"), &[]).await;
     assert_has(
         &trial.completed(),
         &["the history stays Partial until clusters/shop has nodes"],

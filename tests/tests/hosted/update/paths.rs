@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 use windlass_activities::hosted::readiness::CertificateValidity;
-use windlass_sim::ClusterShape;
 use windlass_sim::hosted::shape::{managed, target};
+use windlass_sim::store::resources::NODEPOOLS;
 
-use super::support::{HostedTrial, MINUTE, assert_has, hosted, only};
+use super::support::{HostedTrial, MINUTE, assert_has, hosted, only, staged};
 use super::{PATCH, UPDATE, input};
 
 async fn blockers(trial: &HostedTrial, input: &Value) -> String {
@@ -25,7 +25,7 @@ async fn impossible_targets_are_refused_with_the_reason() {
     ] {
         assert_has(&blockers(&trial, &input("shop", to)).await, &[words]);
     }
-    let mut misspelled = input("shop", "4.17");
+    let mut misspelled = input("shop", "4.17.11");
     misspelled["accepted_risks"] = json!(["MonitoringReset"]);
     assert_has(
         &blockers(&trial, &misspelled).await,
@@ -39,22 +39,20 @@ async fn impossible_targets_are_refused_with_the_reason() {
 
 #[tokio::test(start_paused = true)]
 async fn the_operator_and_the_skew_limit_the_target() {
-    let cases: [(fn(&mut ClusterShape), &str); 2] = [
-        (
-            |shape| managed(shape).newest_supported = Some(17),
-            "does not support 4.18.5",
-        ),
-        (
-            |shape| target(shape, "shop").pools[1].version = Some("4.15.30".to_owned()),
-            "shop-b at 4.15.30 would be 3 minor releases behind 4.18.5",
-        ),
+    // A stopped operator leaves the pool's status as it is set here.
+    let mut shape = staged(96);
+    managed(&mut shape).newest_supported = Some(17);
+    let trial = HostedTrial::new(UPDATE, shape).await;
+    let age = |pool: &mut Value| pool["status"]["version"] = json!("4.15.30");
+    let store = trial.cluster.sim.store();
+    store
+        .modify(&NODEPOOLS, Some("clusters"), "shop-b", age)
+        .unwrap();
+    let words = [
+        "does not support 4.18.5",
+        "shop-b at 4.15.30 would be 3 minor releases behind 4.18.5",
     ];
-    for (change, words) in cases {
-        let mut shape = only("shop");
-        change(&mut shape);
-        let trial = HostedTrial::new(UPDATE, shape).await;
-        assert_has(&trial.refused(&input("shop", "4.18")).await, &[words]);
-    }
+    assert_has(&trial.refused(&input("shop", "4.18")).await, &words);
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,7 +100,7 @@ async fn a_saved_graph_serves_a_cluster_without_a_channel() {
         trial.cluster.sim.update_document("stable-4.17").to_string(),
     )
     .unwrap();
-    let mut input = input("shop", "4.17");
+    let mut input = input("shop", "4.17.11");
     input["graphs"] = json!([file.path()]);
     input["pools"] = json!({"only": ["shop-a"]});
     trial.start(&input, &["pool-shop-a"]).await;

@@ -1,13 +1,19 @@
 //! The hosted clusters on a management cluster: its update is a maintenance of each of them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Pod, Status, View as _};
+use windlass_engine::Timestamp;
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::hosted::tenants::{CONTROL_PLANE_POD, etcd_pods, etcd_shortage};
+use crate::update::estimate::span;
 use crate::update::release::Minor;
+
+/// An older update has stalled. That of a hosted cluster without nodes never completes.
+const LONGEST_UPDATE: Duration = Duration::from_secs(6 * 3600);
 
 /// The newest management cluster that each release of the multicluster engine supports.
 const ENGINE_LIMITS: [(&str, Minor); 6] = [
@@ -39,7 +45,10 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> Check {
         found.block(single_replica(hosted, facts).map(of_it));
         found.block(etcd_shortage(hosted, &facts.pods).map(of_it));
         found.block(shared_node(&members).map(of_it));
-        found.block(updating(hosted).map(of_it));
+        match updating(hosted, facts.now) {
+            Some((what, age)) if age < LONGEST_UPDATE => found.block([of_it(what)]),
+            stalled => found.warn(stalled.map(|(what, _)| of_it(what))),
+        }
         found.warn(shared_wave(&members, facts).map(of_it));
         found.warn(unmovable(hosted).map(of_it));
     }
@@ -104,12 +113,16 @@ fn shared_wave(members: &[&Pod], facts: &Facts) -> Option<String> {
     })
 }
 
-/// A first installation is `Partial` too, and stays so while the cluster has no nodes.
-fn updating(hosted: &HostedCluster) -> Option<String> {
-    let [head, _, ..] = &hosted.status.version.history[..] else {
-        return None;
-    };
-    (head.state == HistoryState::Partial).then(|| format!("is being updated to {}", head.version))
+/// An unfinished update, and its age.
+fn updating(hosted: &HostedCluster, now: Timestamp) -> Option<(String, Duration)> {
+    let head = hosted.status.version.history.first()?;
+    let age = now.since(head.started_time?.into());
+    let what = format!(
+        "is being updated to {}, for {}",
+        head.version,
+        span(age.as_secs())
+    );
+    (head.state == HistoryState::Partial).then_some((what, age))
 }
 
 fn unmovable(hosted: &HostedCluster) -> Option<String> {

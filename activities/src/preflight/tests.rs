@@ -10,6 +10,7 @@ mod catalogue;
 mod catalogue_rest;
 mod objections;
 mod reading;
+mod tenants;
 
 fn facts() -> Facts {
     let snapshot = healthy();

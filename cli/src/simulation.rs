@@ -46,7 +46,7 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<CniPlugin>,
     /// What else the cluster has: windows, image-mode, virtual-machines, databases,
-    /// node-health-checks, aro, multi-arch
+    /// node-health-checks, aro, multi-arch, hosted, second-management
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster
@@ -189,6 +189,7 @@ fn faults_help() -> String {
         ),
         ("Network migrations", hazards::NETWORK.iter().collect()),
         ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
+        ("Hosted control planes", hazards::of_hosted_clusters()),
     ];
     for (title, hazards) in groups {
         text.push('\n');

@@ -34,7 +34,7 @@ pub(crate) struct ShapeArgs {
     nodes: Option<String>,
     /// Worker pools and their nodes, for instance worker=4,infra=2
     #[arg(long, value_name = "NAME=COUNT,…", global = true, help_heading = CLUSTER)]
-    pools: Option<String>,
+    pub(crate) pools: Option<String>,
     /// The installed release
     #[arg(long, value_name = "VERSION", global = true, help_heading = CLUSTER)]
     version: Option<String>,

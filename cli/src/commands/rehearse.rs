@@ -49,6 +49,10 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
         tokio::time::pause();
     }
     let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
+    // That workflow has a --pools of its own, and clap hands the value to both.
+    if args.workflow.name() == windlass_workflows::HOSTED_UPDATE {
+        args.shape.pools = None;
+    }
     let planned = args.shape.plan(|shape| args.workflow.suit(shape))?;
     planned.print_notes(&app.ui);
     args.workflow.for_cluster_at(&planned.shape.version);

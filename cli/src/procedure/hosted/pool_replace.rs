@@ -111,7 +111,7 @@ impl HostedArgs for HostedPoolReplaceArgs {
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("web");
-        self.pool.get_or_insert_with(|| "web-b".to_owned());
+        self.pool.get_or_insert_with(|| "web-a".to_owned());
         if self.changes().0.is_empty() {
             self.upgrade_type = Some("InPlace".to_owned());
         }

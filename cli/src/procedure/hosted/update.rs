@@ -20,9 +20,9 @@ pub(crate) struct HostedUpdateArgs {
     /// Target release: 4.18 for the newest that is recommended, or 4.18.9
     #[arg(long, value_name = "RELEASE", value_parser = |text: &str| HostedTarget::try_from(text.to_owned()))]
     to: Option<HostedTarget>,
-    /// The node pools to update: all (smallest first), none, or names in this order
-    #[arg(long, value_name = "all|none|POOL,…", default_value = "all")]
-    pools: Vec<String>,
+    /// The node pools to update: all (smallest first), none, or names in this order [default: all]
+    #[arg(long, value_name = "all|none|POOL,…")]
+    pools: Option<String>,
     /// The update channel [default: the cluster's, or its counterpart for the target]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -57,7 +57,8 @@ pub(crate) struct HostedUpdateArgs {
 
 impl HostedUpdateArgs {
     fn pools(&self) -> Result<PoolChoice, Failure> {
-        let names = listed(&self.pools);
+        let typed = self.pools.clone().unwrap_or_else(|| "all".to_owned());
+        let names = listed(std::slice::from_ref(&typed));
         let is_odd = |(index, name): (usize, &String)| {
             matches!(name.as_str(), "all" | "none") || names[..index].contains(name)
         };
@@ -65,7 +66,7 @@ impl HostedUpdateArgs {
             [only] if only == "all" => Ok(PoolChoice::All),
             [only] if only == "none" => Ok(PoolChoice::Only(Vec::new())),
             _ if names.is_empty() || names.iter().enumerate().any(is_odd) => Err(Failure::usage(
-                format!("{:?} is not a choice of node pools", self.pools.join(",")),
+                format!("{typed:?} is not a choice of node pools"),
                 "write all, none, or each name once, as in: --pools canary,workers",
             )),
             _ => Ok(PoolChoice::Only(names)),

@@ -6,7 +6,7 @@ use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::pools::observation::{paused_pool, pool_changes};
-use super::state::{HostedState, about_hosted, state_permissions};
+use super::state::{HostedObservation, about_hosted, state_permissions};
 use super::target::HostedRef;
 use super::wait::poll;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -30,7 +30,7 @@ pub struct AwaitHostedHealthy {
 }
 
 /// Why the HyperShift operator would refuse a new minor release. It takes Unknown for False.
-pub(crate) fn not_upgradeable(state: &HostedState) -> Option<Reason> {
+pub(crate) fn not_upgradeable(state: &HostedObservation) -> Option<Reason> {
     let condition = state
         .hosted
         .condition("ClusterVersionUpgradeable")
@@ -48,7 +48,7 @@ pub(crate) fn not_upgradeable(state: &HostedState) -> Option<Reason> {
 
 impl AwaitHostedHealthy {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let state = HostedState::read(&self.cluster, world, self.with_api).await?;
+        let state = HostedObservation::read(&self.cluster, world, self.with_api).await?;
         let mut reasons = state.plane_troubles();
         reasons.extend(not_upgradeable(&state).filter(|_| self.before_minor));
         for pool in &state.pools {

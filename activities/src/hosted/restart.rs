@@ -11,7 +11,8 @@ use windlass_engine::{
 
 use super::rbac::{GET_HOSTED, PATCH_HOSTED};
 use super::state::{
-    API_SERVER, HostedState, PlaneRollout, READ_PLANE, RESTART_DATE, about_hosted, add_new_subjects,
+    API_SERVER, HostedObservation, PlaneRollout, READ_PLANE, RESTART_DATE, about_hosted,
+    add_new_subjects,
 };
 use super::target::HostedRef;
 use super::wait::poll;
@@ -173,12 +174,12 @@ pub struct AwaitRestart {
 
 impl AwaitRestart {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let state = HostedState::read(&self.cluster, world, false).await?;
+        let state = HostedObservation::read(&self.cluster, world, false).await?;
         Ok(restarted(&state))
     }
 }
 
-fn restarted(state: &HostedState) -> Verdict {
+fn restarted(state: &HostedObservation) -> Verdict {
     let Some(wanted) = state.hosted.annotation(RESTART_DATE) else {
         return Verdict::Failed {
             code: "restart-removed",

@@ -42,7 +42,7 @@ pub(crate) fn state_permissions() -> Vec<Permission> {
     [READ_PLANE, &[HOSTED_API]].concat()
 }
 
-pub(crate) struct HostedState {
+pub(crate) struct HostedObservation {
     pub(crate) cluster: HostedRef,
     pub(crate) now: Timestamp,
     pub(crate) hosted: HostedCluster,
@@ -172,7 +172,7 @@ pub(crate) fn condition_text(condition: &Condition) -> String {
     )
 }
 
-impl HostedState {
+impl HostedObservation {
     pub(crate) async fn read(
         cluster: &HostedRef,
         world: &Cluster,

@@ -28,7 +28,7 @@ enum HostedChange {
     Request(Box<ReleaseChange>),
 }
 
-pub(super) struct HostedChanges<'a> {
+pub(super) struct HostedReverts<'a> {
     ctx: &'a WorkflowContext,
     cluster: HostedRef,
     pending: Vec<HostedChange>,
@@ -36,7 +36,7 @@ pub(super) struct HostedChanges<'a> {
     pub(super) rolling: Option<String>,
 }
 
-impl<'a> HostedChanges<'a> {
+impl<'a> HostedReverts<'a> {
     pub(super) fn new(ctx: &'a WorkflowContext, cluster: HostedRef) -> Self {
         Self {
             ctx,
@@ -76,8 +76,8 @@ impl<'a> HostedChanges<'a> {
                 "node {node} of {cluster} is cordoned. To revert: {inside} adm uncordon {node}"
             ),
             HostedChange::Request(release) => format!(
-                "{} of {cluster} is asked for {}, which may start at any time. To withdraw it by \
-                 hand, only if it was not accepted: {}",
+                "{} of {cluster} is asked for {}, unless the operator refuses. To withdraw a \
+                 request that was not accepted, and may start at any time: {}",
                 release.subject(),
                 release.to.version,
                 release.withdraw_command()

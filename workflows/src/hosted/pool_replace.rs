@@ -16,7 +16,7 @@ use windlass_activities::update::canary::{CordonNode, UncordonNode};
 use windlass_cluster::{HostedName, NodeName};
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::changes::HostedChanges;
+use super::changes::HostedReverts;
 use super::steps::{CHECKS_LIMIT, await_healthy, await_pool, p90, wait_limit};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
@@ -70,7 +70,7 @@ struct PoolReplacement<'a> {
     input: &'a HostedPoolReplace,
     cluster: HostedRef,
     found: ReplacementFindings,
-    changes: HostedChanges<'a>,
+    changes: HostedReverts<'a>,
     /// Whether both pools may exist.
     is_unfinished: bool,
 }
@@ -96,7 +96,7 @@ async fn hosted_pool_replace(
     let mut run = PoolReplacement {
         ctx: &ctx,
         input: &input,
-        changes: HostedChanges::new(&ctx, cluster.clone()),
+        changes: HostedReverts::new(&ctx, cluster.clone()),
         cluster,
         found,
         is_unfinished: false,

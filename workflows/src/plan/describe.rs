@@ -379,7 +379,13 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
             | DryRunStep::Sleep
             | DryRunStep::GiveBack { .. } => None,
         });
-    held.collect()
+    let mut held: Vec<String> = held.collect();
+    // A hosted update pauses the same health checks for each disruptive step.
+    if sources.draft.findings.is_some() {
+        let mut seen = std::collections::BTreeSet::new();
+        held.retain(|text| seen.insert(text.clone()));
+    }
+    held
 }
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.

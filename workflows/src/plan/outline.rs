@@ -4,8 +4,13 @@
 //! change.
 
 use serde::Serialize;
+use windlass_activities::hosted::guest::InHosted;
+use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
+use windlass_activities::hosted::remediation::SetPoolHealthCheck;
+use windlass_activities::hosted::update::AwaitHostedControlPlane;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::node_health::ResumeNodeHealthCheck;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::Release;
@@ -349,7 +354,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
             step.gate
                 .as_ref()
                 .is_some_and(|gate| gate.starts_with("layered-"))
-                || asked.is_some_and(is::<AwaitWaveHealthy>)
+                || asked.is_some_and(|asked| is::<AwaitWaveHealthy>(asked) || resumes_hosted(asked))
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
@@ -362,12 +367,24 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     parts
 }
 
+fn resumes_hosted(asked: &ActivityRequest) -> bool {
+    is::<InHosted<ResumeNodeHealthCheck>>(asked)
+        || is::<SetPoolHealthCheck>(asked)
+            && asked
+                .input
+                .to()
+                .is_ok_and(|set: SetPoolHealthCheck| !set.paused)
+}
+
 /// The group that this step ends.
 fn ended_by(asked: &ActivityRequest) -> Option<String> {
-    if is::<AwaitControlPlane>(asked) {
+    if is::<AwaitControlPlane>(asked) || is::<AwaitHostedControlPlane>(asked) {
         Some(format!("control plane to {}", updated_to(asked)?))
     } else if is::<AwaitPool>(asked) {
         Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool))
+    } else if is::<AwaitNodePool>(asked) {
+        let wait: AwaitNodePool = asked.input.to().ok()?;
+        matches!(wait.goal, NodePoolGoal::Updated(_)).then(|| format!("node pool {}", wait.pool))
     } else {
         None
     }

@@ -10,7 +10,9 @@ use crate::condition::Reason;
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::guest::GuestState;
 use crate::hosted::remediation::CAPI_PAUSED;
-use crate::hosted::state::{API_SERVER, HostedState, condition_text, is_paused, unpause_command};
+use crate::hosted::state::{
+    API_SERVER, HostedObservation, condition_text, is_paused, unpause_command,
+};
 use crate::preflight::{Check, CheckFindings, OptionalRead};
 use crate::text::plural::count;
 
@@ -33,7 +35,7 @@ pub(crate) fn lines(reasons: impl IntoIterator<Item = Reason>) -> Vec<String> {
 }
 
 /// `without` says what the run can't do without the hosted API.
-pub(crate) fn access(state: &HostedState, without: &str) -> Check {
+pub(crate) fn access(state: &HostedObservation, without: &str) -> Check {
     let mut found = CheckFindings::default();
     found.block(lines(state.guest.outage()));
     if let GuestState::Up(guest) = &state.guest {
@@ -51,7 +53,7 @@ pub(crate) fn access(state: &HostedState, without: &str) -> Check {
 
 /// Problems block only if `is_strict`: a restart is often the cure, and an update that is under way
 /// causes them.
-pub(crate) fn health(state: &HostedState, is_strict: bool, more: Option<Reason>) -> Check {
+pub(crate) fn health(state: &HostedObservation, is_strict: bool, more: Option<Reason>) -> Check {
     let mut found = CheckFindings::default();
     let (passing, lasting): (Vec<Reason>, Vec<Reason>) = state
         .guest_troubles()
@@ -167,7 +169,7 @@ fn pauses(facts: &PlaneFacts) -> Vec<String> {
     lines
 }
 
-pub(crate) fn replicas(state: &HostedState) -> Check {
+pub(crate) fn replicas(state: &HostedObservation) -> Check {
     let mut found = CheckFindings::default();
     if state.hosted.is_single_replica() {
         found.warn([

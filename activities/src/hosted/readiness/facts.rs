@@ -19,7 +19,7 @@ use crate::hosted::pools::drains::DrainForecast;
 use crate::hosted::pools::observation::{LIST_AGENTS, LIST_MACHINES, read_agents, read_machines};
 use crate::hosted::rbac::{CAPI, CONTROL_PLANE, HOSTED_API};
 use crate::hosted::remediation::{LIST_CHECKS, node_health_checks};
-use crate::hosted::state::{HostedState, READ_PLANE};
+use crate::hosted::state::{HostedObservation, READ_PLANE};
 use crate::hosted::target::HostedRef;
 use crate::preflight::OptionalRead;
 use crate::rbac::{Permission, on, within};
@@ -33,7 +33,7 @@ const SECOND_TRY: Duration = Duration::from_secs(5);
 
 /// What concerns the control plane.
 pub(crate) struct PlaneFacts {
-    pub(crate) state: HostedState,
+    pub(crate) state: HostedObservation,
     pub(crate) pods: Vec<Pod>,
     pub(crate) capi: Option<CapiCluster>,
     pub(crate) operator: OptionalRead<Deployment>,
@@ -63,7 +63,7 @@ impl PlaneFacts {
         with_api: bool,
     ) -> Result<Self, ActivityError> {
         let management = cluster.management(cx.world()).await?;
-        let mut state = HostedState::read(cluster, cx.world(), with_api).await?;
+        let mut state = HostedObservation::read(cluster, cx.world(), with_api).await?;
         if state.guest.outage().is_some() {
             cx.progress("trying the hosted API again");
             cx.sleep(SECOND_TRY).await;
@@ -115,7 +115,7 @@ async fn certificate(
 /// Components with one or two replicas start a new pod before they stop an old one.
 async fn cramped(
     management: &Cluster,
-    state: &HostedState,
+    state: &HostedObservation,
     pods: &[Pod],
 ) -> Result<Vec<String>, CallError> {
     let surging = state.workloads.iter().filter(|one| one.wanted < 3);
@@ -166,7 +166,10 @@ impl MachineFacts {
     pub(crate) const PERMISSIONS: &[Permission] =
         &[HOSTED_API, LIST_MACHINES, LIST_CHECKS, LIST_AGENTS];
 
-    pub(crate) async fn read(world: &Cluster, state: &HostedState) -> Result<Self, ActivityError> {
+    pub(crate) async fn read(
+        world: &Cluster,
+        state: &HostedObservation,
+    ) -> Result<Self, ActivityError> {
         let cluster = &state.cluster;
         let management = cluster.management(world).await?;
         let mut facts = Self {

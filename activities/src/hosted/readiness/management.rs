@@ -5,7 +5,7 @@ use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::state::{HostedState, condition_text, unschedulable};
+use crate::hosted::state::{HostedObservation, condition_text, unschedulable};
 use crate::preflight::{Check, CheckFindings, OptionalRead};
 use crate::text::list;
 use crate::update::release::{Minor, Release};
@@ -129,7 +129,7 @@ pub(crate) fn room(facts: &PlaneFacts) -> Check {
     HostedCheck::MANAGEMENT_ROOM.judge(found, "add a node to the management cluster")
 }
 
-pub(crate) fn images(state: &HostedState, releases: &[Release]) -> Check {
+pub(crate) fn images(state: &HostedObservation, releases: &[Release]) -> Check {
     let spec = &state.hosted.spec;
     let mut found = CheckFindings::default();
     let invalid = state.hosted.condition("ValidReleaseImage");

@@ -11,12 +11,12 @@ use crate::hosted::pools::observation::{
     failed_validation, free_agents, pool_changes, selector_text,
 };
 use crate::hosted::remediation::CAPI_PAUSED;
-use crate::hosted::state::{HostedState, condition_text};
+use crate::hosted::state::{HostedObservation, condition_text};
 use crate::preflight::{Check, CheckFindings};
 use crate::text::plural::count;
 
 /// `continued` are the pools whose rollout the run takes over.
-pub(crate) fn steady(state: &HostedState, facts: &MachineFacts, continued: &[&str]) -> Check {
+pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued: &[&str]) -> Check {
     let mut found = CheckFindings::default();
     for pool in &state.pools {
         let mut changes = lines(pool_changes(&state.cluster, pool));

@@ -15,7 +15,7 @@ use crate::hosted::pools::observation::{GET_POOL, read_pool};
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::pools::SpareNeed;
 use crate::hosted::readiness::{cluster, management, pools};
-use crate::hosted::state::HostedState;
+use crate::hosted::state::HostedObservation;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, PlanFindings};
 use crate::rbac::Permission;
@@ -61,7 +61,7 @@ impl CheckPoolReplacement {
 
     fn refuse_unfit(
         &self,
-        state: &HostedState,
+        state: &HostedObservation,
         old: &NodePool,
         new: &NodePool,
     ) -> Result<(), String> {

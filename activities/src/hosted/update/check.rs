@@ -19,7 +19,7 @@ use crate::hosted::readiness::cluster::FORCE_UPGRADE;
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::pools::SpareNeed;
 use crate::hosted::readiness::{cluster, management, pools};
-use crate::hosted::state::HostedState;
+use crate::hosted::state::HostedObservation;
 use crate::hosted::target::HostedRef;
 use crate::parse;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
@@ -133,7 +133,7 @@ impl ClusterActivity for CheckHostedUpdate {
 }
 
 impl CheckHostedUpdate {
-    fn chosen<'a>(&self, state: &'a HostedState) -> Result<Vec<&'a NodePool>, ActivityError> {
+    fn chosen<'a>(&self, state: &'a HostedObservation) -> Result<Vec<&'a NodePool>, ActivityError> {
         let PoolChoice::Only(names) = &self.pools else {
             let mut all: Vec<&NodePool> = state.pools.iter().collect();
             all.sort_by_key(|pool| NodePoolSummary::of(pool).nodes);
@@ -158,7 +158,7 @@ impl CheckHostedUpdate {
 /// The facts, with the releases and pools that the run would change.
 struct UpdateScope<'a> {
     plane: &'a PlaneFacts,
-    state: &'a HostedState,
+    state: &'a HostedObservation,
     machines: &'a MachineFacts,
     path: Result<HostedPath, String>,
     pools: Vec<&'a NodePool>,

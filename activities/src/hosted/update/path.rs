@@ -9,7 +9,7 @@ use windlass_cluster::views::{ClusterVersion, Condition, Conditions as _, Status
 use windlass_cluster::{Channel, Cluster};
 
 use super::choose::{ReleaseChooser, own_offers, parsed, risk_text};
-use crate::hosted::state::HostedState;
+use crate::hosted::state::HostedObservation;
 use crate::parse;
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{GraphQuery, Successor, UpdateGraph, saved, service};
@@ -114,7 +114,7 @@ impl HostedPath {
     }
 
     /// The path without hops. Fails if the cluster asks for a release that can't be identified.
-    pub(super) fn current(state: &HostedState) -> Result<Self, String> {
+    pub(super) fn current(state: &HostedObservation) -> Result<Self, String> {
         let version = as_cluster_version(&state.hosted);
         let desired = parsed(&version.status.desired)
             .ok_or("the hosted cluster reports no version yet; wait until it is installed")?;
@@ -157,7 +157,7 @@ impl HostedPath {
     }
 }
 
-fn pending_request(state: &HostedState, is_accepted: bool) -> String {
+fn pending_request(state: &HostedObservation, is_accepted: bool) -> String {
     let asked = &state.hosted.spec.release.image;
     if is_accepted {
         return format!("an update to {asked} is starting; wait until its version shows");
@@ -196,7 +196,7 @@ impl HostedPathQuery {
     pub(super) async fn resolve(
         &self,
         management: &Cluster,
-        state: &HostedState,
+        state: &HostedObservation,
         mut path: HostedPath,
     ) -> Result<HostedPath, String> {
         let start = path.start().clone();
@@ -230,7 +230,11 @@ impl HostedPathQuery {
                 .own_list_instead(&version, &channel, &minors, &why)
                 .map(|()| None)?,
         };
-        if minors.len() > 1 && graph.as_ref().is_some_and(|graph| !graph.has(&start)) {
+        let starts_later = |graph: &UpdateGraph| {
+            let is_target = |release: Release| Minor::of(&release.version) == self.to.minor();
+            !graph.has(&start) && graph.releases().any(is_target)
+        };
+        if minors.len() > 1 && graph.as_ref().is_some_and(starts_later) {
             return Err(format!(
                 "the graph of channel {channel} does not reach back to {}; update to {} first with \
                  --pools none, then plan again: the pools still roll once",
@@ -282,7 +286,7 @@ impl HostedPathQuery {
     async fn graph(
         &self,
         management: &Cluster,
-        state: &HostedState,
+        state: &HostedObservation,
         channel: &Channel,
         from: &Release,
     ) -> Result<(UpdateGraph, String), String> {

@@ -9,7 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::state::{
-    API_SERVER, HostedState, RELEASE_IMAGE, about_hosted, add_new_subjects, state_permissions,
+    API_SERVER, HostedObservation, RELEASE_IMAGE, about_hosted, add_new_subjects, state_permissions,
 };
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -31,7 +31,7 @@ pub struct AwaitHostedControlPlane {
 
 impl AwaitHostedControlPlane {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let state = HostedState::read(&self.cluster, world, self.with_api).await?;
+        let state = HostedObservation::read(&self.cluster, world, self.with_api).await?;
         Ok(self.judge(&state))
     }
 
@@ -41,7 +41,7 @@ impl AwaitHostedControlPlane {
             && (!self.release.image.contains('@') || image.ends_with(self.release.digest()))
     }
 
-    fn judge(&self, state: &HostedState) -> Verdict {
+    fn judge(&self, state: &HostedObservation) -> Verdict {
         let wanted = &self.release.version;
         let asked = &state.hosted.spec.release.image;
         if *asked != self.release.image {
@@ -85,7 +85,7 @@ impl AwaitHostedControlPlane {
     /// The components that have not started to roll. Once the update is complete, a workload with
     /// another release is one that this release no longer manages. Without nodes, the network
     /// operator does not update its own workloads.
-    fn outdated(&self, state: &HostedState, is_complete: bool) -> Vec<Reason> {
+    fn outdated(&self, state: &HostedObservation, is_complete: bool) -> Vec<Reason> {
         let version = self.release.version.to_string();
         let what = format!("has not started on {version}");
         let workloads = state.workloads.iter().filter(|one| {

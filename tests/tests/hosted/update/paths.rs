@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 use windlass_activities::hosted::readiness::CertificateValidity;
 use windlass_sim::hosted::shape::{managed, target};
-use windlass_sim::store::resources::NODEPOOLS;
+use windlass_sim::store::resources::{CLUSTEROPERATORS, HOSTEDCONTROLPLANES, NODEPOOLS};
 
-use super::support::{HostedTrial, MINUTE, assert_has, hosted, only, staged};
+use super::support::{HostedTrial, MINUTE, assert_has, hosted, inside, only, staged};
 use super::{PATCH, UPDATE, input};
 
 async fn blockers(trial: &HostedTrial, input: &Value) -> String {
@@ -106,6 +106,53 @@ async fn a_saved_graph_serves_a_cluster_without_a_channel() {
     trial.start(&input, &["pool-shop-a"]).await;
     trial.assert_updated("shop", &["4.17.11"], &["shop-a"]);
     assert!(!trial.writes().concat().contains("channel"));
+}
+
+/// Older control planes copy the tag into the status.
+#[tokio::test(start_paused = true)]
+async fn a_release_that_is_named_by_tag_is_found_in_a_saved_graph() {
+    let trial = HostedTrial::new(UPDATE, staged(96)).await;
+    let tag = "quay.io/openshift-release-dev/ocp-release:4.16.21-x86_64";
+    trial.edit_shop(|shop| {
+        shop["spec"]["release"]["image"] = json!(tag);
+        shop["status"]["version"]["desired"]["image"] = json!(tag);
+        shop["status"]["version"]["history"][0]["image"] = json!(tag);
+    });
+    let accept = |plane: &mut Value| plane["spec"]["releaseImage"] = json!(tag);
+    let sim = &trial.cluster.sim;
+    sim.store()
+        .modify(&HOSTEDCONTROLPLANES, Some("clusters-shop"), "shop", accept)
+        .unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, sim.update_document("stable-4.16").to_string()).unwrap();
+    let mut input = input("shop", "4.16");
+    input["graphs"] = json!([file.path()]);
+    let plan = trial.cluster.plan(&input).await.unwrap();
+    assert_has(
+        &plan.facts.join("\n"),
+        &[&hosted(&trial.cluster).image(PATCH).unwrap()],
+    );
+    assert!(!plan.blockers.concat().contains("hosted-path"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_degraded_hosted_operator_blocks() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    let degrade = |operator: &mut Value| {
+        let conditions = operator["status"]["conditions"].as_array_mut().unwrap();
+        let degraded = conditions
+            .iter_mut()
+            .find(|one| one["type"] == "Degraded")
+            .unwrap();
+        degraded["status"] = json!("True");
+        degraded["message"] = json!("no storage");
+    };
+    let guest = inside(&trial.cluster, "shop");
+    guest
+        .modify(&CLUSTEROPERATORS, None, "monitoring", degrade)
+        .unwrap();
+    let words = ["hosted operator monitoring is degraded: no storage"];
+    assert_has(&blockers(&trial, &input("shop", PATCH)).await, &words);
 }
 
 #[test]

@@ -24,7 +24,7 @@ use windlass_activities::update::release::Release;
 use windlass_cluster::HostedName;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::changes::HostedChanges;
+use super::changes::HostedReverts;
 use super::steps::{CHECKS_LIMIT, await_healthy};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 pub use run::HostedUpdate;
@@ -93,7 +93,7 @@ async fn hosted_update(
         cluster: input.terms.target(),
         found: &found,
         path,
-        changes: HostedChanges::new(&ctx, input.terms.target()),
+        changes: HostedReverts::new(&ctx, input.terms.target()),
         reached: None,
         pools_done: 0,
         evidence: Vec::new(),

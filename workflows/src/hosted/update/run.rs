@@ -11,7 +11,7 @@ use windlass_activities::update::health::{HealthProbes, ProbeHealth};
 use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowContext, WorkflowResult};
 
-use crate::hosted::changes::HostedChanges;
+use crate::hosted::changes::HostedReverts;
 use crate::hosted::steps::await_healthy;
 use crate::hosted::terms::HostedTerms;
 use crate::retry_or_ask::retry_or_ask;
@@ -45,7 +45,7 @@ pub(super) struct HostedUpdateRun<'a> {
     pub(super) cluster: HostedRef,
     pub(super) found: &'a UpdateFindings,
     pub(super) path: &'a HostedPath,
-    pub(super) changes: HostedChanges<'a>,
+    pub(super) changes: HostedReverts<'a>,
     /// The last release that the control plane completed in this run.
     pub(super) reached: Option<Release>,
     pub(super) pools_done: usize,

@@ -1,6 +1,8 @@
 //! `hosted-etcd-restore`: restores every member from one file. docs/hosted-etcd.md explains the
 //! deviations from the vendor's procedure.
 
+mod ending;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -8,13 +10,13 @@ use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, EtcdVolumes, InspectEtcdVolumes,
     MemberVolume, RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData,
-    StagedData, SwapEtcdData, old_data_directory, volume_pod_name,
+    StagedData, SwapEtcdData, volume_pod_name,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdWhole, STATEFUL_SET, SnapshotFile, WRITERS};
-use windlass_activities::hosted::scale::{AwaitPlaneStopped, PlaneWorkload, ScalePlaneWorkload};
+use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
 use windlass_engine::{Activity, Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::etcd_steps::{self, CHECK_LIMIT, DISK_LIMIT, await_repair, await_whole, revert};
+use super::etcd_steps::{self, CHECK_LIMIT, DISK_LIMIT, await_repair, await_whole};
 use super::suspension::{self, Suspension};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
@@ -128,6 +130,10 @@ fn question(cluster: &HostedRef, report: &EtcdRestoreReport) -> String {
             file.describe(report.origin.as_ref()),
             "Every write after the snapshot is lost.",
         ),
+        None if report.status.is_split() => (
+            "the volume with the highest revision".to_owned(),
+            "The members are separate clusters: the writes that only the others have are lost.",
+        ),
         None => (
             "the volume with the highest revision".to_owned(),
             "Writes that had not reached that volume are lost.",
@@ -160,10 +166,11 @@ impl EtcdRestoration<'_> {
         self.suspension.stop(&etcd()).await?;
         ctx.status("restoring the members' data");
         self.record_pods()?;
-        let volumes = self.volumes.clone();
-        let old = self
-            .on_disk("volumes", InspectEtcdVolumes { volumes })
-            .await?;
+        let inspect = InspectEtcdVolumes {
+            volumes: self.volumes.clone(),
+            reported: report.status.revision(),
+        };
+        let old = self.on_disk("volumes", inspect).await?;
         let (file, from) = self.source(report, &old).await?;
         let revisions = old.iter().filter_map(|volume| volume.revision.clone().ok());
         let old_revision = revisions.chain(report.status.revision()).max();
@@ -213,6 +220,8 @@ impl EtcdRestoration<'_> {
                 found.join("; ")
             )));
         };
+        self.approve_gap(best, report.status.revision(), old)
+            .await?;
         let copy = CopyEtcdDatabase {
             volumes: self.volumes.clone(),
             member: best.member.clone(),
@@ -220,6 +229,31 @@ impl EtcdRestoration<'_> {
         let file = self.on_disk("copy", copy).await?;
         let from = format!("the volume of {} (copied to {})", best.member, file.path);
         Ok((file, from))
+    }
+
+    /// Asks if a running member had reported more than the best volume holds. No plan has this gate,
+    /// so it can't be approved along with one.
+    async fn approve_gap(
+        &self,
+        best: &MemberVolume,
+        reported: Option<u64>,
+        old: &[MemberVolume],
+    ) -> WorkflowResult<()> {
+        let is_behind = |reported: &u64| best.revision.as_ref().is_ok_and(|best| best < reported);
+        let Some(reported) = reported.filter(is_behind) else {
+            return Ok(());
+        };
+        let found: Vec<String> = old.iter().map(MemberVolume::describe).collect();
+        let question = format!(
+            "Restore from {}, although etcd had reached revision {reported}?\n{}\nThe writes in \
+             between are lost.\nRejecting starts etcd again on its old data.",
+            best.member,
+            found.join("\n")
+        );
+        self.ctx
+            .gate(Gate::new("lose-writes", question))
+            .await
+            .map(drop)
     }
 
     /// No data is moved before all members have their restored data.
@@ -291,135 +325,6 @@ impl EtcdRestoration<'_> {
         retry_or_ask(self.ctx, "resume-writers", step)
             .await
             .map(drop)
-    }
-
-    /// After the point of no return, every ending names the old data.
-    async fn finish(
-        mut self,
-        mut restored: EtcdRestored,
-        stays_paused: bool,
-    ) -> WorkflowResult<EtcdRestored> {
-        self.keep_restored_data();
-        let restart = format!(
-            "restart the control plane, so that no controller keeps newer objects in its cache: \
-             `windlass start hosted-restart --cluster {}`",
-            self.cluster
-        );
-        let outcome = async {
-            revert(&mut self.suspension).await?;
-            if stays_paused {
-                return Ok(());
-            }
-            self.ctx.status("restarting the control plane");
-            await_whole(self.ctx, &AwaitEtcdWhole::of(&self.cluster))
-                .await
-                .map(drop)
-        };
-        if let Err(error) = outcome.await {
-            return Err(WorkflowError::Failed(format!(
-                "{error}\netcd is restored and in use. Still to do:\n{restart}\n{}",
-                restored.follow_up.join("\n")
-            )));
-        }
-        if stays_paused {
-            let task = format!(
-                "end the pause that {} had before this run; then {restart}",
-                self.cluster
-            );
-            restored.follow_up.insert(0, task);
-        }
-        Ok(restored)
-    }
-
-    fn follow_up(&self, staged: &StagedData) -> Vec<String> {
-        let mut tasks = vec![
-            self.old_data_note(),
-            "look for nodes, cloud volumes and load balancers that the restored data does not \
-             know"
-                .to_owned(),
-        ];
-        if staged.bump == 0 {
-            tasks.push(
-                "this etcd can't bump revisions, so watches may miss changes: restart the \
-                 kubelets and the operators of the hosted cluster"
-                    .to_owned(),
-            );
-        }
-        tasks
-    }
-
-    fn old_data_note(&self) -> String {
-        let old = old_data_directory(self.ctx.run_id());
-        format!(
-            "the old data is in {old} on each volume; when it is no longer needed, for each of \
-             {}: `{} exec POD -c etcd -- rm -rf {old}`",
-            self.volumes.members.join(", "),
-            self.cluster.oc()
-        )
-    }
-
-    fn keep_restored_data(&mut self) {
-        for member in std::mem::take(&mut self.touched) {
-            self.ctx.mark_reverted(self.data_key(&member));
-        }
-    }
-
-    /// Undoes the restore, and returns the run's error.
-    async fn give_up(mut self, error: WorkflowError) -> WorkflowError {
-        let mut undone = self.undo().await;
-        if matches!(undone, Err(WorkflowError::Cancelled)) {
-            undone = self.undo().await;
-        }
-        let note = match undone {
-            Ok(None) => return error,
-            Ok(Some(note)) => note,
-            Err(failure) => format!(
-                "The restore could not be undone: {failure}\n`windlass leftovers` lists what \
-                 remains. Start etcd only when all members have their old data."
-            ),
-        };
-        WorkflowError::Failed(format!("{error}\n{note}"))
-    }
-
-    /// Continues where an earlier call stopped. If the old data can't be put back, etcd stays
-    /// stopped: its members would have different data.
-    async fn undo(&mut self) -> WorkflowResult<Option<String>> {
-        self.ctx.status("undoing the restore");
-        let mut note = None;
-        if self.is_started && self.are_writers_running().await? {
-            self.keep_restored_data();
-            note = Some(format!(
-                "An API server was started on the restored data, so that data stays; {}",
-                self.old_data_note()
-            ));
-        } else if self.is_started {
-            self.suspension.stop(&etcd()).await?;
-            self.is_started = false;
-        }
-        while let Some(member) = self.touched.last().cloned() {
-            self.record_pods()?;
-            let revert = RevertEtcdData {
-                volumes: self.volumes.clone(),
-                member: member.clone(),
-            };
-            self.on_disk(&format!("revert-{member}"), revert).await?;
-            self.ctx.mark_reverted(self.data_key(&member));
-            self.touched.pop();
-        }
-        self.remove_pods().await?;
-        self.suspension.revert().await?;
-        Ok(note)
-    }
-
-    async fn are_writers_running(&self) -> WorkflowResult<bool> {
-        let stopped = AwaitPlaneStopped {
-            cluster: self.cluster.clone(),
-            workloads: writers().into(),
-        };
-        match self.ctx.run(stopped).timeout(CHECK_LIMIT).await {
-            Err(WorkflowError::Activity { error, .. }) if error.code == "scaled-up" => Ok(true),
-            outcome => outcome.map(|_| false),
-        }
     }
 
     fn record_pods(&mut self) -> WorkflowResult<()> {

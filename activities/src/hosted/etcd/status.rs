@@ -144,6 +144,9 @@ impl EtcdMember {
             object.as_ref().is_some_and(|object| object.terminating)
         };
         match &self.report {
+            Err(why) if terminating(&self.pod) => Some(format!(
+                "pod {name} is being deleted, which does not end while its node is down ({why})"
+            )),
             Err(_) => Some(self.describe()),
             Ok(_) if terminating(&self.pod) => Some(format!("pod {name} is being deleted")),
             Ok(_) if terminating(&self.claim) => {

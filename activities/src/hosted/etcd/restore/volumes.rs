@@ -70,6 +70,8 @@ impl EtcdVolumes {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct InspectEtcdVolumes {
     pub volumes: EtcdVolumes,
+    /// The highest revision that a running member reported, which a plan expects to find.
+    pub reported: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -107,7 +109,7 @@ impl Activity for InspectEtcdVolumes {
     fn assumed(&self) -> Option<Vec<MemberVolume>> {
         let unknown = |member: &String| MemberVolume {
             member: member.clone(),
-            revision: Ok(0),
+            revision: Ok(self.reported.unwrap_or_default()),
         };
         Some(self.volumes.members.iter().map(unknown).collect())
     }

@@ -53,6 +53,7 @@ pub(super) fn changes_state(words: &[&str]) -> Option<bool> {
     match words {
         ["etcdctl" | "etcdutl", rest @ ..] => Some(is_write(rest)),
         [program, ..] if coreutils::READERS.contains(program) => Some(false),
+        ["dd" | "mkdir" | "mv" | "rm" | "touch", ..] => Some(true),
         _ => None,
     }
 }

@@ -2,10 +2,14 @@
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
+use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdState};
 use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::etcd_replace::HostedEtcdReplace;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+
+/// The member that the simulator breaks.
+const SIMULATED_BROKEN: &str = "etcd-2";
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedEtcdReplaceArgs {
@@ -37,8 +41,15 @@ impl HostedArgs for HostedEtcdReplaceArgs {
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("shop");
-        self.member.get_or_insert_with(|| "etcd-1".to_owned());
+        self.member
+            .get_or_insert_with(|| SIMULATED_BROKEN.to_owned());
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn suit(&self, shape: &mut ClusterShape) {
+        let etcd = &mut self.terms.rehearsed(shape).etcd;
+        if etcd.state == EtcdState::Healthy && self.member.as_deref() == Some(SIMULATED_BROKEN) {
+            etcd.state = EtcdState::MemberBroken;
+            etcd.recovery = EtcdRecovery::Failing;
+        }
+    }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
+use windlass_sim::hosted::etcd::EtcdState;
 use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::etcd_restore::HostedEtcdRestore;
 
@@ -36,7 +37,12 @@ impl HostedArgs for HostedEtcdRestoreArgs {
         self.terms.rehearse_on("shop");
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn suit(&self, shape: &mut ClusterShape) {
+        let cluster = self.terms.rehearsed(shape);
+        if cluster.etcd.state == EtcdState::Healthy && !cluster.single_replica {
+            cluster.etcd.state = EtcdState::QuorumLost;
+        }
+    }
 }
 
 /// The run may be resumed from another directory.

@@ -6,6 +6,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
 use windlass_sim::ClusterShape;
+use windlass_sim::hosted::HostedClusterShape;
 use windlass_workflows::hosted::HostedTerms;
 
 use crate::args::calendar::CalendarArgs;
@@ -71,6 +72,12 @@ impl HostedTermsArgs {
     pub(super) fn rehearse_on(&mut self, name: &str) {
         self.cluster
             .get_or_insert_with(|| HostedName::new("clusters", name));
+    }
+
+    /// The simulated hosted cluster of a rehearsal.
+    pub(super) fn rehearsed<'a>(&self, shape: &'a mut ClusterShape) -> &'a mut HostedClusterShape {
+        let name = self.cluster.as_ref().map_or("", |cluster| &cluster.name);
+        windlass_sim::hosted::shape::target(shape, name)
     }
 
     fn terms(&self) -> Result<HostedTerms, Failure> {

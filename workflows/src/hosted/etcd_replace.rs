@@ -7,14 +7,20 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::etcd::replace::{
     AddEtcdMember, CheckEtcdReplace, DeleteEtcdClaim, DeleteEtcdPod, MemberRef,
 };
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, claim_name};
+use windlass_activities::hosted::etcd::{
+    AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, OperatorRepair, claim_name,
+};
+use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
-use super::etcd_steps::{self, CHECK_LIMIT, await_repair, await_whole, revert};
+use super::etcd_steps::{
+    self, CHECK_LIMIT, await_repair, await_whole, failed_repair_task, local_copy_task, revert,
+};
 use super::suspension::{self, Suspension};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,6 +37,9 @@ pub struct EtcdMemberReplaced {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<EtcdSnapshot>,
     pub evidence: Vec<String>,
+    /// Manual tasks for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
 }
 
 pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
@@ -97,7 +106,14 @@ async fn hosted_etcd_replace(
         .replace(&mut suspension, &found, &approval, snapshot)
         .await;
     let reverted = revert(&mut suspension).await;
-    outcome.and_then(|replaced| reverted.map(|()| replaced))
+    let mut replaced = outcome?;
+    reverted?;
+    run.await_unpaused().await?;
+    let copy = replaced.snapshot.as_ref();
+    replaced
+        .follow_up
+        .extend(copy.map(|copy| local_copy_task(&copy.path)));
+    Ok(replaced)
 }
 
 impl MemberReplacement<'_> {
@@ -115,10 +131,13 @@ impl MemberReplacement<'_> {
         claim.map(|claim| claim.uid.as_str())
     }
 
-    /// Whether etcd has become whole since `before`.
+    /// Whether the member was repaired since `before`. The operator's Job ends before the new pod
+    /// is ready.
     fn is_repaired(&self, before: &EtcdStatus, now: &EtcdStatus) -> bool {
         let has_new_volume = self.claim_uid(before) != self.claim_uid(now);
-        now.problems().is_empty() && (has_new_volume || !before.problems().is_empty())
+        let was_worked_on = has_new_volume || before.repair == OperatorRepair::Running;
+        let has_recovered = now.problems().is_empty() && !before.problems().is_empty();
+        has_recovered || was_worked_on && now.repair != OperatorRepair::Failed
     }
 
     async fn leave_alone(
@@ -134,6 +153,7 @@ impl MemberReplacement<'_> {
             replaced: false,
             snapshot,
             evidence: vec![note, whole],
+            follow_up: Vec::new(),
         })
     }
 
@@ -187,7 +207,27 @@ impl MemberReplacement<'_> {
             replaced: true,
             evidence: vec![whole, snapshot.summary()],
             snapshot: Some(snapshot),
+            follow_up: Vec::from_iter(failed_repair_task(&member.cluster, &found)),
         })
+    }
+
+    /// Until the operators have resumed, they would not repair the next member.
+    async fn await_unpaused(&self) -> WorkflowResult<()> {
+        let cluster = || self.member.cluster.clone();
+        let pauses = self.ctx.run(ReadHostedPause { cluster: cluster() }).await?;
+        if pauses.cluster.is_some() {
+            return Ok(());
+        }
+        let wait = AwaitHostedPause {
+            cluster: cluster(),
+            paused: false,
+        };
+        self.ctx
+            .run(wait)
+            .timeout(CHECK_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await
+            .map(drop)
     }
 
     fn question(&self, status: &EtcdStatus) -> String {

@@ -10,13 +10,16 @@ use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, EtcdVolumes, InspectEtcdVolumes,
     MemberVolume, RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData,
-    StagedData, SwapEtcdData, volume_pod_name,
+    StagedData, StopEtcdRepair, SwapEtcdData, volume_pod_name,
 };
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, STATEFUL_SET, SnapshotFile, WRITERS};
+use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
 use windlass_engine::{Activity, Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::etcd_steps::{self, CHECK_LIMIT, DISK_LIMIT, await_repair, await_whole};
+use super::etcd_steps::{
+    self, CHECK_LIMIT, DISK_LIMIT, await_repair, await_whole, local_copy_task,
+};
+use super::restart::RESTART_ACTIVITIES;
 use super::suspension::{self, Suspension};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
@@ -32,7 +35,7 @@ pub struct HostedEtcdRestore {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EtcdRestored {
-    pub source: SnapshotFile,
+    pub source: EtcdFile,
     /// The source's revision, before any bump.
     pub revision: u64,
     pub evidence: Vec<String>,
@@ -48,6 +51,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
         super::terms::ACTIVITIES,
         suspension::ACTIVITIES,
         etcd_steps::ACTIVITIES,
+        RESTART_ACTIVITIES,
         &[Activities::Always(cards![
             CheckEtcdRestore,
             CopyEtcdDatabase,
@@ -56,6 +60,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
             ResumeEtcdWriter,
             RevertEtcdData,
             StageEtcdData,
+            StopEtcdRepair,
             SwapEtcdData
         ])],
     ],
@@ -161,6 +166,10 @@ impl EtcdRestoration<'_> {
         let ctx = self.ctx;
         ctx.status("stopping the API servers and etcd");
         self.suspension.pause(false).await?;
+        let stop = StopEtcdRepair {
+            cluster: self.cluster.clone(),
+        };
+        self.step("stop-repair", stop).await?;
         await_repair(ctx, &self.cluster).await?;
         let stopped = self.suspension.stop(&writers()).await?;
         self.suspension.stop(&etcd()).await?;
@@ -170,7 +179,7 @@ impl EtcdRestoration<'_> {
             volumes: self.volumes.clone(),
             reported: report.status.revision(),
         };
-        let old = self.on_disk("volumes", inspect).await?;
+        let old = self.step("volumes", inspect).await?;
         let (file, from) = self.source(report, &old).await?;
         let revisions = old.iter().filter_map(|volume| volume.revision.clone().ok());
         let old_revision = revisions.chain(report.status.revision()).max();
@@ -189,16 +198,18 @@ impl EtcdRestoration<'_> {
         let ahead = old_revision.unwrap_or(0).saturating_sub(staged.revision);
         self.resume_writers(whole, &stopped, &evidence, ahead)
             .await?;
+        let mut follow_up = self.follow_up(&staged, &report.status);
+        follow_up.extend(report.file.is_none().then(|| local_copy_task(&file.path)));
         Ok(EtcdRestored {
             source: file,
             revision: staged.revision,
             evidence,
-            follow_up: self.follow_up(&staged),
+            follow_up,
         })
     }
 
     /// A failure opens the gate `retry-NAME`.
-    async fn on_disk<A: Activity>(&self, name: &str, activity: A) -> WorkflowResult<A::Output> {
+    async fn step<A: Activity>(&self, name: &str, activity: A) -> WorkflowResult<A::Output> {
         let step = |_| self.ctx.run(activity.clone()).timeout(DISK_LIMIT);
         retry_or_ask(self.ctx, name, step).await
     }
@@ -208,7 +219,7 @@ impl EtcdRestoration<'_> {
         &self,
         report: &EtcdRestoreReport,
         old: &[MemberVolume],
-    ) -> WorkflowResult<(SnapshotFile, String)> {
+    ) -> WorkflowResult<(EtcdFile, String)> {
         if let Some(file) = &report.file {
             return Ok((file.clone(), file.path.clone()));
         }
@@ -226,7 +237,7 @@ impl EtcdRestoration<'_> {
             volumes: self.volumes.clone(),
             member: best.member.clone(),
         };
-        let file = self.on_disk("copy", copy).await?;
+        let file = self.step("copy", copy).await?;
         let from = format!("the volume of {} (copied to {})", best.member, file.path);
         Ok((file, from))
     }
@@ -259,7 +270,7 @@ impl EtcdRestoration<'_> {
     /// No data is moved before all members have their restored data.
     async fn replace_data(
         &mut self,
-        file: &SnapshotFile,
+        file: &EtcdFile,
         old_revision: u64,
     ) -> WorkflowResult<StagedData> {
         let mut staged = StagedData::default();
@@ -277,14 +288,14 @@ impl EtcdRestoration<'_> {
                 file: file.clone(),
                 old_revision,
             };
-            staged = self.on_disk(&format!("stage-{member}"), stage).await?;
+            staged = self.step(&format!("stage-{member}"), stage).await?;
         }
         for member in &self.volumes.members {
             let swap = SwapEtcdData {
                 volumes: self.volumes.clone(),
                 member: member.clone(),
             };
-            self.on_disk(&format!("swap-{member}"), swap).await?;
+            self.step(&format!("swap-{member}"), swap).await?;
         }
         Ok(staged)
     }
@@ -349,7 +360,7 @@ impl EtcdRestoration<'_> {
                 cluster: self.volumes.cluster.clone(),
                 members: self.volumes.members.clone(),
             };
-            self.on_disk("volume-pods", remove).await?;
+            self.step("volume-pods", remove).await?;
             self.ctx.mark_reverted(self.pods_key());
             self.has_pods = false;
         }
@@ -361,6 +372,6 @@ impl EtcdRestoration<'_> {
     }
 
     fn data_key(&self, member: &str) -> String {
-        format!("etcd-data/{}/{member}", self.cluster)
+        format!("unfinished/etcd-data/{}/{member}", self.cluster)
     }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use windlass_activities::hosted::HostedRef;
-use windlass_activities::hosted::etcd::{AwaitEtcdRepair, AwaitEtcdWhole, TRANSFER_LIMIT};
+use windlass_activities::hosted::etcd::{
+    AwaitEtcdRepair, AwaitEtcdWhole, EtcdStatus, OperatorRepair, TRANSFER_LIMIT,
+};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::suspension::Suspension;
@@ -43,6 +45,21 @@ pub(super) async fn await_whole(
         call.retry(WAIT_RETRIES).fail_when_exhausted()
     };
     retry_or_ask(ctx, "etcd-whole", step).await
+}
+
+pub(super) fn local_copy_task(path: &str) -> String {
+    format!("a copy of etcd, with all Secrets, is at {path}; delete it when it is no longer needed")
+}
+
+/// Older operators never delete a failed Job, and start no repair while it exists.
+pub(super) fn failed_repair_task(cluster: &HostedRef, before: &EtcdStatus) -> Option<String> {
+    (before.repair == OperatorRepair::Failed).then(|| {
+        format!(
+            "the operator repairs no member while its failed Job exists: `{} delete job \
+             etcd-recovery --ignore-not-found`",
+            cluster.oc()
+        )
+    })
 }
 
 /// Reverts the suspension, even if the run's one cancellation arrives in the middle of that.

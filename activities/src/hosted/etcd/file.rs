@@ -25,7 +25,7 @@ const MAX_BYTES: u64 = 64 << 30;
 
 /// An etcd database in a local file.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct SnapshotFile {
+pub struct EtcdFile {
     pub path: String,
     pub bytes: u64,
     /// Hex-encoded.
@@ -48,7 +48,7 @@ pub struct SnapshotOrigin {
     pub encryption_key: Option<String>,
 }
 
-impl SnapshotFile {
+impl EtcdFile {
     /// Reads the whole file. The error says why it is not an intact database.
     pub fn examine(path: &Path) -> Result<Self, String> {
         let shown = path.display();
@@ -86,7 +86,7 @@ impl SnapshotFile {
     }
 }
 
-fn examine(path: &Path) -> io::Result<Result<SnapshotFile, &'static str>> {
+fn examine(path: &Path) -> io::Result<Result<EtcdFile, &'static str>> {
     // Opening a pipe would block.
     if !path.metadata()?.is_file() {
         return Ok(Err("is not a regular file"));
@@ -121,7 +121,7 @@ fn examine(path: &Path) -> io::Result<Result<SnapshotFile, &'static str>> {
         return Ok(Err("is damaged: it does not match the checksum at its end"));
     }
     digest.update(&trailer);
-    Ok(Ok(SnapshotFile {
+    Ok(Ok(EtcdFile {
         path: path.display().to_string(),
         bytes,
         sha256: hex(&digest.finish()),
@@ -136,7 +136,7 @@ pub(super) async fn download(
     remote: &str,
     folder: &Path,
     stem: &str,
-) -> Result<SnapshotFile, ActivityError> {
+) -> Result<EtcdFile, ActivityError> {
     let part = folder.join(format!(".{stem}.part"));
     let received = match receive(from, remote, &part).await {
         Ok(received) => received,
@@ -154,7 +154,7 @@ pub(super) async fn download(
     published
         .await
         .map_err(|error| not_written(&path, &error))?;
-    Ok(SnapshotFile {
+    Ok(EtcdFile {
         path: path.display().to_string(),
         ..received
     })
@@ -164,7 +164,7 @@ async fn receive(
     from: EtcdContainer<'_>,
     remote: &str,
     part: &Path,
-) -> Result<SnapshotFile, ActivityError> {
+) -> Result<EtcdFile, ActivityError> {
     let expected = from.sha256(remote).await?;
     let mut file = create(part)
         .await
@@ -178,7 +178,7 @@ async fn receive(
     file.sync_all()
         .await
         .map_err(|error| not_written(part, &error))?;
-    let why = match SnapshotFile::examine_in_background(part.to_owned()).await {
+    let why = match EtcdFile::examine_in_background(part.to_owned()).await {
         Ok(received) if received.sha256 == expected => return Ok(received),
         Ok(_) => "its SHA-256 differs".to_owned(),
         Err(why) => why,
@@ -189,7 +189,7 @@ async fn receive(
 
 /// Copies a file into a pod, and compares its checksum there.
 pub(super) async fn upload(
-    file: &SnapshotFile,
+    file: &EtcdFile,
     to: EtcdContainer<'_>,
     remote: &str,
 ) -> Result<(), ActivityError> {
@@ -220,7 +220,7 @@ pub(super) async fn upload(
     if to.sha256(remote).await? == file.sha256 {
         return Ok(());
     }
-    let now = SnapshotFile::examine_in_background(file.path.clone().into()).await;
+    let now = EtcdFile::examine_in_background(file.path.clone().into()).await;
     if !now.is_ok_and(|now| now.sha256 == file.sha256) {
         return Err(changed(format!("no longer has SHA-256 {}", file.sha256)));
     }

@@ -16,7 +16,7 @@ mod wait;
 
 pub use check::{CheckEtcd, EtcdReport};
 pub use container::TRANSFER_LIMIT;
-pub use file::{SnapshotFile, SnapshotOrigin};
+pub use file::{EtcdFile, SnapshotOrigin};
 pub use guard::may_discard;
 pub use layout::{STATEFUL_SET, WRITERS, bytes_text, claim_name};
 pub use observe::read_etcd;

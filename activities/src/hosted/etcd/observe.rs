@@ -157,7 +157,8 @@ pub(super) fn why_down(pod: &Pod) -> Option<String> {
     let status = &pod.status;
     let mut failing = status.init_containers.iter().filter(|container| {
         let ended = container.state.terminated.as_ref();
-        ended.map_or(container.restart_count > 0, |ended| ended.exit_code != 0)
+        let ended = ended.or(container.last_state.terminated.as_ref());
+        ended.is_some_and(|ended| ended.exit_code != 0)
     });
     let main = status.containers.iter().find(|it| it.name == CONTAINER);
     let waiting = main.and_then(|main| main.state.waiting.as_ref());

@@ -21,12 +21,12 @@ struct ResponseHeader {
 #[derive(Deserialize)]
 struct StatusRow {
     #[serde(rename = "Status")]
-    status: StatusResponse,
+    status: EndpointStatus,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct StatusResponse {
+struct EndpointStatus {
     header: ResponseHeader,
     version: String,
     db_size: u64,

@@ -4,10 +4,15 @@ use super::layout::{RECOVERY_JOB, STATEFUL_SET};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED};
 use crate::rbac::{Permission, within};
 
+const CLAIMS: &str = "persistentvolumeclaims";
+
 pub(super) const GET_POD: Permission = within(CONTROL_PLANE, "get", "", "pods");
 pub(super) const LIST_PODS: Permission = within(CONTROL_PLANE, "list", "", "pods");
 pub(super) const CREATE_POD: Permission = within(CONTROL_PLANE, "create", "", "pods");
 pub(super) const DELETE_POD: Permission = within(CONTROL_PLANE, "delete", "", "pods");
+pub(super) const GET_CLAIM: Permission = within(CONTROL_PLANE, "get", "", CLAIMS);
+pub(super) const CREATE_CLAIM: Permission = within(CONTROL_PLANE, "create", "", CLAIMS);
+pub(super) const DELETE_CLAIM: Permission = within(CONTROL_PLANE, "delete", "", CLAIMS);
 pub(super) const GET_JOB: Permission =
     within(CONTROL_PLANE, "get", "batch", "jobs").named(RECOVERY_JOB);
 
@@ -21,7 +26,7 @@ pub(super) const EXEC: &[Permission] = &[
 pub const READ_ETCD: &[Permission] = &[
     GET_HOSTED,
     within(CONTROL_PLANE, "get", "apps", "statefulsets").named(STATEFUL_SET),
-    within(CONTROL_PLANE, "list", "", "persistentvolumeclaims"),
+    within(CONTROL_PLANE, "list", "", CLAIMS),
     LIST_PODS,
     GET_JOB,
     EXEC[0],

@@ -14,18 +14,14 @@ use super::container::{COMMAND_FAILED, EtcdContainer, QUICK};
 use super::guard::may_discard;
 use super::layout::{claim_name, peer_url};
 use super::observe::{read_members, read_settled};
-use super::rbac::{DELETE_POD, GET_POD, READ_ETCD};
+use super::rbac::{DELETE_CLAIM, DELETE_POD, GET_CLAIM, GET_POD, READ_ETCD};
 use super::status::{EtcdStatus, OperatorRepair};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::rbac::CONTROL_PLANE;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{CheckFindings, PlanFindings};
-use crate::rbac::{Permission, within};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
-
-const GET_CLAIM: Permission = within(CONTROL_PLANE, "get", "", "persistentvolumeclaims");
-const DELETE_CLAIM: Permission = within(CONTROL_PLANE, "delete", "", "persistentvolumeclaims");
 
 /// The member to replace.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -138,12 +134,10 @@ impl CheckEtcdReplace {
                     .for_each(|it| findings.fine(it));
             }
         }
-        PlanFindings::of(vec![HostedCheck::ETCD.judge(findings, &remedy)])
-            .fact("Hosted", cluster.to_string())
-            .fact(
-                "Member",
-                format!("{name}, and its volume {}", claim_name(name)),
-            )
+        PlanFindings::of(vec![HostedCheck::ETCD.judge(findings, &remedy)]).fact(
+            "Member",
+            format!("{name}, and its volume {}", claim_name(name)),
+        )
     }
 }
 

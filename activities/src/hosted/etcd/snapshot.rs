@@ -13,7 +13,7 @@ use windlass_engine::{
 
 use super::check::UNMANAGED;
 use super::container::{EtcdContainer, TRANSFER_LIMIT, is_about_access};
-use super::file::{SnapshotFile, SnapshotOrigin, download};
+use super::file::{EtcdFile, SnapshotOrigin, download};
 use super::layout::{SCRATCH, bytes_text};
 use super::observe::{read_members, read_settled};
 use super::rbac::READ_ETCD;
@@ -109,7 +109,7 @@ async fn save(
     container: EtcdContainer<'_>,
     db_bytes: u64,
     folder: &Path,
-) -> Result<(SnapshotFile, u64), ActivityError> {
+) -> Result<(EtcdFile, u64), ActivityError> {
     let remote = scratch_file();
     remove_scratch(container).await?;
     container.reserve_scratch(db_bytes).await?;
@@ -182,7 +182,7 @@ impl SaveEtcdSnapshot {
         cx: &ActivityContext<Cluster>,
         management: &Cluster,
         member: &str,
-        (file, revision): (SnapshotFile, u64),
+        (file, revision): (EtcdFile, u64),
     ) -> Result<EtcdSnapshot, ActivityError> {
         let hosted = self.cluster.read(management).await?;
         let origin = SnapshotOrigin {

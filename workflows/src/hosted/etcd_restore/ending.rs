@@ -1,12 +1,13 @@
 //! How a restore ends: undone before its point of no return, and completed after it.
 
-use windlass_activities::hosted::etcd::AwaitEtcdWhole;
 use windlass_activities::hosted::etcd::restore::{RevertEtcdData, StagedData, old_data_directory};
+use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdStatus};
 use windlass_activities::hosted::scale::AwaitPlaneStopped;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::{EtcdRestoration, EtcdRestored, etcd, writers};
-use crate::hosted::etcd_steps::{CHECK_LIMIT, await_whole, revert};
+use crate::hosted::etcd_steps::{CHECK_LIMIT, await_whole, failed_repair_task, revert};
+use crate::hosted::restart::restart_control_plane;
 
 impl EtcdRestoration<'_> {
     /// After the point of no return, every ending names the old data.
@@ -26,7 +27,7 @@ impl EtcdRestoration<'_> {
             if stays_paused {
                 return Ok(());
             }
-            self.ctx.status("restarting the control plane");
+            restart_control_plane(self.ctx, &self.cluster).await?;
             await_whole(self.ctx, &AwaitEtcdWhole::of(&self.cluster))
                 .await
                 .map(drop)
@@ -47,13 +48,14 @@ impl EtcdRestoration<'_> {
         Ok(restored)
     }
 
-    pub(super) fn follow_up(&self, staged: &StagedData) -> Vec<String> {
+    pub(super) fn follow_up(&self, staged: &StagedData, before: &EtcdStatus) -> Vec<String> {
         let mut tasks = vec![
             self.old_data_note(),
             "look for nodes, cloud volumes and load balancers that the restored data does not \
              know"
                 .to_owned(),
         ];
+        tasks.extend(failed_repair_task(&self.cluster, before));
         if staged.bump == 0 {
             tasks.push(
                 "this etcd can't bump revisions, so watches may miss changes: restart the \
@@ -118,7 +120,7 @@ impl EtcdRestoration<'_> {
                 volumes: self.volumes.clone(),
                 member: member.clone(),
             };
-            self.on_disk(&format!("revert-{member}"), revert).await?;
+            self.step(&format!("revert-{member}"), revert).await?;
             self.ctx.mark_reverted(self.data_key(&member));
             self.touched.pop();
         }

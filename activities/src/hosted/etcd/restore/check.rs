@@ -11,7 +11,7 @@ use super::volumes::EtcdVolumes;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::etcd::check::UNMANAGED;
-use crate::hosted::etcd::file::{SnapshotFile, SnapshotOrigin};
+use crate::hosted::etcd::file::{EtcdFile, SnapshotOrigin};
 use crate::hosted::etcd::layout::{POD_SELECTOR, STATEFUL_SET, bytes_text, claim_name};
 use crate::hosted::etcd::observe::{is_paused, read_etcd};
 use crate::hosted::etcd::rbac::READ_ETCD;
@@ -34,7 +34,7 @@ pub struct EtcdRestoreReport {
     pub status: EtcdStatus,
     pub volumes: EtcdVolumes,
     /// The snapshot, if one was given and is intact.
-    pub file: Option<SnapshotFile>,
+    pub file: Option<EtcdFile>,
     pub origin: Option<SnapshotOrigin>,
     /// Whether the hosted cluster is already paused.
     pub paused: bool,
@@ -66,9 +66,9 @@ impl Activity for CheckEtcdRestore {
             spec: set.spec["template"]["spec"].clone(),
             ..RawPod::default()
         });
-        let template = pods.iter().find_map(VolumePodTemplate::of);
+        let template = pods.iter().find_map(|pod| VolumePodTemplate::of(pod, &set));
         let examined = match &self.from {
-            Some(path) => Some(SnapshotFile::examine_in_background(path.into()).await),
+            Some(path) => Some(EtcdFile::examine_in_background(path.into()).await),
             None => None,
         };
         let file = examined.clone().and_then(Result::ok);
@@ -111,10 +111,10 @@ impl CheckEtcdRestore {
     fn findings(
         &self,
         checks: Vec<Check>,
-        file: Option<&SnapshotFile>,
+        file: Option<&EtcdFile>,
         origin: Option<&SnapshotOrigin>,
     ) -> PlanFindings {
-        let findings = PlanFindings::of(checks).fact("Hosted", self.cluster.to_string());
+        let findings = PlanFindings::of(checks);
         let findings = match (file, &self.from) {
             (Some(file), _) => findings
                 .fact("Source", file.describe(origin))
@@ -122,6 +122,7 @@ impl CheckEtcdRestore {
             (None, Some(path)) => findings.fact("Source", path),
             (None, None) => findings.fact("Source", "the volume with the highest revision"),
         };
+        let findings = findings.fact("Old data", "kept in /var/lib/data.RUN on each volume");
         findings.fact(
             "Outage",
             "the hosted API is down during the restore; workloads keep running",
@@ -155,6 +156,7 @@ impl CheckEtcdRestore {
             )
         } else {
             findings.warn(problems);
+            findings.warn(status.members.iter().filter_map(lost_node));
             "the restore replaces the data of all members".to_owned()
         };
         HostedCheck::ETCD.judge(findings, &remedy)
@@ -181,7 +183,7 @@ fn obstacles(
     }
     if set.spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
         found.push(format!(
-            "stopping etcd would delete its volumes: set \
+            "stopping etcd would delete its volumes: pause the hosted cluster, then set \
              persistentVolumeClaimRetentionPolicy.whenScaled to Retain with `{oc} edit \
              statefulset/etcd`"
         ));
@@ -189,11 +191,23 @@ fn obstacles(
     found
 }
 
+fn lost_node(member: &EtcdMember) -> Option<String> {
+    let is_terminating = member.pod.as_ref().is_some_and(|pod| pod.terminating);
+    let why = member.report.as_ref().err()?;
+    (is_terminating || why.contains("not scheduled") || why.contains("dialing backend")).then(|| {
+        format!(
+            "the node of {} may be lost, and the run needs every volume: see \"A lost node\" in \
+             docs/hosted-etcd.md",
+            member.name
+        )
+    })
+}
+
 /// An estimate that spares an outage. The restore measures the free space.
 fn volume_problem(
     member: &EtcdMember,
     status: &EtcdStatus,
-    file: Option<&SnapshotFile>,
+    file: Option<&EtcdFile>,
 ) -> Option<String> {
     let claim = claim_name(&member.name);
     if member.claim.as_ref().is_none_or(|claim| claim.terminating) {
@@ -225,7 +239,7 @@ fn pause_check(hosted: &HostedCluster) -> Check {
     HostedCheck::LEFTOVERS.judge(findings, remedy)
 }
 
-fn content_check(examined: &Result<SnapshotFile, String>) -> Check {
+fn content_check(examined: &Result<EtcdFile, String>) -> Check {
     let mut findings = CheckFindings::default();
     match examined {
         Err(why) => findings.block([why.clone()]),
@@ -266,7 +280,7 @@ fn origin_check(hosted: &HostedCluster, origin: Option<&SnapshotOrigin>) -> Chec
     )
 }
 
-impl SnapshotFile {
+impl EtcdFile {
     pub fn describe(&self, origin: Option<&SnapshotOrigin>) -> String {
         let taken = origin.map(|origin| {
             let time = origin.taken.to_datetime().format("%Y-%m-%d %H:%M UTC");

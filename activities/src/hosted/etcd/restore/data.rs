@@ -11,7 +11,7 @@ use super::pod::VolumePod;
 use super::volumes::EtcdVolumes;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::etcd::container::{EtcdContainer, TRANSFER_LIMIT};
-use crate::hosted::etcd::file::{SnapshotFile, upload};
+use crate::hosted::etcd::file::{EtcdFile, upload};
 use crate::hosted::etcd::layout::{VOLUME, bytes_text, claim_name, peer_url};
 use crate::rbac::Permission;
 
@@ -74,7 +74,7 @@ async fn rename(container: EtcdContainer<'_>, from: &str, to: &str) -> Result<()
 pub struct StageEtcdData {
     pub volumes: EtcdVolumes,
     pub member: String,
-    pub file: SnapshotFile,
+    pub file: EtcdFile,
     /// The highest revision of the old data. The same for all members, so their hashes are too.
     pub old_revision: u64,
 }

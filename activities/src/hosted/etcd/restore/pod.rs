@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::hosted::RawPod;
+use windlass_cluster::views::hosted::{RawPod, RawStatefulSet, VolumeClaim};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::hosted::etcd::container::EtcdContainer;
-use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, VOLUME, claim_name};
+use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, STATEFUL_SET, VOLUME, claim_name};
 use crate::hosted::etcd::observe::why_down;
 
 /// A volume takes up to six minutes to detach from a dead node.
@@ -42,11 +42,13 @@ pub struct VolumePodTemplate {
     scc: String,
     pod: Map<String, Value>,
     container_security: Value,
+    /// The spec of a new volume claim.
+    claim: Value,
 }
 
 impl VolumePodTemplate {
     /// From a member's pod, or the StatefulSet's template. `None` if it has no etcd container.
-    pub(super) fn of(pod: &RawPod) -> Option<Self> {
+    pub(super) fn of(pod: &RawPod, set: &RawStatefulSet) -> Option<Self> {
         let spec = &pod.spec;
         let mut containers = spec["containers"].as_array()?.iter();
         let container = containers.find(|container| container["name"] == CONTAINER)?;
@@ -60,6 +62,7 @@ impl VolumePodTemplate {
             scc: scc.unwrap_or("restricted-v2").to_owned(),
             pod: inherited.collect(),
             container_security: container["securityContext"].clone(),
+            claim: set.spec["volumeClaimTemplates"][0]["spec"].clone(),
         })
     }
 }
@@ -99,6 +102,7 @@ impl<'a> VolumePod<'a> {
 
     /// Creates the pod, unless this run has one that can still be used.
     pub(super) async fn create(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
+        self.provide_claim(template).await?;
         let run = self.cx.attempt().run.to_string();
         if let Some(pod) = self.find().await? {
             let is_live = !pod.has_ended() && pod.metadata.deletion_timestamp.is_none();
@@ -113,6 +117,28 @@ impl<'a> VolumePod<'a> {
             .world()
             .create::<Pod>(Some(&self.namespace), &manifest);
         Ok(created.await.map(drop)?)
+    }
+
+    /// Replaces the claim of a lost volume after a person has deleted it. A StatefulSet without
+    /// replicas does not.
+    async fn provide_claim(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
+        let cluster = self.cx.world();
+        let namespace = Some(self.namespace.as_str());
+        let name = claim_name(self.member);
+        if cluster
+            .get::<VolumeClaim>(namespace, &name)
+            .await?
+            .is_none()
+        {
+            let claim = json!({
+                "apiVersion": "v1",
+                "kind": "PersistentVolumeClaim",
+                "metadata": {"name": name, "namespace": namespace, "labels": {"app": STATEFUL_SET}},
+                "spec": template.claim,
+            });
+            cluster.create::<VolumeClaim>(namespace, &claim).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn open(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
@@ -166,8 +192,11 @@ impl<'a> VolumePod<'a> {
     async fn pause(&self, until: Timestamp, why: String) -> Result<(), ActivityError> {
         if self.cx.now() >= until {
             let message = format!(
-                "{why}; see `oc describe pod -n {} {}`",
-                self.namespace, self.name
+                "{why}; see `oc -n {0} describe pod {1}`. If its volume is lost, this gives the \
+                 member a new one: `oc -n {0} delete pvc/{2} pod/{1}`",
+                self.namespace,
+                self.name,
+                claim_name(self.member)
             );
             return Err(ActivityError::permanent("volume-pod-stuck", message));
         }

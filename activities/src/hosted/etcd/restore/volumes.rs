@@ -8,9 +8,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::pod::{VolumePod, VolumePodTemplate, volume_pod_name};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::etcd::container::COMMAND_FAILED;
-use crate::hosted::etcd::file::{SnapshotFile, download};
+use crate::hosted::etcd::file::{EtcdFile, download};
 use crate::hosted::etcd::layout::POD_SELECTOR;
-use crate::hosted::etcd::rbac::{CREATE_POD, DELETE_POD, EXEC, GET_POD, LIST_PODS};
+use crate::hosted::etcd::rbac::{
+    CREATE_CLAIM, CREATE_POD, DELETE_POD, EXEC, GET_CLAIM, GET_POD, LIST_PODS,
+};
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 
@@ -26,7 +28,8 @@ pub struct EtcdVolumes {
 
 impl EtcdVolumes {
     pub(super) fn permissions() -> Vec<Permission> {
-        [EXEC, &[CREATE_POD, DELETE_POD, GET_POD, LIST_PODS]].concat()
+        let pods = [CREATE_POD, DELETE_POD, GET_POD, LIST_PODS];
+        [EXEC, &pods, &[CREATE_CLAIM, GET_CLAIM]].concat()
     }
 
     /// Our running pod on a member's volume. Fails if a member runs: both could mount the volume.
@@ -165,17 +168,17 @@ impl Activity for CopyEtcdDatabase {
     const NAME: ActivityName = ActivityName::new("copy-etcd-database");
     const EFFECT: Effect = Effect::Guarded;
     type World = Cluster;
-    type Output = SnapshotFile;
+    type Output = EtcdFile;
 
     fn summary(&self) -> String {
         "copy the database with the highest revision to this machine".to_owned()
     }
 
-    fn assumed(&self) -> Option<SnapshotFile> {
-        Some(SnapshotFile::default())
+    fn assumed(&self) -> Option<EtcdFile> {
+        Some(EtcdFile::default())
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<SnapshotFile, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdFile, ActivityError> {
         let run = cx.attempt().run.to_string();
         let folder = cx.world().make_folder(&run).await?;
         let pod = self.volumes.open(&cx, &self.member).await?;

@@ -1,0 +1,97 @@
+//! The operator starts its repair for any crashing member. Without a quorum that can't succeed, but
+//! its Job keeps trying for over half an hour.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::hosted::BatchJob;
+use windlass_cluster::views::{Pod, View};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::etcd::layout::RECOVERY_JOB;
+use crate::hosted::etcd::observe::read_members;
+use crate::hosted::etcd::rbac::{DELETE_POD, GET_JOB, READ_ETCD};
+use crate::hosted::etcd::status::OperatorRepair;
+use crate::hosted::target::HostedRef;
+use crate::rbac::Permission;
+use crate::text::requests::ASSUMED;
+
+/// Deletes the operator's Job and its pods, if it runs without a quorum.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StopEtcdRepair {
+    pub cluster: HostedRef,
+}
+
+async fn delete<K: View>(management: &Cluster, object: &K) -> Result<(), ActivityError> {
+    let namespace = Some(object.namespace_name());
+    match management
+        .delete::<K>(namespace, object.name(), object.uid_text())
+        .await
+    {
+        Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
+        outcome => Ok(outcome?),
+    }
+}
+
+impl Activity for StopEtcdRepair {
+    const NAME: ActivityName = ActivityName::new("stop-etcd-repair");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        "end the operator's repair of etcd, if it runs without a quorum".to_owned()
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let jobs = BatchJob::RESOURCE.path(Some(&self.cluster.name.control_plane_namespace()));
+        vec![format!("DELETE {jobs}/{RECOVERY_JOB}, and its pods")]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let namespace = self.cluster.name.control_plane_namespace();
+        let job: Option<BatchJob> = management.get(Some(&namespace), RECOVERY_JOB).await?;
+        let status = read_members(&management, &self.cluster).await?;
+        if status.has_quorum() {
+            return Ok("etcd has a quorum".to_owned());
+        }
+        match job {
+            Some(job) if status.repair == OperatorRepair::Running => {
+                delete(&management, &job).await?;
+            }
+            Some(_) => return Ok("the operator's repair has ended".to_owned()),
+            None => {}
+        }
+        // A deleted Job leaves its pods behind.
+        let of_job = format!("job-name={RECOVERY_JOB}");
+        let pods: Vec<Pod> = management
+            .list(&self.cluster.in_control_plane(Some(&of_job)))
+            .await?;
+        for pod in &pods {
+            delete(&management, pod).await?;
+        }
+        Ok(format!("there is no Job {RECOVERY_JOB}"))
+    }
+}
+
+impl ClusterActivity for StopEtcdRepair {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let delete_job = Permission {
+            verb: "delete",
+            ..GET_JOB
+        };
+        [READ_ETCD, &[delete_job, DELETE_POD]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

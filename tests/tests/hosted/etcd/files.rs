@@ -1,7 +1,7 @@
 //! Which local files count as a snapshot.
 
 use ring::digest::{SHA256, digest};
-use windlass_activities::hosted::etcd::SnapshotFile;
+use windlass_activities::hosted::etcd::EtcdFile;
 use windlass_cluster::text::hex;
 
 fn database() -> Vec<u8> {
@@ -14,10 +14,10 @@ fn snapshot() -> Vec<u8> {
     [&database(), digest(&SHA256, &database()).as_ref()].concat()
 }
 
-fn examine(bytes: &[u8]) -> Result<SnapshotFile, String> {
+fn examine(bytes: &[u8]) -> Result<EtcdFile, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
-    SnapshotFile::examine(file.path())
+    EtcdFile::examine(file.path())
 }
 
 #[test]
@@ -47,6 +47,6 @@ fn damaged_and_foreign_files_are_refused() {
         assert!(error.contains(expected), "{error}");
     }
     let folder = tempfile::tempdir().unwrap();
-    let error = SnapshotFile::examine(folder.path()).unwrap_err();
+    let error = EtcdFile::examine(folder.path()).unwrap_err();
     assert!(error.contains("is not a regular file"), "{error}");
 }

@@ -76,10 +76,10 @@ impl<'a> HostedReverts<'a> {
                 "node {node} of {cluster} is cordoned. To revert: {inside} adm uncordon {node}"
             ),
             HostedChange::Request(release) => format!(
-                "{} of {cluster} is asked for {}, unless the operator refuses. To withdraw a \
-                 request that was not accepted, and may start at any time: {}",
-                release.subject(),
+                "the request of {} for {} of {cluster}, if the operator does not accept it. Such \
+                 a request may start at any time. To withdraw it by hand: {}",
                 release.to.version,
+                release.subject(),
                 release.withdraw_command()
             ),
         };

@@ -64,7 +64,7 @@ async fn f71_a_refused_update_does_not_start_after_a_cancel() {
         trial.edit_shop(|shop| shop["spec"]["pausedUntil"] = json!("true"));
     };
     let run = trial.start_until((&input, &[]), "refuses 4.16.25", async || {
-        trial.cancel().await
+        trial.cancel().await;
     });
     tokio::join!(run, pause_then_cancel);
     trial.edit_shop(|shop| shop["spec"]["pausedUntil"] = Value::Null);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
-    CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, object_name,
+    CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope, object_name,
 };
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
@@ -160,7 +160,7 @@ async fn clear_plugin_pause(
         Ok(_) => {
             let unpause = UnpauseObjects {
                 cluster: cluster.clone(),
-                only: Some(left),
+                scope: UnpauseScope::Only(left),
             };
             ctx.run(unpause).await?;
         }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::HostedRef;
-use windlass_activities::hosted::backup::object_name;
+use windlass_activities::hosted::backup::{UnpauseScope, object_name};
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::relocate::{
-    AwaitBackupSynced, CheckMove, CheckSourceFence, DiscardCopy, ListNetworkPods, MoveSurvey,
-    RestartNetworkPod, ResumeTarget, WithdrawRoutes,
+    AwaitBackupSynced, CheckCopyStopped, CheckMove, CheckSourceFence, DiscardCopy, ListNetworkPods,
+    MoveSurvey, RestartNetworkPod, ResumeTarget, WithdrawRoutes,
 };
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{TearDownHosted, writers};
@@ -52,6 +52,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         &[
             Activities::Always(cards![
                 AwaitBackupSynced,
+                CheckCopyStopped,
                 CheckEtcd,
                 CheckMove,
                 CheckSourceFence,
@@ -207,15 +208,28 @@ impl Relocation<'_> {
 
     fn switch_gate(&self) -> Gate {
         let target = &self.survey.target;
-        let names = self.survey.names.join(", ");
-        let how = if self.is_on_aws() {
+        let names = self.survey.names.iter().map(String::as_str);
+        let is_routed = |name: &&str| self.survey.routed_names.iter().any(|one| one == name);
+        let (automatic, manual): (Vec<&str>, Vec<&str>) =
+            names.partition(|name| self.is_on_aws() && is_routed(name));
+        let manual = (!manual.is_empty()).then(|| {
+            format!(
+                "First point these DNS names at the target: {}.",
+                manual.join(", ")
+            )
+        });
+        let automatic = (!automatic.is_empty()).then(|| {
             format!(
                 "The run deletes the source's routes, so that external-dns moves these names: \
-                 {names}. Move any that it does not manage yourself."
+                 {}. Without external-dns, move them yourself.",
+                automatic.join(", ")
             )
-        } else {
-            format!("First point these DNS names at the target: {names}.")
-        };
+        });
+        let how = manual
+            .into_iter()
+            .chain(automatic)
+            .collect::<Vec<_>>()
+            .join("\n");
         let text = format!(
             "Start {target}? Its etcd is restored and whole, and the source is stopped. After \
              this, the source must never run again.\n{how}\nThe target's addresses: {} get \
@@ -228,6 +242,14 @@ impl Relocation<'_> {
     /// Starts the source again, then deletes the copy.
     async fn go_back<T>(mut self, error: WorkflowError) -> WorkflowResult<T> {
         let ctx = self.ctx;
+        if self.has_copy && !self.is_copy_stopped().await {
+            self.retire_source()?;
+            let note = format!(
+                "The source stays stopped, because {} may have started.",
+                self.survey.target
+            );
+            return Err(with_notes(error, &[note]));
+        }
         ctx.status("starting the source again");
         match revert(&mut self.suspension).await {
             Ok(()) | Err(WorkflowError::Cancelled) => {}
@@ -252,6 +274,32 @@ impl Relocation<'_> {
         Err(with_notes(error, &notes))
     }
 
+    /// Asks if the target does not answer: that may be why the move is given up.
+    async fn is_copy_stopped(&self) -> bool {
+        let target = &self.survey.target;
+        let check = || {
+            let target = target.clone();
+            let call = self.ctx.run(CheckCopyStopped { target });
+            call.retry(WAIT_RETRIES).fail_when_exhausted()
+        };
+        let mut checked = check().await;
+        if checked == Err(WorkflowError::Cancelled) {
+            checked = check().await;
+        }
+        let why = match checked {
+            Ok(is_stopped) => return is_stopped,
+            Err(why) => why,
+        };
+        let question = format!(
+            "Start the source again? The run never started {target}, but can't confirm that it \
+             is still paused: {why}\nApprove only if it is. Rejecting leaves the source stopped."
+        );
+        self.ctx
+            .gate(Gate::new("start-source", question))
+            .await
+            .is_ok()
+    }
+
     /// Replaces the record of how to start the source with the warning not to.
     fn retire_source(&mut self) -> WorkflowResult<()> {
         let text = format!(
@@ -269,7 +317,9 @@ impl Relocation<'_> {
         let ctx = self.ctx;
         let target = &self.survey.target;
         ctx.mark_reverted(COPY);
-        let serving = velero::resume(ctx, target).await?;
+        // A pool's health check would delete machines whose nodes still call the source.
+        velero::resume(ctx, target, UnpauseScope::ExceptPools).await?;
+        let serving = velero::resume(ctx, target, UnpauseScope::All).await?;
         let mut follow_up = Vec::new();
         if self.is_on_aws() {
             follow_up.extend(self.restart_network().await?);

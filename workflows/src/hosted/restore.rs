@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::HostedRef;
+use windlass_activities::hosted::backup::UnpauseScope;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
-    AwaitOperatorPause, CheckRestore, DeleteHosted, Removal, RestoreSurvey, TearDownHosted,
+    AwaitOperatorPause, CheckRestore, DeleteHosted, HostedRemoval, RestoreSurvey, TearDownHosted,
     controllers,
 };
 use windlass_cluster::shell::quote;
@@ -88,7 +89,7 @@ async fn hosted_restore(
         },
     ];
     let mut evidence = velero::restore_paused(ctx, &cluster, &input.from, parts).await?;
-    evidence.push(velero::resume(ctx, &cluster).await?);
+    evidence.push(velero::resume(ctx, &cluster, UnpauseScope::All).await?);
     ctx.mark_reverted(UNFINISHED);
     Ok(HostedRestored { evidence })
 }
@@ -107,7 +108,7 @@ async fn check(ctx: &WorkflowContext, input: &HostedRestore) -> WorkflowResult<R
 fn gate(input: &HostedRestore, survey: &RestoreSurvey) -> Gate {
     let cluster = &input.terms.cluster;
     let from = &input.from;
-    let (verb, question) = if survey.removal == Removal::Nothing {
+    let (verb, question) = if survey.removal == HostedRemoval::Nothing {
         let question = format!(
             "Create hosted cluster {cluster} again, from backup {from}? It must not be running on \
              another management cluster."
@@ -127,12 +128,12 @@ fn gate(input: &HostedRestore, survey: &RestoreSurvey) -> Gate {
 async fn remove(
     ctx: &WorkflowContext,
     input: &HostedRestore,
-    removal: Removal,
+    removal: HostedRemoval,
     approval: &Approval,
 ) -> WorkflowResult<()> {
     let cluster = input.terms.target();
     ctx.status(format!("removing {cluster}"));
-    if let Removal::Teardown { uid } = &removal {
+    if let HostedRemoval::Teardown { uid } = &removal {
         let mut suspension = Suspension::new(ctx, cluster.clone());
         if let Err(error) = stop_controllers(ctx, &mut suspension, &cluster, uid.is_some()).await {
             revert(&mut suspension).await?;
@@ -148,14 +149,14 @@ async fn remove(
     );
     ctx.hold(UNFINISHED, text, &input.from)?;
     match removal {
-        Removal::Nothing => {}
-        Removal::ByOperator { uid } => {
+        HostedRemoval::Nothing => {}
+        HostedRemoval::ByOperator { uid } => {
             let cluster = cluster.clone();
             ctx.run(DeleteHosted { cluster, uid })
                 .approved(approval)
                 .await?;
         }
-        Removal::Teardown { uid } => {
+        HostedRemoval::Teardown { uid } => {
             let teardown = TearDownHosted {
                 cluster: cluster.clone(),
                 uid,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
-    AwaitBackup, BackupScope, CreateBackup, UnpauseObjects, object_name,
+    AwaitBackup, BackupScope, CreateBackup, UnpauseObjects, UnpauseScope, object_name,
 };
 use windlass_activities::hosted::etcd::AwaitEtcdWhole;
 use windlass_activities::hosted::restore::selection::RestorePart;
@@ -88,15 +88,20 @@ pub(super) async fn restore_paused(
 }
 
 /// Unpauses a restored hosted cluster. The operators then start its API servers and controllers.
-pub(super) async fn resume(ctx: &WorkflowContext, cluster: &HostedRef) -> WorkflowResult<String> {
+pub(super) async fn resume(
+    ctx: &WorkflowContext,
+    cluster: &HostedRef,
+    scope: UnpauseScope,
+) -> WorkflowResult<String> {
     ctx.status(format!("starting {cluster}"));
     let unpause = UnpauseObjects {
         cluster: cluster.clone(),
-        only: None,
+        scope,
     };
     retry_or_ask(ctx, "unpause", |_| ctx.run(unpause.clone())).await?;
     let wait = AwaitHostedServing {
         cluster: cluster.clone(),
+        pools_paused: unpause.scope == UnpauseScope::ExceptPools,
     };
     let step = |_| {
         ctx.run(wait.clone())

@@ -29,8 +29,15 @@ const ESSENTIAL: [(&str, &str); 8] = [
     ("persistentvolumeclaims", "pvc"),
 ];
 
-/// Hosts are found again through these.
-const ESSENTIAL_ON_AGENT: [(&str, &str); 2] = [("machines", "ma"), ("agentmachines", "")];
+fn essential_on(platform: &str) -> &'static [(&'static str, &'static str)] {
+    match platform {
+        // Hosts are found again through these.
+        "Agent" => &[("machines", "ma"), ("agentmachines", "")],
+        // The volumes of the hosted cluster's workloads.
+        "KubeVirt" => &[("datavolumes", "dv")],
+        _ => &[],
+    }
+}
 
 /// Why a backup can't bring back this hosted cluster's objects.
 pub fn object_problems(backup: &VeleroBackup, cluster: &HostedName, platform: &str) -> Vec<String> {
@@ -48,8 +55,8 @@ pub fn object_problems(backup: &VeleroBackup, cluster: &HostedName, platform: &s
             problems.push(format!("it leaves out namespace {namespace}"));
         }
     }
-    let of_platform = ESSENTIAL_ON_AGENT.iter().filter(|_| platform == "Agent");
-    let missing: Vec<&str> = (ESSENTIAL.iter().chain(of_platform))
+
+    let missing: Vec<&str> = (ESSENTIAL.iter().chain(essential_on(platform)))
         .filter(|(plural, short)| !has_kind(spec, plural, short))
         .map(|(plural, _)| *plural)
         .collect();

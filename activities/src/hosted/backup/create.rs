@@ -55,6 +55,10 @@ const HOST_RESOURCES: [&str; 4] = [
 fn resources(platform: &str) -> Vec<String> {
     let (group, others): (_, &[&str]) = match platform {
         "Agent" => ("capi-provider.agent-install.openshift.io", &HOST_RESOURCES),
+        "KubeVirt" => (
+            "infrastructure.cluster.x-k8s.io",
+            &["datavolumes.cdi.kubevirt.io"],
+        ),
         _ => ("infrastructure.cluster.x-k8s.io", &[]),
     };
     let prefix = platform.to_lowercase();

@@ -40,6 +40,8 @@ pub(crate) const CLUSTER_DEPLOYMENTS: ObjectKind =
     kind("hive.openshift.io/v1", "clusterdeployments");
 pub(crate) const DEPLOYMENTS: ObjectKind = kind("apps/v1", "deployments");
 pub(crate) const STATEFUL_SETS: ObjectKind = kind("apps/v1", "statefulsets");
+pub(crate) const JOBS: ObjectKind = kind("batch/v1", "jobs");
+pub(crate) const ROLES: ObjectKind = kind("rbac.authorization.k8s.io/v1", "roles");
 pub(crate) const PODS: ObjectKind = kind("v1", "pods");
 pub(crate) const CLAIMS: ObjectKind = kind("v1", "persistentvolumeclaims");
 pub(crate) const SECRETS: ObjectKind = kind("v1", "secrets");

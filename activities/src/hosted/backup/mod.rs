@@ -9,5 +9,5 @@ pub(super) mod tool;
 
 pub use check::{BackupScope, BackupSurvey, CheckBackup};
 pub use create::{AwaitBackup, CreateBackup};
-pub use pauses::{ListPausedObjects, PausedObject, PausedObjects, UnpauseObjects};
+pub use pauses::{ListPausedObjects, PausedObject, PausedObjects, UnpauseObjects, UnpauseScope};
 pub use tool::{OADP, object_name};

@@ -117,8 +117,16 @@ impl ClusterActivity for ListPausedObjects {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnpauseObjects {
     pub cluster: HostedRef,
-    /// The names of [`PausedObject`]s; `None` means all.
-    pub only: Option<Vec<String>>,
+    pub scope: UnpauseScope,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UnpauseScope {
+    All,
+    ExceptPools,
+    /// The names of [`PausedObject`]s.
+    Only(Vec<String>),
 }
 
 impl Activity for UnpauseObjects {
@@ -128,17 +136,18 @@ impl Activity for UnpauseObjects {
     type Output = String;
 
     fn summary(&self) -> String {
-        match &self.only {
-            Some(only) => format!("unpause {}", only.join(", ")),
-            None => format!("unpause {}, its pools and its machines", self.cluster),
+        match &self.scope {
+            UnpauseScope::All => format!("unpause {} and its pools", self.cluster),
+            UnpauseScope::ExceptPools => format!("unpause the machines of {}", self.cluster),
+            UnpauseScope::Only(only) => format!("unpause {}", only.join(", ")),
         }
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![
-            format!("PATCH each paused machine object: remove the annotation {CAPI_PAUSED}"),
-            "PATCH each paused NodePool and HostedCluster: remove spec.pausedUntil".to_owned(),
-        ]
+        let machines = format!("PATCH each paused machine object: remove {CAPI_PAUSED}");
+        let pools = "PATCH each paused NodePool and HostedCluster: remove spec.pausedUntil";
+        let pools = (self.scope != UnpauseScope::ExceptPools).then(|| pools.to_owned());
+        std::iter::once(machines).chain(pools).collect()
     }
 
     fn assumed(&self) -> Option<String> {
@@ -148,8 +157,12 @@ impl Activity for UnpauseObjects {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
         for (kind, object) in paused(&management, &self.cluster).await? {
-            let name = kinds::named(kind, &object);
-            if self.only.as_ref().is_some_and(|only| !only.contains(&name)) {
+            let is_meant = match &self.scope {
+                UnpauseScope::All => true,
+                UnpauseScope::ExceptPools => kind != NODE_POOLS,
+                UnpauseScope::Only(only) => only.contains(&kinds::named(kind, &object)),
+            };
+            if !is_meant {
                 continue;
             }
             let mut patch =

@@ -108,6 +108,21 @@ impl BackupTool {
                  1.5 or later"
             ));
         }
+        let configuration = &application.spec["configuration"];
+        let mut flags = configuration["velero"]["featureFlags"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        if !application.has_plugin("csi") && !flags.any(|flag| flag == "EnableCSI") {
+            problems.push(format!(
+                "DataProtectionApplication {name} lacks the plugin csi, which snapshots volumes"
+            ));
+        }
+        if configuration["nodeAgent"]["enable"] != true {
+            problems.push(format!(
+                "DataProtectionApplication {name} does not enable nodeAgent, which copies volumes"
+            ));
+        }
         match location {
             None => problems.push("there is no matching BackupStorageLocation".to_owned()),
             Some(location) if location.status.phase != "Available" => problems.push(

@@ -44,6 +44,8 @@ pub struct MoveSurvey {
     pub hosts: Option<HostObjects>,
     /// The DNS names that must follow the control plane.
     pub names: Vec<String>,
+    /// Those of them that belong to a Route.
+    pub routed_names: Vec<String>,
 }
 
 /// Each published service, with its DNS name if that is fixed.
@@ -63,6 +65,11 @@ fn published(hosted: &UntypedObject) -> Vec<(&str, Option<&str>)> {
     // The operators no longer publish these two.
     let is_used = |(service, _): &(&str, _)| !matches!(*service, "OIDC" | "OVNSbDb");
     services.map(named).filter(is_used).collect()
+}
+
+fn is_routed(hosted: &UntypedObject, name: &str) -> bool {
+    let mut services = hosted.spec["services"].as_array().into_iter().flatten();
+    services.any(|service| service["servicePublishingStrategy"]["route"]["hostname"] == name)
 }
 
 /// P55.
@@ -309,6 +316,11 @@ impl Activity for CheckMove {
             },
             scope,
             hosts: hosts.as_ref().map(BoundHosts::objects),
+            routed_names: names
+                .iter()
+                .filter(|name| is_routed(&hosted, name))
+                .cloned()
+                .collect(),
             names: names.into_iter().collect(),
             uid: hosted.uid().to_owned(),
         })

@@ -10,7 +10,9 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
 use crate::hosted::backup::{content, kinds};
-use crate::hosted::restore::TearDownHosted;
+use crate::hosted::rbac::HOSTED;
+use crate::hosted::restore::{TearDownHosted, writers};
+use crate::hosted::scale::AwaitPlaneStopped;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::Permission;
@@ -67,6 +69,48 @@ impl ClusterActivity for AwaitBackupSynced {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+}
+
+/// Whether the copy is absent, or paused with no API server or controller running.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckCopyStopped {
+    pub target: HostedRef,
+}
+
+impl Activity for CheckCopyStopped {
+    const NAME: ActivityName = ActivityName::new("check-move-copy");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = bool;
+
+    fn summary(&self) -> String {
+        format!("check that {} has not started", self.target)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        let management = self.target.management(cx.world()).await?;
+        let copy = kinds::find_hosted(&management, &self.target).await?;
+        let stopped = AwaitPlaneStopped {
+            cluster: self.target.clone(),
+            workloads: writers(),
+        };
+        let is_stopped = matches!(stopped.observe(cx.world()).await?, Verdict::Met { .. });
+        Ok(is_stopped && copy.as_ref().is_none_or(kinds::is_paused))
+    }
+}
+
+impl ClusterActivity for CheckCopyStopped {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let hosted = kinds::grants(HOSTED, &["list"], &[kinds::HOSTED_CLUSTERS]);
+        [hosted, AwaitPlaneStopped::permissions()].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -137,7 +181,7 @@ impl Activity for DiscardCopy {
             uid: Some(copy.uid().to_owned()),
             keeps_namespace: false,
         };
-        teardown.tear_down(cx.world()).await
+        teardown.tear_down(&cx).await
     }
 }
 

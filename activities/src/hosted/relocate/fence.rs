@@ -161,8 +161,8 @@ impl Activity for ResumeTarget {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.target.management(cx.world()).await?;
         let hosted = kinds::require_hosted(&management, &self.target).await?;
+        self.fence.check(cx.world()).await?;
         if kinds::is_paused(&hosted) {
-            self.fence.check(cx.world()).await?;
             management
                 .patch_untyped(HOSTED_CLUSTERS, &hosted, &Self::patch())
                 .await?;

@@ -6,6 +6,6 @@ mod fence;
 mod network;
 
 pub use check::{CheckMove, MoveSurvey};
-pub use copy::{AwaitBackupSynced, DiscardCopy};
+pub use copy::{AwaitBackupSynced, CheckCopyStopped, DiscardCopy};
 pub use fence::{CheckSourceFence, ResumeTarget, SourceFence};
 pub use network::{ListNetworkPods, NetworkPod, RestartNetworkPod, WithdrawRoutes};

@@ -14,7 +14,7 @@ use super::removal::{self, remains};
 use super::teardown::KEEP_NAMESPACE;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::backup::content::{self, VolumeCopies, utc};
-use crate::hosted::backup::kinds::{self, DEPLOYMENTS, MACHINES, grants};
+use crate::hosted::backup::kinds::{self, DEPLOYMENTS, MACHINES, NODE_POOLS, grants};
 use crate::hosted::backup::tool::{BackupTool, OADP, READ_TOOL, RESTORE_LABEL, judge_tool, velero};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED};
@@ -36,7 +36,7 @@ pub struct CheckRestore {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestoreSurvey {
     pub findings: PlanFindings,
-    pub removal: Removal,
+    pub removal: HostedRemoval,
     /// What the restore costs, one sentence each.
     pub consequences: Vec<String>,
 }
@@ -44,7 +44,7 @@ pub struct RestoreSurvey {
 /// How what exists of the hosted cluster makes way for the restore.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Removal {
+pub enum HostedRemoval {
     Nothing,
     /// The HyperShift operator deletes it with its machines.
     ByOperator {
@@ -63,9 +63,10 @@ struct RestoreFacts {
     updates: Vec<(String, DateTime<Utc>)>,
     backup: Option<(VeleroBackup, VolumeCopies)>,
     hosts: Option<BoundHosts>,
+    pools: Vec<UntypedObject>,
     machines: usize,
     neighbours: Vec<String>,
-    removal: Removal,
+    removal: HostedRemoval,
 }
 
 impl CheckRestore {
@@ -96,6 +97,7 @@ impl CheckRestore {
                 .collect(),
             backup,
             hosts,
+            pools: kinds::owned(management, cluster, NODE_POOLS).await?,
             machines: kinds::owned(management, cluster, MACHINES).await?.len(),
             neighbours: neighbours.iter().map(|one| one.name().to_owned()).collect(),
         })
@@ -105,13 +107,13 @@ impl CheckRestore {
         &self,
         management: &Cluster,
         hosted: Option<&UntypedObject>,
-    ) -> Result<Removal, ActivityError> {
+    ) -> Result<HostedRemoval, ActivityError> {
         let Some(hosted) = hosted else {
             let is_gone = remains(management, &self.cluster).await?.is_empty();
             return Ok(if is_gone {
-                Removal::Nothing
+                HostedRemoval::Nothing
             } else {
-                Removal::Teardown { uid: None }
+                HostedRemoval::Teardown { uid: None }
             });
         };
         let uid = hosted.uid().to_owned();
@@ -119,9 +121,9 @@ impl CheckRestore {
         let deployments = kinds::owned(management, &self.cluster, DEPLOYMENTS).await?;
         let runs = |one: &UntypedObject| one.name() == "cluster-api" && one.spec["replicas"] != 0;
         if kinds::platform(hosted) != "Agent" && deployments.iter().any(runs) {
-            return Ok(Removal::ByOperator { uid });
+            return Ok(HostedRemoval::ByOperator { uid });
         }
-        Ok(Removal::Teardown { uid: Some(uid) })
+        Ok(HostedRemoval::Teardown { uid: Some(uid) })
     }
 
     /// P54.
@@ -137,7 +139,7 @@ impl CheckRestore {
         let platform = hosted.map_or("", kinds::platform);
         let problems = content::object_problems(backup, &self.cluster.name, platform);
         findings.block(problems.into_iter().map(about));
-        if facts.removal == Removal::Nothing && copies.0.is_empty() {
+        if facts.removal == HostedRemoval::Nothing && copies.0.is_empty() {
             // Velero syncs a backup to other clusters without the record of its volumes.
             findings.warn([about(
                 "this cluster has no record of its volumes; they are checked once restored".into(),
@@ -171,18 +173,27 @@ impl CheckRestore {
                     "would delete its workloads' cloud volumes",
                 ),
             ];
-            let is_by_operator = matches!(facts.removal, Removal::ByOperator { .. });
+            let is_by_operator = matches!(facts.removal, HostedRemoval::ByOperator { .. });
             let set = harmful
                 .iter()
                 .filter(|(key, _)| is_by_operator && hosted.annotation(key) == Some("true"));
             findings.block(set.map(|(key, harm)| format!("the annotation {key} {harm}")));
+            // Cluster API does not finalize a paused MachineDeployment.
+            let paused = facts
+                .pools
+                .iter()
+                .filter(|pool| is_by_operator && kinds::is_paused(pool));
+            findings.block(paused.map(|pool| {
+                format!(
+                    "node pool {} is paused, so its deletion would hang",
+                    pool.name()
+                )
+            }));
         }
         findings.fine("nothing is in the way of the restore");
-        let name = &self.cluster.name;
         let remedy = format!(
-            "to remove an annotation: `{} annotate hostedcluster {} KEY-`",
-            self.cluster.oc_in(&name.namespace),
-            name.name
+            "remove a pause or an annotation with `{} edit`",
+            self.cluster.oc_in(&self.cluster.name.namespace)
         );
         HostedCheck::LEFTOVERS.judge(findings, &remedy)
     }
@@ -243,12 +254,12 @@ impl RestoreFacts {
     fn nodes(&self) -> String {
         let machines = count(self.machines, "machine");
         match (&self.removal, &self.hosts) {
-            (Removal::ByOperator { .. }, _) => format!(
+            (HostedRemoval::ByOperator { .. }, _) => format!(
                 "The operator destroys its {machines}, with their pods and local disks. The pools \
                  then make new nodes."
             ),
             (_, Some(_)) => format!("The hosts of its {machines} keep running, and rejoin."),
-            (Removal::Nothing | Removal::Teardown { .. }, None) => {
+            (HostedRemoval::Nothing | HostedRemoval::Teardown { .. }, None) => {
                 "On Agent, hosts that are still bound rejoin. Elsewhere the pools make new nodes, \
                  and old instances must be removed by hand."
                     .to_owned()
@@ -265,6 +276,13 @@ impl RestoreFacts {
              cluster's openshift-monitoring."
                 .to_owned(),
         ];
+        if self.hosted.as_ref().map(kinds::platform) == Some("KubeVirt") {
+            lines.push(
+                "Workload volumes from the KubeVirt CSI driver are deleted too. They return to \
+                 their state in the backup, and newer ones are lost."
+                    .to_owned(),
+            );
+        }
         lines.extend(
             self.changes()
                 .iter()
@@ -324,7 +342,7 @@ impl Activity for CheckRestore {
             let pin = format!("the uid of backup {}", self.backup);
             findings.pins.insert(pin, backup.uid_text().to_owned());
         }
-        if matches!(facts.removal, Removal::ByOperator { .. }) {
+        if matches!(facts.removal, HostedRemoval::ByOperator { .. }) {
             findings.nodes = facts.machines;
         }
         Ok(RestoreSurvey {

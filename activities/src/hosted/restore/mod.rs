@@ -8,7 +8,7 @@ pub mod selection;
 mod serving;
 pub(super) mod teardown;
 
-pub use check::{CheckRestore, Removal, RestoreSurvey};
+pub use check::{CheckRestore, HostedRemoval, RestoreSurvey};
 pub use removal::{AwaitHostedRemoved, AwaitOperatorPause, DeleteHosted};
 pub use request::{AwaitRestore, CreateRestore};
 pub use serving::AwaitHostedServing;

@@ -14,13 +14,16 @@ use windlass_cluster::HostedName;
 use super::teardown::writer_names;
 use crate::hosted::backup::kinds::{
     AGENTS, CAPI_CLUSTERS, CONFIG_MAPS, CONTROL_PLANES, DEPLOYMENTS, HOSTED_CLUSTERS, INFRA_ENVS,
-    MACHINES, NODE_POOLS, ObjectKind, PLATFORM_MACHINES, SECRETS, qualified,
+    MACHINES, NODE_POOLS, ObjectKind, PLATFORM_MACHINES, ROLES, SECRETS, qualified,
 };
 
 const SKIP_LABEL: &str = "windlass.dev/skipped";
 
 /// Spaces make it invalid. Velero's log quotes it.
 const SKIP_VALUE: &str = "belongs to another hosted cluster";
+
+/// Lets the Agent provider read the agents. Older operators bind it, but do not create it.
+const PROVIDER_ROLE: &str = "capi-provider-role";
 
 /// One of the Restores that bring back a hosted cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -91,16 +94,18 @@ impl RestorePart {
         match self {
             Self::Cluster => &[HOSTED_CLUSTERS, NODE_POOLS],
             Self::References => &[SECRETS, CONFIG_MAPS],
-            Self::Hosts(_) => &[AGENTS, INFRA_ENVS, SECRETS],
+            Self::Hosts(_) => &[AGENTS, INFRA_ENVS, SECRETS, ROLES],
             Self::ControlPlane { .. } => &[],
         }
     }
 
     /// The Restore's spec, without the backup and the modifiers.
     pub fn spec(&self, cluster: &HostedName, definition: &RestoredDefinition) -> Value {
-        let namespace = match self {
-            Self::Cluster | Self::References => &cluster.namespace,
-            Self::Hosts(hosts) => &hosts.namespace,
+        let namespaces = match self {
+            // Older plugins unpause every hosted cluster in the namespaces that a Restore names.
+            Self::Cluster => Vec::new(),
+            Self::References => vec![&cluster.namespace],
+            Self::Hosts(hosts) => vec![&hosts.namespace],
             Self::ControlPlane { machines_exist } => {
                 // Restored machines without an instance would fail, and nothing would replace them.
                 let gone = std::iter::once(MACHINES).chain(PLATFORM_MACHINES);
@@ -116,7 +121,7 @@ impl RestorePart {
         };
         let kinds: Vec<String> = self.shared_kinds().iter().copied().map(qualified).collect();
         json!({
-            "includedNamespaces": [namespace],
+            "includedNamespaces": namespaces,
             "includedResources": kinds,
             "includeClusterResources": false,
             "existingResourcePolicy": "none",
@@ -144,7 +149,7 @@ impl RestorePart {
                 // With its old finalizers, the operator would not publish the OIDC documents again.
                 let mut hosted = pool.clone();
                 hosted["metadata"]["finalizers"] = Value::Null;
-                vec![
+                let mut rules = vec![
                     rule(
                         HOSTED_CLUSTERS,
                         Some(("/metadata/name", &cluster.name)),
@@ -155,7 +160,11 @@ impl RestorePart {
                         Some(("/spec/clusterName", &cluster.name)),
                         &pool,
                     ),
-                ]
+                ];
+                for rule in &mut rules {
+                    rule["conditions"]["namespaces"] = json!([cluster.namespace]);
+                }
+                rules
             }
             Self::References => (definition.references.iter())
                 .flat_map(|name| [SECRETS, CONFIG_MAPS].map(|kind| by_name(kind, name, &keep)))
@@ -164,6 +173,7 @@ impl RestorePart {
                 .chain(hosts.infra_envs.iter().map(|name| (INFRA_ENVS, name)))
                 .chain(hosts.secrets.iter().map(|name| (SECRETS, name)))
                 .map(|(kind, name)| by_name(kind, name, &keep))
+                .chain([by_name(ROLES, PROVIDER_ROLE, &keep)])
                 .collect(),
             Self::ControlPlane { .. } => {
                 let stop = json!({"spec": {"replicas": 0}});

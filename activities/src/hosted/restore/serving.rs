@@ -23,6 +23,8 @@ const SAMPLES: u32 = 4;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitHostedServing {
     pub cluster: HostedRef,
+    /// A paused pool reports the health of its nodes, but not their number.
+    pub pools_paused: bool,
 }
 
 impl AwaitHostedServing {
@@ -80,7 +82,9 @@ impl AwaitHostedServing {
         let is_healthy = pool.holds("AllNodesHealthy").is_some();
         let what = match pool.spec.replicas {
             Some(0) => return None,
-            Some(wanted) if ready < wanted => format!("has {ready} of {wanted} nodes ready"),
+            Some(wanted) if ready < wanted && !self.pools_paused => {
+                format!("has {ready} of {wanted} nodes ready")
+            }
             // An autoscaled pool may be empty.
             None if ready == 0 && health.is_some_and(|one| one.reason == "NotFound") => {
                 return None;
@@ -102,6 +106,9 @@ impl Activity for AwaitHostedServing {
     type Output = String;
 
     fn summary(&self) -> String {
+        if self.pools_paused {
+            return format!("wait until the nodes have followed {}", self.cluster);
+        }
         format!(
             "wait until {} is available, with all its nodes",
             self.cluster
@@ -128,7 +135,7 @@ impl ClusterActivity for AwaitHostedServing {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread {
-            p50_seconds: 12 * 60,
+            p50_seconds: 10 * 60,
             p90_seconds: 30 * 60,
         }
     }

@@ -14,17 +14,18 @@ use windlass_engine::{
 
 use super::removal::{deletion_outcome, doomed};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
-use crate::condition::Verdict;
+use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{
     self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, CLAIMS, CLUSTER_DEPLOYMENTS,
-    CONTROL_PLANES, DEPLOYMENTS, ENDPOINT_SERVICES, HOSTED_CLUSTERS, MACHINE_DEPLOYMENTS,
-    MACHINE_SETS, MACHINES, NODE_POOLS, ObjectKind, PLATFORM_CLUSTERS, PLATFORM_MACHINES,
+    CONTROL_PLANES, DEPLOYMENTS, ENDPOINT_SERVICES, HOSTED_CLUSTERS, JOBS, MACHINE_DEPLOYMENTS,
+    MACHINE_SETS, MACHINES, NODE_POOLS, ObjectKind, PLATFORM_CLUSTERS, PLATFORM_MACHINES, PODS,
     STATEFUL_SETS, grants,
 };
-use crate::hosted::backup::tool::{running_backups, velero};
+use crate::hosted::backup::tool::{OADP, running_backups, velero};
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::scale::{AwaitPlaneStopped, PlaneWorkload};
 use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -85,7 +86,11 @@ pub struct TearDownHosted {
 }
 
 impl TearDownHosted {
-    pub(crate) async fn tear_down(&self, world: &Cluster) -> Result<String, ActivityError> {
+    pub(crate) async fn tear_down(
+        &self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<String, ActivityError> {
+        let world = cx.world();
         let cluster = &self.cluster;
         let management = cluster.management(world).await?;
         let done = format!("{cluster} is deleted; its machines were not touched");
@@ -104,11 +109,13 @@ impl TearDownHosted {
                 management.delete_untyped(kind, &object).await?;
             }
         }
+        self.delete_jobs(&management).await?;
         for kind in [CLAIMS, NODE_POOLS] {
             for object in kinds::owned(&management, cluster, kind).await? {
                 management.delete_untyped(kind, &object).await?;
             }
         }
+        poll(cx, 1, &|| Box::pin(self.backups_ended(&management))).await?;
         if let Some(hosted) = doomed(&management, cluster, self.uid.as_deref()).await? {
             self.require_protected(&management, &hosted).await?;
             management.delete_untyped(HOSTED_CLUSTERS, &hosted).await?;
@@ -186,8 +193,40 @@ impl TearDownHosted {
         Ok(())
     }
 
-    /// Reads the protections again: any backup turns `preserveOnDelete` off. The next attempt sets
-    /// what is missing.
+    /// The Job of a failed etcd repair has no owner, and deleting a Job leaves its pods.
+    async fn delete_jobs(&self, management: &Cluster) -> Result<(), ActivityError> {
+        for kind in [JOBS, PODS] {
+            for object in kinds::owned(management, &self.cluster, kind).await? {
+                if kind == JOBS || object.label("job-name").is_some() {
+                    management.delete_untyped(kind, &object).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Any backup turns `preserveOnDelete` off.
+    async fn backups_ended(&self, management: &Cluster) -> Result<Verdict, ActivityError> {
+        let cluster = &self.cluster;
+        let mut backups = Vec::new();
+        if !kinds::owned(management, cluster, CLUSTER_DEPLOYMENTS)
+            .await?
+            .is_empty()
+        {
+            backups = running_backups(management, cluster).await?;
+        }
+        let reason = |backup| {
+            let what = "is running, and may turn off the protection of the hosts";
+            Reason::waiting(format!("backup {backup}"), what)
+                .look(format!("{} get backups.velero.io", cluster.oc_in(OADP)))
+        };
+        Ok(Verdict::from_reasons(
+            backups.iter().map(reason).collect(),
+            String::new,
+        ))
+    }
+
+    /// Reads the protections again. The next attempt sets what is missing.
     async fn require_protected(
         &self,
         management: &Cluster,
@@ -195,36 +234,17 @@ impl TearDownHosted {
     ) -> Result<(), ActivityError> {
         let cluster = &self.cluster;
         let deployments = kinds::owned(management, cluster, CLUSTER_DEPLOYMENTS).await?;
-        let backups = running_backups(management, cluster).await?;
         let lapse = if hosted.finalizers().iter().any(|one| one == OIDC_FINALIZER) {
             format!("it has the finalizer {OIDC_FINALIZER} again")
         } else if self.keeps_namespace && hosted.annotation(KEEP_NAMESPACE) != Some("true") {
             format!("it has lost the annotation {KEEP_NAMESPACE}")
         } else if !deployments.iter().all(is_preserved) {
             "its ClusterDeployment has lost preserveOnDelete".to_owned()
-        } else if let ([backup, ..], [_, ..]) = (&backups[..], &deployments[..]) {
-            format!("backup {backup} is running, and will turn preserveOnDelete off")
         } else {
             return Ok(());
         };
         let message = format!("{cluster} is not deleted yet: {lapse}");
         Err(ActivityError::transient("unprotected", message))
-    }
-
-    pub(crate) fn described_requests(&self) -> Vec<String> {
-        let name = &self.cluster.name;
-        let plane = name.control_plane_namespace();
-        vec![
-            format!("PATCH each AgentMachine and AgentCluster in {plane}: {CAPI_PAUSED}=true"),
-            format!("PATCH each ClusterDeployment in {plane}: preserveOnDelete, and no owner"),
-            format!("PATCH HostedCluster {name}: remove the finalizer {OIDC_FINALIZER}"),
-            format!(
-                "DELETE, without their finalizers, the machine objects, workloads and \
-                 HostedControlPlane in {plane}"
-            ),
-            format!("DELETE each PersistentVolumeClaim in {plane}"),
-            format!("DELETE its NodePools, then HostedCluster {name}"),
-        ]
     }
 }
 
@@ -265,7 +285,19 @@ impl Activity for TearDownHosted {
     }
 
     fn requests(&self) -> Vec<String> {
-        self.described_requests()
+        let name = &self.cluster.name;
+        let plane = name.control_plane_namespace();
+        vec![
+            format!("PATCH each AgentMachine and AgentCluster in {plane}: {CAPI_PAUSED}=true"),
+            format!("PATCH each ClusterDeployment in {plane}: preserveOnDelete, and no owner"),
+            format!("PATCH HostedCluster {name}: remove the finalizer {OIDC_FINALIZER}"),
+            format!(
+                "DELETE, without their finalizers, the machine objects, workloads and \
+                 HostedControlPlane in {plane}"
+            ),
+            format!("DELETE each Job, its pods, and each PersistentVolumeClaim in {plane}"),
+            format!("DELETE its NodePools, then HostedCluster {name}"),
+        ]
     }
 
     fn assumed(&self) -> Option<String> {
@@ -273,7 +305,7 @@ impl Activity for TearDownHosted {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        self.tear_down(cx.world()).await
+        self.tear_down(&cx).await
     }
 
     /// The HostedCluster goes last, and every earlier write is safe to repeat.
@@ -302,7 +334,7 @@ impl ClusterActivity for TearDownHosted {
                 &stripped_kinds(),
             ),
             grants(CONTROL_PLANE, &["list", "patch"], &[CLUSTER_DEPLOYMENTS]),
-            grants(CONTROL_PLANE, &["list", "delete"], &[CLAIMS]),
+            grants(CONTROL_PLANE, &["list", "delete"], &[CLAIMS, JOBS, PODS]),
             grants(HOSTED, &["list", "delete"], &[NODE_POOLS]),
             grants(HOSTED, &["list", "patch", "delete"], &[HOSTED_CLUSTERS]),
             AwaitPlaneStopped::permissions(),

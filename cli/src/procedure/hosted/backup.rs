@@ -43,5 +43,7 @@ impl HostedArgs for HostedBackupArgs {
         self.terms.rehearse_on("shop");
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn suit(&self, shape: &mut ClusterShape) {
+        shape.hosted.get_or_insert_default();
+    }
 }

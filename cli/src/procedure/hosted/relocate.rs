@@ -40,5 +40,7 @@ impl HostedArgs for HostedMoveArgs {
         self.to_context.get_or_insert_with(|| "target".to_owned());
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn suit(&self, shape: &mut ClusterShape) {
+        shape.hosted.get_or_insert_default().second_management = true;
+    }
 }

@@ -40,5 +40,7 @@ impl HostedArgs for HostedRestoreArgs {
         self.from.get_or_insert_with(|| "nightly".to_owned());
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn suit(&self, shape: &mut ClusterShape) {
+        shape.hosted.get_or_insert_default().backup.nightly = true;
+    }
 }

@@ -43,6 +43,8 @@ pub struct Hooks {
     pub away: Duration,
     /// The activity at which fault injection starts, if earlier ones are covered elsewhere.
     pub since: Option<&'static str>,
+    /// Runs only one case in this many, unless soaking. For workflows with long runs.
+    pub stride: usize,
 }
 
 impl Default for Hooks {
@@ -53,6 +55,7 @@ impl Default for Hooks {
             effect: |effect| Some(effect.to_owned()),
             away: Duration::ZERO,
             since: None,
+            stride: 1,
         }
     }
 }
@@ -79,6 +82,14 @@ impl Proof {
                 ..Scenario::default()
             },
         )
+    }
+
+    fn stride(&self) -> usize {
+        if crate::soaking() {
+            1
+        } else {
+            self.hooks.stride
+        }
     }
 
     fn effects(&self, cluster: &TestCluster) -> Vec<String> {
@@ -171,7 +182,7 @@ impl Proof {
 /// The worker dies at each append, leaving its work since the last one unrecorded.
 pub fn crash_at_every_append(proof: &Proof) {
     let baseline = proof.baseline();
-    for append in baseline.appends.clone() {
+    for append in baseline.appends.clone().step_by(proof.stride()) {
         on_paused_time(async {
             let cluster = proof.test_cluster(Vec::new());
             proof.begin(&cluster, Some(append), None).await;
@@ -189,7 +200,7 @@ pub fn crash_at_every_append(proof: &Proof) {
 /// The worker dies between each intent and its effect.
 pub fn crash_before_every_effect(proof: &Proof) {
     let baseline = proof.baseline();
-    for attempt in baseline.attempts.clone() {
+    for attempt in baseline.attempts.clone().step_by(proof.stride()) {
         on_paused_time(async {
             let cluster = proof.test_cluster(Vec::new());
             let hook = CrashBefore {
@@ -228,7 +239,7 @@ pub fn repeat_every_activity(proof: &Proof) {
 /// leave no unrecorded change.
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
-    for attempt in baseline.attempts.clone() {
+    for attempt in baseline.attempts.clone().step_by(proof.stride()) {
         on_paused_time(async {
             let what = format!(
                 "attempt {attempt} of {} fails in passing",
@@ -295,28 +306,28 @@ pub fn lose_every_reply(proof: &Proof) {
         gateway_timeout(false),
         gateway_timeout(true),
     ];
-    for nth in 1..=baseline.writes as u64 {
-        for effect in &kinds {
-            on_paused_time(async {
-                let what = format!("write {nth} of {} meets {effect:?}", baseline.writes);
-                let writes = Match {
-                    verbs: writing(),
-                    ..Match::default()
-                };
-                let once = FaultTrigger {
-                    nth: Some(nth),
-                    times: Some(1),
-                    ..FaultTrigger::default()
-                };
-                let cluster = proof.test_cluster(vec![ApiFault {
-                    on: writes,
-                    when: once,
-                    effect: effect.clone(),
-                }]);
-                proof.begin(&cluster, None, None).await;
-                proof.finish(&cluster, &baseline, &what).await;
-            });
-        }
+    let cases =
+        (1..=baseline.writes as u64).flat_map(|nth| kinds.iter().map(move |kind| (nth, kind)));
+    for (nth, effect) in cases.step_by(proof.stride()) {
+        on_paused_time(async {
+            let what = format!("write {nth} of {} meets {effect:?}", baseline.writes);
+            let writes = Match {
+                verbs: writing(),
+                ..Match::default()
+            };
+            let once = FaultTrigger {
+                nth: Some(nth),
+                times: Some(1),
+                ..FaultTrigger::default()
+            };
+            let cluster = proof.test_cluster(vec![ApiFault {
+                on: writes,
+                when: once,
+                effect: effect.clone(),
+            }]);
+            proof.begin(&cluster, None, None).await;
+            proof.finish(&cluster, &baseline, &what).await;
+        });
     }
 }
 

@@ -256,7 +256,10 @@ impl Activity for AwaitPlaneStopped {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!("wait until no pod is left of {}", self.listed())
+        match self.workloads.len() {
+            ..=2 => format!("wait until no pod is left of {}", self.listed()),
+            many => format!("wait until no pod is left of these {many} workloads"),
+        }
     }
 
     fn assumed(&self) -> Option<String> {

@@ -10,6 +10,7 @@ use windlass_engine::{Clock, RunId};
 use windlass_runner::{Failure, GatePolicy, JournalView, Session, StartOptions};
 use windlass_sim::{Sim, SimClock};
 use windlass_workflows::Plan;
+use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE};
 
 use crate::app::{App, new_runner};
 use crate::exit::{Exit, Outcome};
@@ -44,6 +45,10 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
+    }
+    if [HOSTED_ETCD_RESTORE, HOSTED_RESTORE].contains(&args.workflow.name()) {
+        // Their own `--from` names a backup, and clap copies it to the global option.
+        args.shape.from = None;
     }
     if args.speed.is_none() {
         tokio::time::pause();

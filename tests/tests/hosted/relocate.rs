@@ -85,6 +85,7 @@ fn proof() -> Proof {
         hooks: Hooks {
             after: |cluster| async { assert_moved(cluster, "shop") }.boxed_local(),
             effect: repeatable,
+            stride: 7,
             ..Hooks::default()
         },
     }
@@ -403,4 +404,44 @@ async fn no_health_check_acts_while_the_names_have_not_moved() {
     assert_eq!(hosted(&cluster).backups().leads_to("web"), 0);
     assert_eq!(paused(target(&cluster)), ["web-a", "web-b"]);
     assert_unharmed(&cluster);
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_aws_each_ovn_pod_is_restarted_once_the_previous_one_is_back() {
+    const OVN: &str = "openshift-ovn-kubernetes";
+    let cluster = stage(WORKFLOW, movable(only("web")));
+    let api = hosted(&cluster).api("web").unwrap();
+    let pods = fixture::resource(&cluster.sim, "pods");
+    let nodes = api.store().list(fixture::resource(&cluster.sim, "nodes"));
+    let start = |name: &str, node: usize| {
+        let pod = json!({
+            "metadata": {"namespace": OVN, "name": name, "labels": {"app": "ovnkube-node"}},
+            "spec": {"nodeName": nodes[node]["metadata"]["name"]},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+        });
+        api.store().create(pods, pod).unwrap();
+    };
+    let runs = |name| {
+        let pod = api.store().get(pods, Some(OVN), name);
+        pod.is_some_and(|pod| pod["metadata"]["deletionTimestamp"].is_null())
+    };
+    start("old-0", 0);
+    start("old-1", 1);
+    let daemon_set = async {
+        for (node, (old, new)) in [("old-0", "new-0"), ("old-1", "new-1")]
+            .into_iter()
+            .enumerate()
+        {
+            for _ in 0..60 {
+                pass_minutes(&cluster, u64::from(runs(old))).await;
+            }
+            pass_minutes(&cluster, 2).await;
+            assert_eq!((runs("old-0"), runs("old-1")), (false, node == 0));
+            start(new, node);
+        }
+    };
+    let input = input("web");
+    tokio::join!(run(&cluster, &input, &GATES), daemon_set);
+    assert_moved(&cluster, "web");
+    assert!(runs("new-0") && runs("new-1"));
 }

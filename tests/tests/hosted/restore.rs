@@ -80,6 +80,7 @@ fn proof() -> Proof {
                 .boxed_local()
             },
             effect: repeatable,
+            stride: 5,
             ..Hooks::default()
         },
     }

@@ -14,7 +14,7 @@ use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
 use super::etcd_steps::CHECK_LIMIT;
 use super::terms::HostedTerms;
-use super::velero::{BACKUP_ACTIVITIES, take_backup};
+use super::velero::{BACKUP_ACTIVITIES, take_backup, with_notes};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -73,8 +73,11 @@ async fn hosted_backup(
         let snapshot = take_snapshot(ctx, &cluster).await?;
         return Ok(HostedBackedUp {
             evidence: vec![snapshot.summary()],
+            follow_up: vec![format!(
+                "Keep the snapshot in a safe place: {}",
+                snapshot.summary()
+            )],
             backup: snapshot.path,
-            follow_up: Vec::new(),
         });
     }
     let check = || async {
@@ -103,15 +106,18 @@ async fn hosted_backup(
     if matches!(taken, Err(WorkflowError::Cancelled)) {
         return Err(WorkflowError::Cancelled);
     }
-    let follow_up = clear_plugin_pause(ctx, &cluster, &before).await?;
-    match taken {
-        Ok(evidence) => Ok(HostedBackedUp {
-            backup: object_name(&cluster.name, ctx.run_id()),
-            evidence: vec![evidence],
-            follow_up,
-        }),
-        Err(error) => Err(super::velero::with_notes(error, &follow_up)),
-    }
+    let mut follow_up = clear_plugin_pause(ctx, &cluster, &before).await?;
+    let evidence = taken.map_err(|error| with_notes(error, &follow_up))?;
+    let backup = object_name(&cluster.name, ctx.run_id());
+    follow_up.push(format!(
+        "The {evidence}. To restore it: windlass start hosted-restore --cluster {cluster} --from \
+         {backup}"
+    ));
+    Ok(HostedBackedUp {
+        backup,
+        evidence: vec![evidence],
+        follow_up,
+    })
 }
 
 /// Older plugins pause every hosted cluster in the namespace, and forget that if a backup fails.

@@ -168,12 +168,14 @@ impl VolumeCopies {
     pub(crate) fn unfinished(&self) -> impl Iterator<Item = (String, String)> {
         let running = self.0.iter().filter(|(_, copy)| copy.phase != "Completed");
         running.map(|(claim, copy)| {
-            let what = format!(
-                "is {}, {} of {} MiB copied",
-                phase(&copy.phase),
+            let phase = phase(&copy.phase);
+            let what = match (
                 copy.progress.bytes_done >> 20,
-                copy.progress.total_bytes >> 20
-            );
+                copy.progress.total_bytes >> 20,
+            ) {
+                (_, 0) => format!("is {phase}"),
+                (done, total) => format!("is {phase}, {done} of {total} MiB copied"),
+            };
             (format!("volume {claim}"), what)
         })
     }

@@ -270,7 +270,12 @@ impl Activity for CheckMove {
             );
             return Err(ActivityError::permanent("unsupported-platform", message));
         }
-        let target = Box::pin(source.peer(&self.to_context, None)).await?;
+        let target = Box::pin(source.peer(&self.to_context, None))
+            .await
+            .map_err(|error| ActivityError {
+                message: error.message.replace("--context", "--to-context"),
+                ..error
+            })?;
         let typed = cluster.read(source).await?;
         let pools = kinds::owned(source, cluster, NODE_POOLS).await?;
         let hosts = BoundHosts::read(source, cluster, &hosted).await?;

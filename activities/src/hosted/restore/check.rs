@@ -139,6 +139,12 @@ impl CheckRestore {
         let platform = hosted.map_or("", kinds::platform);
         let problems = content::object_problems(backup, &self.cluster.name, platform);
         findings.block(problems.into_iter().map(about));
+        if !backup
+            .spec
+            .includes(&self.cluster.name.control_plane_namespace())
+        {
+            return HostedCheck::BACKUP_CONTENT.judge(findings, &remedy);
+        }
         if facts.removal == HostedRemoval::Nothing && copies.0.is_empty() {
             // Velero syncs a backup to other clusters without the record of its volumes.
             findings.warn([about(

@@ -105,8 +105,7 @@ impl TearDownHosted {
         }
         for kind in stripped_kinds() {
             for object in kinds::owned(&management, cluster, kind).await? {
-                keep_finalizers(&management, kind, &object, &[]).await?;
-                management.delete_untyped(kind, &object).await?;
+                remove(&management, kind, &object).await?;
             }
         }
         self.delete_jobs(&management).await?;
@@ -251,6 +250,20 @@ impl TearDownHosted {
 fn is_preserved(deployment: &UntypedObject) -> bool {
     let owners = deployment.metadata.owner_references.as_deref();
     deployment.spec["preserveOnDelete"] == true && owners.unwrap_or_default().is_empty()
+}
+
+async fn remove(
+    management: &Cluster,
+    kind: ObjectKind,
+    object: &UntypedObject,
+) -> Result<(), ActivityError> {
+    if kind == DEPLOYMENTS {
+        // The operator keeps adding its finalizer to these, until they are terminating.
+        management.delete_untyped(kind, object).await?;
+        return keep_finalizers(management, kind, object, &[]).await;
+    }
+    keep_finalizers(management, kind, object, &[]).await?;
+    Ok(management.delete_untyped(kind, object).await?)
 }
 
 async fn keep_finalizers(

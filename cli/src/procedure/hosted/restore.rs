@@ -1,5 +1,7 @@
 //! Arguments of `hosted-restore`.
 
+use std::path::PathBuf;
+
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedTerms;
@@ -11,7 +13,8 @@ use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 pub(crate) struct HostedRestoreArgs {
     /// The backup, as `oc -n openshift-adp get backups.velero.io` lists it
     #[arg(long, value_name = "BACKUP")]
-    from: Option<String>,
+    // `rehearse` has a global `--from FILE`, and clap needs both to have one type.
+    from: Option<PathBuf>,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -26,21 +29,28 @@ impl HostedArgs for HostedRestoreArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        let from = self.from.clone().ok_or_else(|| {
+        let from = self.from.as_ref().ok_or_else(|| {
             Failure::usage(
                 "hosted-restore needs a backup",
                 "add --from BACKUP; `oc -n openshift-adp get backups.velero.io` lists them",
             )
         })?;
+        let from = from.display().to_string();
         HostedOptions::of(&HostedRestore { terms, from })
     }
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("shop");
-        self.from.get_or_insert_with(|| "nightly".to_owned());
+        self.from.get_or_insert_with(|| "nightly".into());
     }
 
     fn suit(&self, shape: &mut ClusterShape) {
-        shape.hosted.get_or_insert_default().backup.nightly = true;
+        let hosted = shape.hosted.get_or_insert_default();
+        hosted.backup.nightly = true;
+        // The simulated backup is of shop, or else of the first hosted cluster.
+        if let Some(named) = self.terms.cluster_name().filter(|name| *name != "shop") {
+            hosted.clusters.retain(|cluster| cluster.name != "shop");
+            hosted.clusters.sort_by_key(|cluster| cluster.name != named);
+        }
     }
 }

@@ -80,6 +80,10 @@ impl HostedTermsArgs {
         windlass_sim::hosted::shape::target(shape, name)
     }
 
+    pub(super) fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_ref().map(|cluster| cluster.name.as_str())
+    }
+
     fn terms(&self) -> Result<HostedTerms, Failure> {
         Ok(HostedTerms {
             cluster: self.cluster.clone().unwrap_or_default(),

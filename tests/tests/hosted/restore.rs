@@ -315,7 +315,7 @@ async fn an_agent_without_its_label_blocks() {
         .find(|one| one["spec"]["clusterDeploymentName"].is_object());
     let name = bound.unwrap()["metadata"]["name"].as_str().unwrap();
     edit(sim, "agents", (namespace, name), |agent| {
-        agent["metadata"]["labels"] = json!({})
+        agent["metadata"]["labels"] = json!({});
     });
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;
     assert_failed(

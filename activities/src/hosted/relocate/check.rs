@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -127,6 +128,14 @@ fn judge_state(hosted: &HostedCluster, parts: &[(String, &UntypedObject)]) -> [C
 }
 
 impl CheckMove {
+    async fn connect(&self, source: &Cluster) -> Result<Arc<Cluster>, ActivityError> {
+        let connected = Box::pin(source.peer(&self.to_context, None)).await;
+        connected.map_err(|error| ActivityError {
+            message: error.message.replace("--context", "--to-context"),
+            ..error
+        })
+    }
+
     /// P59, on the target.
     async fn judge_collisions(
         &self,
@@ -270,12 +279,7 @@ impl Activity for CheckMove {
             );
             return Err(ActivityError::permanent("unsupported-platform", message));
         }
-        let target = Box::pin(source.peer(&self.to_context, None))
-            .await
-            .map_err(|error| ActivityError {
-                message: error.message.replace("--context", "--to-context"),
-                ..error
-            })?;
+        let target = self.connect(source).await?;
         let typed = cluster.read(source).await?;
         let pools = kinds::owned(source, cluster, NODE_POOLS).await?;
         let hosts = BoundHosts::read(source, cluster, &hosted).await?;

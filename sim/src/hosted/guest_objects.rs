@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::objects::{deployment, ensure_namespace, named_release};
 use super::shape::{HostedClusterShape, SimHostedPlatform};
-use super::state::{ClusterKey, HostedState};
+use super::state::{ClusterKey, SimHostedState};
 use super::warm;
 use crate::store::resources::{
     ALL, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, INFRASTRUCTURES, NODEHEALTHCHECKS, NODES, PDBS,
@@ -21,7 +21,7 @@ const WORKLOADS: [(&str, &str); 2] = [
     ("store", "checkout"),
 ];
 
-pub(super) fn install(state: &HostedState, shape: &HostedClusterShape) -> Result<(), ApiError> {
+pub(super) fn install(state: &SimHostedState, shape: &HostedClusterShape) -> Result<(), ApiError> {
     let key = ClusterKey::from(shape);
     let guest = &state.guests[&key];
     let store = guest.api.store();

@@ -9,7 +9,7 @@ use super::driver::{HostedDriver, HostedStage};
 use super::etcd::SimHostedEtcd;
 use super::guest::SimGuest;
 use super::ledger::{DestroyedMachine, HostedLedger, NodeRoll};
-use super::state::{ClusterKey, HostedState};
+use super::state::{ClusterKey, SimHostedState};
 use super::{guest_objects, objects, warm};
 use crate::api::ApiService;
 use crate::store::ApiError;
@@ -20,7 +20,7 @@ use crate::world::workloads::POD_AGE;
 /// The facts about a management cluster's hosted clusters. They are named without their namespace.
 #[derive(Clone, Debug)]
 pub struct SimHosted {
-    state: Arc<HostedState>,
+    state: Arc<SimHostedState>,
     etcd: SimHostedEtcd,
     backups: SimHostedBackups,
 }
@@ -36,7 +36,7 @@ impl SimHosted {
         let Some(hosted) = &shape.hosted else {
             return Ok(None);
         };
-        let state = Arc::new(HostedState::new(shape, hosted, sites, graph));
+        let state = Arc::new(SimHostedState::new(shape, hosted, sites, graph));
         let etcd = SimHostedEtcd::install(&state)?;
         let backups = SimHostedBackups::install(&state, &etcd)?;
         let mut driver = HostedDriver::new(&state, &etcd, &backups);
@@ -146,7 +146,7 @@ impl SimHosted {
 }
 
 /// Lets the controllers build healthy clusters from their specs, with pods that start at once.
-fn build(state: &HostedState, driver: &mut HostedDriver) -> Result<(), ApiError> {
+fn build(state: &SimHostedState, driver: &mut HostedDriver) -> Result<(), ApiError> {
     objects::install(state)?;
     for cluster in &state.shape.clusters {
         guest_objects::install(state, cluster)?;

@@ -5,7 +5,7 @@ use chrono::{DateTime, Utc};
 /// The events since the start, each list oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostedLedger {
-    pub requests: Vec<RequestedRelease>,
+    pub requests: Vec<RecordedRelease>,
     pub rolls: Vec<NodeRoll>,
     pub destroyed: Vec<DestroyedMachine>,
     /// The cluster's name and the `restart-date`, for each one passed on to a control plane.
@@ -14,7 +14,7 @@ pub struct HostedLedger {
 
 /// A change of `spec.release.image`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestedRelease {
+pub struct RecordedRelease {
     pub cluster: String,
     /// `None` for the control plane.
     pub pool: Option<String>,

@@ -23,7 +23,7 @@ mod version;
 mod warm;
 
 pub use handle::SimHosted;
-pub use ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll, RequestedRelease};
+pub use ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll, RecordedRelease};
 pub use shape::{
     HostedClusterShape, HostedEvent, HostedMoment, HostedShape, NodePoolShape, SimHostedPlatform,
     SimUpgradeType,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::admission;
 use super::context::{AGENT_NAMESPACE, FINALIZER, OPERATOR_NAMESPACE};
 use super::shape::{HostedClusterShape, NodePoolShape, SimHostedPlatform, SimUpgradeType};
-use super::state::{ClusterKey, HostedState};
+use super::state::{ClusterKey, SimHostedState};
 use crate::rng::Rng;
 use crate::store::resources::{
     AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS, SECRETS,
@@ -22,7 +22,7 @@ pub(super) const OLDEST_SUPPORTED: u64 = 14;
 /// The Secret in a control plane's namespace that holds the administrator's kubeconfig.
 pub(super) const ADMIN_KUBECONFIG: &str = "admin-kubeconfig";
 
-pub(super) fn install(state: &HostedState) -> Result<(), ApiError> {
+pub(super) fn install(state: &SimHostedState) -> Result<(), ApiError> {
     for site in &state.sites {
         operator(state, site.store())?;
     }
@@ -87,7 +87,7 @@ pub(super) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &s
     }
 }
 
-fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
+fn operator(state: &SimHostedState, store: &Store) -> Result<(), ApiError> {
     store.serve(every());
     store.set_admission(if state.shape.validates_pause {
         admission::newer
@@ -120,7 +120,7 @@ fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
 
 /// The release that a shape names.
 pub(super) fn named_release<'a>(
-    state: &'a HostedState,
+    state: &'a SimHostedState,
     version: &str,
 ) -> Result<&'a SimRelease, ApiError> {
     state.release_of(version).ok_or_else(|| {
@@ -131,7 +131,7 @@ pub(super) fn named_release<'a>(
 }
 
 fn hosted_cluster(
-    state: &HostedState,
+    state: &SimHostedState,
     store: &Store,
     shape: &HostedClusterShape,
 ) -> Result<(), ApiError> {
@@ -276,7 +276,7 @@ fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &SimRe
 }
 
 /// One Agent for each node on that platform, and the spare ones.
-fn agents(state: &HostedState, store: &Store) -> Result<(), ApiError> {
+fn agents(state: &SimHostedState, store: &Store) -> Result<(), ApiError> {
     let mut clusters = state
         .shape
         .clusters

@@ -60,7 +60,7 @@ impl fmt::Display for ClusterKey {
 }
 
 #[derive(Debug)]
-pub(crate) struct HostedState {
+pub(crate) struct SimHostedState {
     pub(crate) shape: HostedShape,
     /// The first management cluster's shape.
     pub(crate) management: ClusterShape,
@@ -80,7 +80,7 @@ pub(crate) struct HostedState {
     seen: Mutex<HashMap<String, DateTime<Utc>>>,
 }
 
-impl HostedState {
+impl SimHostedState {
     /// Mounts an empty API for each hosted cluster on the first of `sites`, which must exist.
     pub(super) fn new(
         management: &ClusterShape,

@@ -15,7 +15,7 @@ use super::plugin;
 use super::shape::BackupFault;
 use crate::clock::rfc3339;
 use crate::controllers::machines::duration;
-use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
+use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
 use crate::hosted::etcd::{SimHostedEtcd, VolumeImage};
 use crate::store::resources::{
     BACKUPSTORAGELOCATIONS, DATAUPLOADS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PODS, VELERO_BACKUPS,
@@ -57,7 +57,7 @@ enum BackupStep {
 }
 
 impl HostedController for VeleroBackups {
-    fn concerns(&self, changes: &HostedChanges) -> bool {
+    fn concerns(&self, changes: &SimHostedChanges) -> bool {
         changes.of(&VELERO_BACKUPS)
     }
 

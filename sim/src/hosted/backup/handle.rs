@@ -19,7 +19,7 @@ use super::sync::BucketSync;
 use super::teardown::ClusterTeardown;
 use crate::hosted::context::HostedController;
 use crate::hosted::etcd::SimHostedEtcd;
-use crate::hosted::state::HostedState;
+use crate::hosted::state::SimHostedState;
 use crate::store::ApiError;
 use crate::store::resources::{HOSTEDCLUSTERS, VELERO_BACKUPS};
 use crate::world::json::name;
@@ -28,7 +28,7 @@ use crate::world::json::name;
 /// namespace.
 #[derive(Clone, Debug)]
 pub struct SimHostedBackups {
-    state: Arc<HostedState>,
+    state: Arc<SimHostedState>,
     etcd: SimHostedEtcd,
     bucket: Bucket,
     records: RecoveryRecords,
@@ -36,7 +36,7 @@ pub struct SimHostedBackups {
 
 impl SimHostedBackups {
     pub(crate) fn install(
-        state: &Arc<HostedState>,
+        state: &Arc<SimHostedState>,
         etcd: &SimHostedEtcd,
     ) -> Result<Self, ApiError> {
         let shape = &state.shape.backup;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::records::RecoveryRecords;
 use crate::api::ApiService;
-use crate::hosted::context::{HostedChanges, HostedContext, HostedController, is_paused};
+use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges, is_paused};
 use crate::hosted::guest::SimGuest;
 use crate::hosted::state::ClusterKey;
 use crate::store::Store;
@@ -34,7 +34,7 @@ const ROUTE_NAMES: [(&str, &str); 4] = [
 pub(super) struct ServiceRoutes;
 
 impl HostedController for ServiceRoutes {
-    fn concerns(&self, changes: &HostedChanges) -> bool {
+    fn concerns(&self, changes: &SimHostedChanges) -> bool {
         changes.of(&HOSTEDCONTROLPLANES) || changes.of(&ROUTES)
     }
 
@@ -65,7 +65,7 @@ impl HostedController for ServiceRoutes {
 pub(super) struct SharedChanges;
 
 impl HostedController for SharedChanges {
-    fn concerns(&self, changes: &HostedChanges) -> bool {
+    fn concerns(&self, changes: &SimHostedChanges) -> bool {
         let mut all = changes.here.iter();
         all.any(|change| [ROUTES, AGENTS, AWSMACHINES].contains(&change.resource))
     }
@@ -152,7 +152,7 @@ impl ApiNames {
 }
 
 impl HostedController for ApiNames {
-    fn concerns(&self, changes: &HostedChanges) -> bool {
+    fn concerns(&self, changes: &SimHostedChanges) -> bool {
         changes.of(&HOSTEDCLUSTERS)
     }
 

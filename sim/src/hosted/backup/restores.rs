@@ -12,7 +12,7 @@ use super::modifiers::RestoreModifiers;
 use super::oadp::{OADP, default_to, is_new, location_error, report, transfer_completed};
 use super::records::RecoveryRecords;
 use crate::clock::rfc3339;
-use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
+use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
 use crate::hosted::etcd::SimHostedEtcd;
 use crate::store::resources::{DATADOWNLOADS, VELERO_BACKUPS, VELERO_RESTORES};
 use crate::world::json::{name, text};
@@ -56,7 +56,7 @@ enum RestoreStep {
 }
 
 impl HostedController for VeleroRestores {
-    fn concerns(&self, changes: &HostedChanges) -> bool {
+    fn concerns(&self, changes: &SimHostedChanges) -> bool {
         changes.of(&VELERO_RESTORES)
     }
 

@@ -39,7 +39,7 @@ use self::controller::EtcdController;
 use self::plane::{EtcdPlane, SnapshotUrls, lock};
 use super::context::{HostedContext, HostedController};
 use super::shape::HostedClusterShape;
-use super::state::{ClusterKey, HostedState};
+use super::state::{ClusterKey, SimHostedState};
 use crate::store::ApiError;
 
 /// The etcd members of all hosted clusters. A `site` is the index of a management cluster.
@@ -56,7 +56,7 @@ impl fmt::Debug for SimHostedEtcd {
 }
 
 fn prepare(
-    state: &Arc<HostedState>,
+    state: &Arc<SimHostedState>,
     site: usize,
     cluster: &HostedClusterShape,
     urls: &SnapshotUrls,
@@ -84,7 +84,7 @@ fn prepare(
 }
 
 impl SimHostedEtcd {
-    pub(crate) fn install(state: &Arc<HostedState>) -> Result<Self, ApiError> {
+    pub(crate) fn install(state: &Arc<SimHostedState>) -> Result<Self, ApiError> {
         let urls = SnapshotUrls::default();
         let mut sites = vec![];
         for (site, service) in state.sites.iter().enumerate() {

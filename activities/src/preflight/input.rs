@@ -1,10 +1,9 @@
 //! The parameters of a preflight.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 use windlass_cluster::PoolName;
 
+use super::check::AcceptedCheck;
 use crate::update::health::PrometheusProbe;
 use crate::update::release::{Minor, Release};
 
@@ -70,20 +69,5 @@ impl Preflight {
             accepted_checks: Vec::new(),
             left_paused: Vec::new(),
         }
-    }
-}
-
-/// A blocking check that the user has accepted.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AcceptedCheck {
-    /// The check's ID: `budgets`.
-    pub check: String,
-    pub reason: String,
-    pub by: String,
-}
-
-impl fmt::Display for AcceptedCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "accepted by {} ({})", self.by, self.reason)
     }
 }

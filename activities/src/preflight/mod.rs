@@ -3,6 +3,7 @@
 
 mod accept;
 mod capacity;
+mod check;
 pub(crate) mod facts;
 pub(crate) mod findings;
 mod input;
@@ -21,11 +22,12 @@ mod upgradeable;
 mod workloads;
 
 pub use accept::{NotAcceptable, acceptable};
+pub use check::{AcceptedCheck, Check, CheckVerdict};
 pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
 pub use findings::PlanFindings;
-pub use input::{AcceptedCheck, LongestStep, Preflight};
+pub use input::{LongestStep, Preflight};
 pub use rbac::RunActivities;
-pub use report::{Check, CheckFindings, CheckVerdict, PreflightReport};
+pub use report::{CheckFindings, PreflightReport};
 
 use std::sync::Arc;
 

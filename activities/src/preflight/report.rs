@@ -1,12 +1,12 @@
-//! Check results: verdict, evidence and remedy.
+//! The report of a preflight, and how findings become a verdict.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::ActivityError;
 
-use super::{AcceptedCheck, OptionalRead};
+use super::OptionalRead;
+use super::check::{Check, CheckVerdict};
 use crate::drain::PredictedDrain;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -16,45 +16,6 @@ pub struct PreflightReport {
     /// How each node will drain, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<PredictedDrain>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Check {
-    /// The catalog number: `P09`. Empty in older reports.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub number: String,
-    /// A stable, machine-readable ID: `budgets`.
-    pub id: String,
-    pub title: String,
-    pub verdict: CheckVerdict,
-    pub evidence: Vec<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<String>,
-    /// Set if it would block but was accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub accepted: Option<AcceptedCheck>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CheckVerdict {
-    Pass,
-    /// Nothing was found, but not everything could be checked.
-    NotChecked,
-    Warn,
-    /// The update must not start.
-    Block,
-}
-
-impl fmt::Display for CheckVerdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Pass => "pass",
-            Self::NotChecked => "not checked",
-            Self::Warn => "warn",
-            Self::Block => "block",
-        })
-    }
 }
 
 impl PreflightReport {
@@ -83,22 +44,6 @@ impl PreflightReport {
                 blockers.join(" | "),
             ))
         }
-    }
-}
-
-impl fmt::Display for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.id)?;
-        if let Some(accepted) = &self.accepted {
-            return write!(f, "{accepted}: {}", self.evidence.join("; "));
-        }
-        if self.verdict == CheckVerdict::NotChecked {
-            f.write_str("not checked: ")?;
-        }
-        f.write_str(&self.evidence.join("; "))?;
-        self.remedy
-            .iter()
-            .try_for_each(|remedy| write!(f, "; {remedy}"))
     }
 }
 

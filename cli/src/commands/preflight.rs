@@ -1,6 +1,7 @@
 //! `windlass preflight`
 
-use windlass_activities::preflight::PreflightReport;
+use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::preflight::{PreflightReport, acceptable};
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
@@ -51,7 +52,12 @@ fn blocked(report: &PreflightReport) -> Option<Failure> {
         format::count(ids.len(), "check"),
         ids.join(", ")
     );
-    let next = "follow the advice under each, then run preflight again (--accept-check CHECK \
-         --reason TEXT accepts one)";
+    let can_be_accepted = |id: &&str| acceptable(id).is_ok() || HostedCheck::acceptable(id).is_ok();
+    let next = if ids.iter().any(can_be_accepted) {
+        "follow the advice under each, then run preflight again (--accept-check CHECK --reason \
+         TEXT accepts one)"
+    } else {
+        "follow the advice under each, then run preflight again"
+    };
     (!ids.is_empty()).then(|| Failure::new(FailureClass::Failed, message, next))
 }

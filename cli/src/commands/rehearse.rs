@@ -9,8 +9,7 @@ use windlass_cluster::Settings;
 use windlass_engine::{Clock, RunId};
 use windlass_runner::{Failure, GatePolicy, JournalView, Session, StartOptions};
 use windlass_sim::{Sim, SimClock};
-use windlass_workflows::Plan;
-use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE};
+use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
 
 use crate::app::{App, new_runner};
 use crate::exit::{Exit, Outcome};
@@ -46,18 +45,16 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
     }
-    if [HOSTED_ETCD_RESTORE, HOSTED_RESTORE].contains(&args.workflow.name()) {
-        // Their own `--from` names a backup, and clap copies it to the global option.
-        args.shape.from = None;
+    // These workflows have an option of the same name, and clap hands the value to both.
+    match args.workflow.name() {
+        HOSTED_UPDATE => args.shape.pools = None,
+        HOSTED_ETCD_RESTORE | HOSTED_RESTORE => args.shape.from = None,
+        _ => {}
     }
     if args.speed.is_none() {
         tokio::time::pause();
     }
     let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
-    // That workflow has a --pools of its own, and clap hands the value to both.
-    if args.workflow.name() == windlass_workflows::HOSTED_UPDATE {
-        args.shape.pools = None;
-    }
     let planned = args.shape.plan(|shape| args.workflow.suit(shape))?;
     planned.print_notes(&app.ui);
     args.workflow.for_cluster_at(&planned.shape.version);

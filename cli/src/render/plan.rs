@@ -502,6 +502,7 @@ mod tests {
             first_step,
         };
         Outline {
+            hosted_cluster: None,
             cluster_name: Some("harbour-k8l84".to_owned()),
             from: Some("4.16.21".to_owned()),
             updates: vec!["4.17.11".to_owned()],
@@ -516,9 +517,15 @@ mod tests {
             }],
             ways: Vec::new(),
             facts: vec![
-                ("releases", "4.16.21, then 4.17.11".to_owned()),
-                ("pools", "master: 3 nodes, 1 at a time".to_owned()),
-                ("pools", "worker: 59 nodes, 10% at a time".to_owned()),
+                ("releases".to_owned(), "4.16.21, then 4.17.11".to_owned()),
+                (
+                    "pools".to_owned(),
+                    "master: 3 nodes, 1 at a time".to_owned(),
+                ),
+                (
+                    "pools".to_owned(),
+                    "worker: 59 nodes, 10% at a time".to_owned(),
+                ),
             ],
             parts: vec![
                 part("prepare", 0),

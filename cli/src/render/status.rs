@@ -7,6 +7,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
 use windlass_runner::local_time;
+use windlass_workflows::hosted::UNFINISHED;
 
 use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{Printable, quoted};
@@ -167,7 +168,8 @@ impl RunDetails<'_> {
         let mut deadlines = schedule.deadlines(self.now, ui.verbose());
         deadlines.extend(self.situation().next_check().filter(|_| ui.verbose()));
         section("deadlines", deadlines);
-        section("temporary changes (will be reverted)", self.held());
+        section("temporary changes (will be reverted)", self.held(false));
+        section("unfinished", self.held(true));
         if self.view.state.is_suspended() {
             section(
                 if self.view.state.parked.is_some() {
@@ -422,7 +424,7 @@ impl RunDetails<'_> {
         lines
     }
 
-    fn held(&self) -> Vec<String> {
+    fn held(&self, unfinished: bool) -> Vec<String> {
         let is_over = self.view.state.ended.is_some();
         let lines = |held: &windlass_engine::PendingRevert| {
             let since = format!(
@@ -437,7 +439,10 @@ impl RunDetails<'_> {
                 .filter(move |_| is_over);
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
-        self.view.state.held.values().flat_map(lines).collect()
+        let held = self.view.state.held.iter();
+        held.filter(|(key, _)| key.starts_with(UNFINISHED) == unfinished)
+            .flat_map(|(_, held)| lines(held))
+            .collect()
     }
 }
 

@@ -6,6 +6,7 @@ mod borders;
 mod check;
 mod damaged;
 mod gates;
+mod hosted;
 mod journal;
 mod kube_ovn;
 mod newer;

@@ -24,6 +24,7 @@ mod first_window;
 mod hazards;
 mod histories;
 mod host_policies;
+mod hosted;
 mod kill;
 mod kubectl;
 mod kuryr;

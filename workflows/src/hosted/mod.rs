@@ -17,3 +17,6 @@ pub mod update;
 mod velero;
 
 pub use terms::{HostedInput, HostedTerms, hosted_cluster};
+
+/// Starts the key of a recorded change that a run completes, and never reverts.
+pub const UNFINISHED: &str = "unfinished/";

@@ -96,7 +96,7 @@ async fn hosted_move(ctx: WorkflowContext, input: HostedMove) -> WorkflowResult<
         .await?;
     let mut relocation = Relocation {
         ctx,
-        suspension: Suspension::new(ctx, source.clone()),
+        suspension: Suspension::new(ctx, source.clone()).reverted_only_before("the target starts"),
         source,
         survey,
         has_copy: false,

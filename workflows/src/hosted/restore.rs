@@ -134,7 +134,8 @@ async fn remove(
     let cluster = input.terms.target();
     ctx.status(format!("removing {cluster}"));
     if let HostedRemoval::Teardown { uid } = &removal {
-        let mut suspension = Suspension::new(ctx, cluster.clone());
+        let mut suspension =
+            Suspension::new(ctx, cluster.clone()).reverted_only_before("the deletion");
         if let Err(error) = stop_controllers(ctx, &mut suspension, &cluster, uid.is_some()).await {
             revert(&mut suspension).await?;
             return Err(error);

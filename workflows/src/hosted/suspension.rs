@@ -33,6 +33,8 @@ pub(super) struct Suspension<'a> {
     /// The pool, or none for the cluster, and its prior `pausedUntil`.
     pauses: Vec<(Option<String>, Option<String>)>,
     replicas: Vec<(PlaneWorkload, i32)>,
+    /// Qualifies each record, if the changes are not always reverted.
+    caveat: String,
 }
 
 impl<'a> Suspension<'a> {
@@ -42,7 +44,14 @@ impl<'a> Suspension<'a> {
             cluster,
             pauses: Vec::new(),
             replicas: Vec::new(),
+            caveat: String::new(),
         }
+    }
+
+    /// For changes that the run will [`forget`](Self::forget) at this event.
+    pub(super) fn reverted_only_before(self, event: &str) -> Self {
+        let caveat = format!(" (reverted only if the run ends before {event})");
+        Self { caveat, ..self }
     }
 
     /// Pauses the hosted cluster, and its pools if asked, and waits until the operators have
@@ -94,9 +103,10 @@ impl<'a> Suspension<'a> {
         let found = self.ctx.run(read).await?;
         for (workload, prior) in found.iter().filter(|(_, prior)| *prior > 0) {
             let text = format!(
-                "{workload} of {} is scaled to 0. To revert: {} scale {workload} \
+                "{workload} of {} is scaled to 0{}. To revert: {} scale {workload} \
                  --replicas={prior}",
                 self.cluster,
+                self.caveat,
                 self.cluster.oc()
             );
             self.ctx.hold(self.replicas_key(workload), text, prior)?;
@@ -189,7 +199,8 @@ impl<'a> Suspension<'a> {
         };
         let patch = serde_json::json!({"spec": {"pausedUntil": prior}}).to_string();
         format!(
-            "{object} is paused. To revert: {} patch {object} --type merge -p {}",
+            "{object} is paused{}. To revert: {} patch {object} --type merge -p {}",
+            self.caveat,
             self.cluster.oc_in(&name.namespace),
             windlass_cluster::shell::quote(&patch)
         )

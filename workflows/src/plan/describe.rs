@@ -372,7 +372,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
         .filter_map(|deed| match &deed.what {
             // An unfinished change stays pending; it is not reverted.
             DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
-            DryRunStep::Hold { key, .. } if key.starts_with("unfinished/") => None,
+            DryRunStep::Hold { key, .. } if key.starts_with(crate::hosted::UNFINISHED) => None,
             DryRunStep::Hold { text, .. } => Some(text.clone()),
             DryRunStep::Activity { .. }
             | DryRunStep::Gate { .. }

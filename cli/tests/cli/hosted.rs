@@ -1,0 +1,62 @@
+//! The workflows on hosted clusters, from the command line.
+
+use serde_json::Value;
+
+use crate::support::CliHarness;
+
+fn rehearse(words: &str) -> Value {
+    let line = format!("rehearse {words} -o json");
+    let reported = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let report: Value = serde_json::from_str(&reported.out).unwrap();
+    assert_eq!(report["state"], "completed", "{report}");
+    assert_eq!(report["violations"], serde_json::json!([]), "{report}");
+    assert_eq!(report["still_held"], serde_json::json!([]), "{report}");
+    report
+}
+
+/// The simulated management cluster has three hosted clusters, and a change to another one is a
+/// violation.
+#[test]
+fn every_workflow_rehearses_without_options() {
+    let hosted = windlass_workflows::CATALOGUE
+        .iter()
+        .filter(|one| one.is_hosted());
+    for workflow in hosted {
+        let report = rehearse(workflow.name);
+        assert!(
+            !report["writes"].as_object().unwrap().is_empty(),
+            "{report}"
+        );
+    }
+}
+
+/// Catches: a workflow's --pools or --from is taken for that of the simulated cluster.
+#[test]
+fn options_that_a_rehearsal_has_too_go_to_the_workflow() {
+    let update = rehearse("hosted-update --cluster web --to 4.17 --pools web-b");
+    assert_eq!(update["updates_asked_for"].as_array().unwrap().len(), 1);
+    let writes = update["writes"].to_string();
+    assert!(writes.contains("nodepools/web-b") && !writes.contains("nodepools/web-a"));
+    rehearse("hosted-restore --cluster clusters/lab --from nightly");
+}
+
+#[test]
+fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
+    let words = "rbac hosted-etcd-restore --cluster clusters/shop -o json";
+    let reported = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
+    let objects: Vec<Value> = serde_json::from_str(&reported.out).unwrap();
+    let writing = objects.iter().filter(|role| {
+        let rules = role["rules"].to_string();
+        ["create", "patch", "delete"]
+            .iter()
+            .any(|verb| rules.contains(verb))
+    });
+    let namespaces: Vec<_> = writing
+        .map(|role| role["metadata"]["namespace"].as_str())
+        .collect();
+    assert_eq!(
+        namespaces,
+        ["clusters", "clusters-shop", "windlass"].map(Some)
+    );
+}

@@ -1,0 +1,11 @@
+//! Hosted control planes.
+
+mod backup;
+mod etcd;
+mod management;
+mod pool_replace;
+mod relocate;
+mod restart;
+mod restore;
+mod roles;
+mod update;

@@ -73,7 +73,7 @@ impl<'a> HostedReverts<'a> {
                  edit nodehealthcheck {name}, and remove windlass/… from pauseRequests"
             ),
             HostedChange::Cordon(node) => format!(
-                "node {node} of {cluster} is cordoned. To revert: {inside} adm uncordon {node}"
+                "node {node} of {cluster} is cordoned. To uncordon it by hand: {inside} adm uncordon {node}"
             ),
             HostedChange::Request(release) => format!(
                 "the request of {} for {} of {cluster}, if the operator does not accept it. Such \

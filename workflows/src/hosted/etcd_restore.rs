@@ -345,7 +345,7 @@ impl EtcdRestoration<'_> {
         let members = self.volumes.members.iter();
         let pods: Vec<String> = members.map(|member| volume_pod_name(member)).collect();
         let text = format!(
-            "pods of this run mount the etcd volumes. To delete them: {} delete pod {}",
+            "pods of this run mount the etcd volumes. To delete them by hand: {} delete pod {}",
             self.cluster.oc(),
             pods.join(" ")
         );

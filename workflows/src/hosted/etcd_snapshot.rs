@@ -23,8 +23,8 @@ pub(super) async fn take_snapshot(
     ctx.status("taking a snapshot of etcd");
     let key = format!("etcd-scratch/{cluster}");
     let text = format!(
-        "an etcd pod of {cluster} holds a temporary snapshot. To delete it, for each pod: {} exec \
-         POD -c etcd -- rm -f {}",
+        "an etcd pod of {cluster} holds a temporary snapshot. To delete it by hand, for each \
+         pod: {} exec POD -c etcd -- rm -f {}",
         cluster.oc(),
         scratch_file()
     );

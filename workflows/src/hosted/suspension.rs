@@ -103,7 +103,7 @@ impl<'a> Suspension<'a> {
         let found = self.ctx.run(read).await?;
         for (workload, prior) in found.iter().filter(|(_, prior)| *prior > 0) {
             let text = format!(
-                "{workload} of {} is scaled to 0{}. To revert: {} scale {workload} \
+                "{workload} of {} is scaled to 0{}. To scale it up by hand: {} scale {workload} \
                  --replicas={prior}",
                 self.cluster,
                 self.caveat,
@@ -199,7 +199,7 @@ impl<'a> Suspension<'a> {
         };
         let patch = serde_json::json!({"spec": {"pausedUntil": prior}}).to_string();
         format!(
-            "{object} is paused{}. To revert: {} patch {object} --type merge -p {}",
+            "{object} is paused{}. To revert that by hand: {} patch {object} --type merge -p {}",
             self.caveat,
             self.cluster.oc_in(&name.namespace),
             windlass_cluster::shell::quote(&patch)

@@ -52,9 +52,9 @@ impl BackupSurvey {
         };
         let checks = vec![judge_copy(hosted), judge_tool(problems, location)];
         let findings = PlanFindings::of(checks)
-            .fact("Hosted cluster", format!("{name} on {}", scope.platform))
+            .fact("hosted cluster", format!("{name} on {}", scope.platform))
             .fact(
-                "Backs up",
+                "backs up",
                 format!(
                     "{} to location {}",
                     scope.namespaces.join(", "),

@@ -135,7 +135,7 @@ impl CheckEtcdReplace {
             }
         }
         PlanFindings::of(vec![HostedCheck::ETCD.judge(findings, &remedy)]).fact(
-            "Member",
+            "member",
             format!("{name}, and its volume {}", claim_name(name)),
         )
     }

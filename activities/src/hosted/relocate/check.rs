@@ -316,7 +316,7 @@ impl Activity for CheckMove {
         });
         Ok(MoveSurvey {
             findings: findings.fact(
-                "Target",
+                "target",
                 format!("{} (cluster {})", self.to_context, target.id()),
             ),
             target: HostedRef {

@@ -338,12 +338,12 @@ impl Activity for CheckRestore {
             .taken()
             .map(|taken| format!(", taken at {}", utc(taken)));
         let mut findings = PlanFindings::of(checks)
-            .fact("Hosted cluster", state)
+            .fact("hosted cluster", state)
             .fact(
-                "Backup",
+                "backup",
                 format!("{}{}", self.backup, taken.unwrap_or_default()),
             )
-            .fact("Nodes", facts.nodes());
+            .fact("nodes", facts.nodes());
         if let Some((backup, _)) = &facts.backup {
             let pin = format!("the uid of backup {}", self.backup);
             findings.pins.insert(pin, backup.uid_text().to_owned());

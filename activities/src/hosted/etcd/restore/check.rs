@@ -117,14 +117,14 @@ impl CheckEtcdRestore {
         let findings = PlanFindings::of(checks);
         let findings = match (file, &self.from) {
             (Some(file), _) => findings
-                .fact("Source", file.describe(origin))
+                .fact("source", file.describe(origin))
                 .pin("the snapshot's SHA-256", &file.sha256),
-            (None, Some(path)) => findings.fact("Source", path),
-            (None, None) => findings.fact("Source", "the volume with the highest revision"),
+            (None, Some(path)) => findings.fact("source", path),
+            (None, None) => findings.fact("source", "the volume with the highest revision"),
         };
-        let findings = findings.fact("Old data", "kept in /var/lib/data.RUN on each volume");
+        let findings = findings.fact("old data", "kept in /var/lib/data.RUN on each volume");
         findings.fact(
-            "Outage",
+            "outage",
             "the hosted API is down during the restore; workloads keep running",
         )
     }

@@ -70,7 +70,10 @@ impl LocalUse {
                 .to::<hosted::etcd_restore::HostedEtcdRestore>()
                 .map(|input| found.etcd_snapshot(input.from))
                 .ok(),
-            crate::HOSTED_MOVE => input.to::<hosted::relocate::HostedMove>().map(drop).ok(),
+            crate::HOSTED_MOVE => input
+                .to::<hosted::relocate::HostedMove>()
+                .map(|input| found.context(&input.to_context))
+                .ok(),
             crate::HOSTED_POOL_REPLACE => input
                 .to::<hosted::pool_replace::HostedPoolReplace>()
                 .map(drop)
@@ -139,6 +142,12 @@ impl LocalUse {
                 join(ccoctl_arguments)
             ));
         }
+    }
+
+    fn context(&mut self, name: &str) {
+        let name = quote(name);
+        self.others
+            .push(format!("log in with the kubeconfig's context {name}"));
     }
 
     fn etcd_snapshot(&mut self, file: Option<String>) {

@@ -71,7 +71,7 @@ impl HostedBaseline {
         pools: &[&str],
     ) -> Vec<Violation> {
         let Some(hosted) = sim.hosted() else {
-            return vec![Violation("this is no management cluster".to_owned())];
+            return vec![Violation("this is not a management cluster".to_owned())];
         };
         let mut found = self.check_maintenance(sim, cluster);
         let asked = hosted.releases_requested(cluster, None);

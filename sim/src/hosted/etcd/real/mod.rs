@@ -32,6 +32,8 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// etcd changes its member list only after its peers have been connected for 5 seconds.
 const CONNECTED_FOR: Duration = Duration::from_millis(5500);
+/// An added member's id is a hash of its URL and the current second, and a removed id can't return.
+const NEW_ID_AFTER: Duration = Duration::from_millis(1100);
 /// etcd commits applied entries to its database file every 100 ms.
 const COMMITTED_AFTER: Duration = Duration::from_millis(300);
 /// The timeout of a command that cannot get an answer. The rest passes on the cluster's clock.
@@ -58,6 +60,8 @@ pub(super) struct RealEtcd {
     settled: bool,
     /// When a member last became ready.
     connected: Instant,
+    /// When a member was last added.
+    added: Instant,
     /// When a key was last written.
     written: Instant,
 }
@@ -80,6 +84,7 @@ impl RealEtcd {
             logs: tempfile::Builder::new().prefix("ws-etcd-").tempdir()?,
             settled: true,
             connected: Instant::now(),
+            added: Instant::now(),
             written: Instant::now(),
         })
     }
@@ -225,11 +230,17 @@ impl RealEtcd {
         if changes_members {
             thread::sleep(CONNECTED_FOR.saturating_sub(self.connected.elapsed()));
         }
+        if command.verb == EtcdVerb::MemberAdd {
+            thread::sleep(NEW_ID_AFTER.saturating_sub(self.added.elapsed()));
+        }
         let mut tool = program(&command.tool)?;
         tool.args(self.arguments(command)?)
             .current_dir(self.logs.path());
         let output = tools::run(tool, COMMAND_LIMIT)?;
         self.settled &= !changes_members;
+        if command.verb == EtcdVerb::MemberAdd {
+            self.added = Instant::now();
+        }
         if command.verb == EtcdVerb::Put {
             self.written = Instant::now();
         }
@@ -247,6 +258,10 @@ impl EtcdBackend for RealEtcd {
     }
 
     fn start(&mut self, launch: EtcdLaunch) -> io::Result<()> {
+        if launch.joins {
+            // It asks one peer for the list, which must have its new id by then.
+            self.settle();
+        }
         let name = launch.member;
         self.members.remove(&name);
         let client = format!("http://{}", self.network.client(&name));

@@ -51,8 +51,9 @@ impl EtcdNetwork {
     /// The local form of a peer URL. Any other URL is refused, because etcd would connect to it.
     pub(super) fn local_peer_url(&self, url: &str) -> io::Result<String> {
         let found = members().find(|(name, _)| peer_url(name, &self.namespace) == url);
-        let (member, _) = found
-            .ok_or_else(|| io::Error::other(format!("{url} is no peer of the simulated etcd")))?;
+        let (member, _) = found.ok_or_else(|| {
+            io::Error::other(format!("{url} is not a peer of the simulated etcd"))
+        })?;
         Ok(format!("http://{}", self.peer(&member)))
     }
 

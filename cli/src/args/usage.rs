@@ -56,6 +56,17 @@ const MEANT_OPTIONS: [(&str, &str); 4] = [
     ("--watch", "--follow"),
 ];
 
+/// Tasks on hosted clusters that the vendor's tools do in one request.
+const VENDOR_COMMANDS: [(&str, &str); 4] = [
+    ("hosted-create", "hcp create cluster --help"),
+    ("hosted-destroy", "hcp destroy cluster --help"),
+    ("hosted-pool-add", "hcp create nodepool --help"),
+    (
+        "hosted-scale",
+        "oc scale nodepool/NAME -n NAMESPACE --replicas=N",
+    ),
+];
+
 /// Parses a command line, moving workflow options after their workflow.
 pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let error = match help::command().try_get_matches_from(words) {
@@ -223,6 +234,10 @@ impl<'a> PartialCommand<'a> {
     }
 
     fn no_command(&self, name: &str) -> Failure {
+        if let Some((_, command)) = VENDOR_COMMANDS.iter().find(|(task, _)| *task == name) {
+            let message = format!("there is no workflow {name}: the vendor's tools do that");
+            return Failure::usage(message, *command);
+        }
         let is_workflow = help::takes_workflow(self.here());
         let there: Vec<&str> = self
             .here()

@@ -60,3 +60,15 @@ fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
         ["clusters", "clusters-shop", "windlass"].map(Some)
     );
 }
+
+#[test]
+fn creating_and_scaling_name_the_vendors_command() {
+    for (task, command) in [
+        ("hosted-create", "hcp create cluster"),
+        ("hosted-scale", "oc scale nodepool"),
+    ] {
+        let reported = CliHarness::new().windlass(&["start", task]);
+        assert_eq!(reported.code, 2, "{}", reported.transcript());
+        assert!(reported.err.contains(command), "{}", reported.err);
+    }
+}

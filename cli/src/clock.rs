@@ -73,20 +73,22 @@ impl Clock for AcceleratedClock {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
     fn a_stretched_clock_runs_faster_from_where_it_began() {
-        let began = SystemClock.now();
+        let second = Duration::from_secs(1);
+        let began = Timestamp::from_micros(SystemClock.now().as_micros() - 1_000_000);
         let clock = AcceleratedClock {
             began_micros: began.as_micros(),
             showed_micros: 0,
-            speed: 1e6,
+            speed: 600.0,
         };
-        let shown = clock.now();
+        let shown = clock.now().since(Timestamp::from_micros(0));
         let passed = SystemClock.now().since(began);
-        assert!(
-            shown.as_micros() > 0 && shown.since(Timestamp::from_micros(0)) <= passed.mul_f64(1e6)
-        );
+        assert!(shown >= second * 600, "{shown:?}");
+        assert!(shown <= passed * 600 + second, "{shown:?} after {passed:?}");
     }
 }

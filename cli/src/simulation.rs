@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 use windlass_activities::parse;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_engine::{Clock, Timestamp};
+use windlass_runner::report::format::PushLine as _;
 use windlass_runner::{Failure, FailureClass};
 use windlass_sim::hazards::{self, Faults};
 use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
@@ -20,7 +21,6 @@ use windlass_sim::shape::{CniPlugin, PoolShape};
 use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-use crate::output::format::PushLine as _;
 use crate::output::ui::Ui;
 
 /// The heading of the options that shape a simulated cluster.

@@ -44,6 +44,7 @@ mod ownership;
 mod plan;
 mod reconnect;
 mod replica;
+pub mod report;
 mod request;
 mod resume;
 mod runner;

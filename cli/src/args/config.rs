@@ -10,12 +10,12 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, ValueEnum as _};
 use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, local_time};
 
 use crate::args::help;
 use crate::files::text_file;
 use crate::live::notify;
-use crate::output::format;
 use crate::output::ui::Format;
 
 /// Overrides the file's path; an empty value disables the file.

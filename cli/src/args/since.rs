@@ -2,8 +2,7 @@
 
 use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone as _};
 use windlass_engine::Timestamp;
-
-use crate::output::format;
+use windlass_runner::report::format;
 
 /// Parses a local time before `now`: an age, a time today or yesterday, a date, or a date and time.
 pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {

@@ -4,12 +4,12 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::{Action, text_digest};
 use windlass_engine::view::GateView;
+use windlass_runner::report::printable::quoted;
 use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
-use crate::output::printable::quoted;
 use crate::steer;
 
 /// Approve an open gate. The run continues at once if a worker drives it.

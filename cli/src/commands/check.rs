@@ -1,11 +1,11 @@
 //! `windlass check`
 
 use windlass_engine::{OpenRun, Record};
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, offline_registry};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::output::format;
 use crate::output::ui::Format;
 use crate::render::check::{ReplayCheck, table};
 

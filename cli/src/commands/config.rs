@@ -7,12 +7,12 @@ use std::path::Path;
 
 use serde_json::{Map, json};
 use windlass_runner::Failure;
+use windlass_runner::report::columns::columns;
 
 use crate::app::App;
 use crate::args::config::{Config, SETTINGS, template};
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
-use crate::render::columns::columns;
 
 /// Show the config file and what it sets. It holds defaults for options; options on the command
 /// line win.

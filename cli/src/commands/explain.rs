@@ -2,12 +2,12 @@
 
 use serde_json::json;
 use windlass_runner::LATEST;
+use windlass_runner::report::explain::explain;
 
 use crate::app::App;
 use crate::commands::status::StatusSources;
 use crate::exit::Outcome;
 use crate::output::ui::Format;
-use crate::render::explain::explain;
 
 /// Explain why a run is stuck, and what you can do about it.
 #[derive(clap::Args)]

@@ -8,13 +8,13 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, JournalView, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::SigningKey;
 use crate::files::text_file;
-use crate::output::format;
 use crate::output::ui::Ui;
 
 /// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this

@@ -8,6 +8,8 @@ use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, Timestamp};
+use windlass_runner::report::history::Flattener;
+use windlass_runner::report::logbook::{LogEntry, Logbook};
 use windlass_runner::{Failure, JournalView, LATEST, no_such_run};
 
 use crate::app::App;
@@ -15,8 +17,6 @@ use crate::args::since;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
 use crate::output::ui::{Format, Ui};
-use crate::render::history::Flattener;
-use crate::render::logbook::{LogEntry, Logbook};
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
@@ -156,7 +156,9 @@ enum RenderedRecord {
 impl Printer {
     fn new(ui: &Ui, args: &Args, since: Option<Timestamp>) -> Self {
         let form = match ui.format {
-            Format::Table => Form::Logbook(Box::new(Logbook::new(ui).detailed(args.all))),
+            Format::Table => {
+                Form::Logbook(Box::new(Logbook::new(ui.text_style()).detailed(args.all)))
+            }
             Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
         };
         Self {

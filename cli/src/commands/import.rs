@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use windlass_engine::archive::Archive;
 use windlass_runner::Failure;
+use windlass_runner::report::format;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
-use crate::output::format;
 
 /// Import the exported history of a finished run. It must be complete, unredacted and signed with a
 /// known key.

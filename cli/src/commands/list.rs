@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use windlass_engine::journal::{JournalError, JournalReader, LockOwner};
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::report::list::{Item, table};
+use windlass_runner::report::printable::visible;
 use windlass_runner::{JournalView, ReadRuns, is_interrupted};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::Screen;
-use crate::output::printable::visible;
 use crate::output::ui::Format;
-use crate::render::list::{Item, table};
 
 /// List the runs, the newest last.
 #[derive(clap::Args)]

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
+use windlass_runner::report::format;
 use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_user};
 use windlass_workflows::PlanFile;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::output::format;
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;

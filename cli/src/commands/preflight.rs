@@ -2,11 +2,11 @@
 
 use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::preflight::{PreflightReport, acceptable};
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::output::format;
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;

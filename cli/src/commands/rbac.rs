@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::{HostedName, lease};
+use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, IN_CLUSTER};
 use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS};
 use windlass_workflows::EUS_UPDATE;
@@ -13,7 +14,6 @@ use windlass_workflows::roles::{self, Purpose};
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
-use crate::render::wrap::wrap;
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]

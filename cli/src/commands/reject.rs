@@ -3,12 +3,12 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_runner::local_time;
+use windlass_runner::report::printable::quoted;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::commands::approve::{confirms, only_gate};
 use crate::exit::{Exit, Outcome};
-use crate::output::printable::quoted;
 use crate::steer;
 
 /// Reject an open gate. The run reverts its temporary changes and ends.

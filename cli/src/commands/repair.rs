@@ -2,12 +2,12 @@
 
 use serde_json::json;
 use windlass_engine::journal::{Examined, Loss, Repaired, RunLoss, examine};
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass, current_user};
 
 use crate::app::App;
 use crate::commands::verify;
 use crate::exit::{Exit, Outcome};
-use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
 
 /// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes

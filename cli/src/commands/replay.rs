@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::view::{RunView, StepView};
 use windlass_engine::{Event, Mismatch, Step, replay};
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass, offline_registry};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file;
-use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
 
 /// Replay an exported history with this version of windlass, to see whether its workflow still

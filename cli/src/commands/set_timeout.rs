@@ -2,11 +2,11 @@
 
 use windlass_engine::control::Action;
 use windlass_runner::Failure;
+use windlass_runner::report::format;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
-use crate::output::format;
 use crate::steer;
 
 /// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use windlass_cluster::shell::quote;
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, JournalView};
 use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::output::format;
 use crate::simulation::{self, ShapeArgs};
 
 /// Serve a simulated cluster on loopback until it is interrupted.

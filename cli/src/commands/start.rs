@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput};
 use windlass_workflows::Plan;
 
@@ -11,7 +12,6 @@ use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::live::drive::drive;
-use crate::output::format;
 use crate::output::progress::ReadProgress;
 use crate::procedure::{ManualProcedure, Procedure, typed};
 use crate::render::essentials;

@@ -5,6 +5,8 @@ use std::path::Path;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, is_interrupted, offline_registry};
 use windlass_workflows::PlannedStep;
 
@@ -12,8 +14,6 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive;
 use crate::output::ui::Format;
-use crate::render::explain::explain;
-use crate::render::run_details::RunDetails;
 
 /// Show where a run stands: what it is doing, what holds it up, its gates and its temporary
 /// changes.
@@ -40,7 +40,7 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
     let details = found.details();
     match app.ui.format {
         Format::Table => {
-            let page = details.text(&app.ui);
+            let page = details.text(app.ui.text_style());
             app.ui.styled(&page)?;
             app.ui
                 .repeat_headline(&page.to_string(), &explain(&details, None).headline)?;

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::journal::{Damage, verify};
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
-use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
 
 /// Verify every record of the journal, or an exported history: checksums, order and hash chain.

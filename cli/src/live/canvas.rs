@@ -1,10 +1,10 @@
 //! The size and colours of a frame.
 
 use console::Style;
+use windlass_runner::report::printable::visible;
+use windlass_runner::report::wrap::fit;
 
-use crate::output::printable::visible;
 use crate::output::ui::Ui;
-use crate::render::wrap::fit;
 
 /// Longer lines are hard to read, and put durations far from their steps.
 const READABLE: usize = 110;

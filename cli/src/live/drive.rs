@@ -5,16 +5,16 @@ use std::path::Path;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_runner::report::format;
+use windlass_runner::report::result::{follow_up, result, split_next_command};
+use windlass_runner::report::{change, logbook};
 use windlass_runner::{ActiveWorker, Failure, GatePolicy, Session, find_worker, local_time};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::notify::Notifier;
 use crate::live::{Feed, LiveView, RequestSink, WatchEnd, watch_remote};
-use crate::output::format;
 use crate::output::ui::Ui;
-use crate::render::result::{follow_up, result, split_next_command};
-use crate::render::{change, logbook};
 
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
@@ -190,7 +190,7 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             )
         }
         RunStatus::Running | RunStatus::Waiting if ending == WatchEnd::Interrupted => {
-            let step = crate::render::list::step(run)
+            let step = windlass_runner::report::list::step(run)
                 .map(|step| format!(" at: {step}"))
                 .unwrap_or_default();
             (

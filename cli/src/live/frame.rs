@@ -6,12 +6,12 @@ use console::Style;
 use windlass_activities::condition::Severity;
 use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
+use windlass_runner::report::cause::{self, Situation, TimeRemaining, rough};
+use windlass_runner::report::format;
+use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::report::{logbook, rollout};
 
-use crate::live::board::WatchedRun;
 use crate::live::canvas::Canvas;
-use crate::output::format;
-use crate::render::cause::{self, Situation, TimeRemaining, rough};
-use crate::render::{logbook, rollout};
 
 /// Number of finished steps listed.
 const DONE: usize = 2;
@@ -119,7 +119,7 @@ fn title(run: &OpenRun, room: usize) -> String {
         .unwrap_or_default();
     let title = format!(
         "{}{to}  run {:#}",
-        crate::render::list::subject(run),
+        windlass_runner::report::list::subject(run),
         run.run
     );
     let cluster = run.cluster.as_deref().unwrap_or_default();

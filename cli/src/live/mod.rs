@@ -1,6 +1,5 @@
 //! The live view of a run: redrawn in place on a terminal, printed line by line elsewhere.
 
-mod board;
 mod canvas;
 pub(crate) mod drive;
 mod feed;
@@ -13,8 +12,6 @@ mod screen;
 mod signals;
 mod view;
 
-pub(crate) use crate::render::cause::matches_planned;
-pub(crate) use board::WatchedRun;
 pub(crate) use feed::{Feed, RequestSink};
 pub(crate) use remote::watch_remote;
 pub(crate) use screen::Screen;

@@ -20,12 +20,12 @@ use windlass_engine::journal::private;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, RunEnd, Timestamp};
+use windlass_runner::report::format;
+use windlass_runner::report::logbook;
+use windlass_runner::report::printable::visible;
+use windlass_runner::report::watched::WatchedRun;
 
-use crate::live::WatchedRun;
-use crate::output::format;
-use crate::output::printable::visible;
 use crate::output::ui::Ui;
-use crate::render::logbook;
 
 pub(crate) const OPTION: &str = "notify";
 

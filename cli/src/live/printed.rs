@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::condition::Severity;
 use windlass_engine::{Progress, Timestamp};
-
-use crate::render::cause;
+use windlass_runner::report::cause;
 
 /// Minimum interval between prints of a wait whose text keeps changing.
 const AGAIN: Duration = Duration::from_secs(60);

@@ -10,9 +10,12 @@ use tokio::time::MissedTickBehavior;
 use windlass_engine::remote::WorkerEvent;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
+use windlass_runner::report::cause::TimeRemaining;
+use windlass_runner::report::format;
+use windlass_runner::report::logbook::Logbook;
+use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{ActiveWorker, Failure, JournalView, local_time};
 
-use crate::live::board::WatchedRun;
 use crate::live::feed::{Feed, RequestSink, stop};
 use crate::live::frame;
 use crate::live::notify::Notifier;
@@ -20,10 +23,7 @@ use crate::live::printed::Printed;
 use crate::live::prompt::GatePrompt;
 use crate::live::screen::Screen;
 use crate::live::signals::{ProcessSignal, Signals};
-use crate::output::format;
 use crate::output::ui::Ui;
-use crate::render::cause::TimeRemaining;
-use crate::render::logbook::Logbook;
 
 /// Why the watching ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,7 +1,5 @@
 //! Writing to stdout, stderr and the terminal. `render` decides what is written.
 
-pub(crate) mod format;
-pub(crate) mod printable;
 pub(crate) mod progress;
 pub(crate) mod terminal;
 pub(crate) mod ui;

@@ -6,11 +6,11 @@ use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
 use windlass_engine::secrets::scrub;
+use windlass_runner::report::printable::{Printable, TextStyle, visible};
+use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, FailureClass};
 
-use crate::output::printable::{Printable, visible};
 use crate::output::terminal;
-use crate::render::wrap::wrap;
 
 /// How data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -224,14 +224,18 @@ impl Ui {
         self.notice(&format!("next: {}", scrub(&failure.next)));
     }
 
-    /// Applies the style only if stdout supports colour.
-    pub(crate) fn on_out(&self, style: Style) -> Style {
-        style.force_styling(self.out.coloured)
-    }
-
     /// Applies the style only if stderr supports colour.
     pub(crate) fn on_err(&self, style: Style) -> Style {
         style.for_stderr().force_styling(self.err.coloured)
+    }
+
+    /// The layout of text on stdout.
+    pub(crate) fn text_style(&self) -> TextStyle {
+        TextStyle {
+            width: self.out_width(),
+            coloured: self.out.coloured,
+            verbose: self.verbose(),
+        }
     }
 
     /// Terminal width of stdout; `None` without a terminal, so nothing is truncated.

@@ -24,7 +24,7 @@ use windlass_workflows::{
     OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
 };
 
-pub(crate) use terms::{accepted_in, typed};
+pub(crate) use terms::typed;
 
 /// The workflows.
 #[derive(Subcommand, Clone, Debug)]

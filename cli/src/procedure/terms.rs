@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
 use windlass_activities::card::Spread;
 use windlass_activities::preflight::{AcceptedCheck, NotAcceptable, acceptable};
 use windlass_activities::update::canary::CanarySpec;
@@ -11,14 +10,13 @@ use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
 use windlass_cluster::shell;
-use windlass_engine::Json;
 use windlass_engine::secrets::scrub;
+use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, current_user, refuse_missing_programs};
 use windlass_workflows::Terms;
 
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
-use crate::output::format;
 
 const TERMS: &str = "When and how";
 
@@ -197,26 +195,6 @@ pub(super) fn accepted_checks(
     }
     accepted.dedup();
     Ok(accepted)
-}
-
-/// The checks that a run's input names as accepted.
-pub(crate) fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct RecordedTerms {
-        accepted_checks: Vec<AcceptedCheck>,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct RecordedInput {
-        terms: RecordedTerms,
-    }
-    // Other workflows have other terms, or none.
-    input
-        .to::<RecordedInput>()
-        .unwrap_or_default()
-        .terms
-        .accepted_checks
 }
 
 /// The command line as it was typed, quoted for a shell.

@@ -4,9 +4,8 @@ use serde::Serialize;
 use windlass_engine::{
     DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with,
 };
-
-use crate::output::printable::visible;
-use crate::render::columns::columns;
+use windlass_runner::report::columns::columns;
+use windlass_runner::report::printable::visible;
 
 /// What this build would do with a run; a public contract.
 #[derive(Serialize)]

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use windlass_engine::view::{RunView, StepKind, StepView};
+use windlass_runner::report::cause::matches_planned;
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_workflows::{Plan, PlannedStep};
-
-use crate::live::matches_planned;
-use crate::output::format::{self, PushLine as _};
 
 /// A plan compared with its run.
 #[derive(Serialize)]

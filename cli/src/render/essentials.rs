@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use windlass_activities::windows::{Blackout, Calendar, RecurringWindow};
+use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::printable::{GUTTER, LONGEST};
 use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
-
-use crate::output::format::{self, PushLine as _};
-use crate::output::printable::{GUTTER, LONGEST};
 
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {

@@ -4,11 +4,11 @@ use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
 use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, RunId, Timestamp};
+use windlass_runner::report::format;
+use windlass_runner::report::list::{ago, step};
 use windlass_runner::{RunnerEvent, local_time};
 
-use crate::output::format;
 use crate::output::ui::Ui;
-use crate::render::list::{ago, step};
 
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
     let is_warning = matches!(

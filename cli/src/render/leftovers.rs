@@ -4,9 +4,8 @@ use serde::Serialize;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::local_time;
-
-use crate::output::format::{self, PushLine as _};
-use crate::render::change;
+use windlass_runner::report::change;
+use windlass_runner::report::format::{self, PushLine as _};
 
 /// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]

@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 use windlass_activities::parse::in_natural_order;
 use windlass_engine::{Effect, RunId, Timestamp};
 use windlass_runner::local_time;
+use windlass_runner::report::calendar;
+use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::printable::visible;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
-use crate::output::format::{self, PushLine as _};
-use crate::output::printable::visible;
-use crate::render::{calendar, essentials};
+use crate::render::essentials;
 
 /// A longer summary pushes the class of every step off the screen.
 const SUMMARY_WIDTH: usize = 110;

@@ -8,6 +8,7 @@ use serde::Serialize;
 use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_sim::Sim;
 use windlass_sim::check::{
     CloudBaseline, ClusterBaseline, HostedBaseline, Violation, requested_targets,
@@ -16,7 +17,6 @@ use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::CniPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
-use crate::output::format::{self, PushLine as _};
 use crate::render::comparison::Comparison;
 use crate::render::hosted_rehearsal::{self, HostedRehearsal};
 

@@ -2,14 +2,14 @@
 
 use windlass_engine::control::Action;
 use windlass_engine::view::GateView;
+use windlass_runner::report::printable::quoted;
+use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, user_request};
 
 use super::{LiveView, Rejection};
-use crate::live::board::WatchedRun;
 use crate::live::feed::{RequestSink, deliver};
 use crate::live::prompt::GateReply;
-use crate::output::printable::quoted;
-use crate::render::wrap::wrap;
 
 /// Maximum width of permanent output.
 const WIDEST: usize = 100;
@@ -71,7 +71,7 @@ impl LiveView<'_> {
         self.ui.notice("");
         self.info_wrapped(&format!(
             "{} {run:#} waits for your approval: gate {gate}",
-            crate::render::list::subject(&board.view.state)
+            windlass_runner::report::list::subject(&board.view.state)
         ));
         for line in &quoted(text) {
             self.info_wrapped(line);

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use windlass_runner::Failure;
+use windlass_runner::report::format::parse_duration;
 use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::backup::HostedBackup;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
-use crate::output::format::parse_duration;
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedBackupArgs {

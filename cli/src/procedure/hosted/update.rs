@@ -6,13 +6,13 @@ use std::time::Duration;
 use windlass_activities::hosted::update::{HostedPathQuery, HostedTarget, PoolChoice};
 use windlass_activities::update::release::Minor;
 use windlass_cluster::Channel;
+use windlass_runner::report::format::parse_duration;
 use windlass_runner::{Failure, refuse_missing_programs};
 use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::update::HostedUpdate;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
-use crate::output::format::parse_duration;
 use crate::procedure::terms::{half_of, listed, read_probes, rehearsal_probes, whole};
 
 #[derive(clap::Args, Clone, Debug)]

@@ -5,9 +5,9 @@ use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
-use crate::render::run_details::RunDetails;
-use crate::render::schedule::RunSchedule;
-use crate::render::wrap::wrap;
+use crate::report::run_details::RunDetails;
+use crate::report::schedule::RunSchedule;
+use crate::report::wrap::wrap;
 
 /// A command and, unless obvious, its effect.
 fn option(command: &str, effect: &str) -> String {
@@ -19,7 +19,7 @@ fn option(command: &str, effect: &str) -> String {
 }
 
 /// Lays out an option. Text that does not fit next to the command goes below it.
-pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
+pub fn lay_out(option: &str, width: usize) -> Vec<String> {
     match option.split_once("    ") {
         Some((command, effect)) if console::measure_text_width(option) > width => {
             let effect = wrap(&format!("    {effect}"), width, 0);
@@ -45,7 +45,7 @@ fn remedies(details: &RunDetails<'_>) -> Vec<String> {
 }
 
 /// All options for an open run, in order: fix the cause, continue, override a step, cancel.
-pub(crate) fn of_run(details: &RunDetails<'_>) -> Vec<String> {
+pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     let state = &details.view.state;
     let run = state.run;
     let mut options = remedies(details);

@@ -6,7 +6,7 @@ use windlass_engine::{Json, OpenRun, RunEnd};
 
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
-pub(crate) fn result(output: &Json) -> Option<String> {
+pub fn result(output: &Json) -> Option<String> {
     let report = output.to_value();
     if let Value::String(text) = &report {
         return Some(text.clone());
@@ -20,7 +20,7 @@ pub(crate) fn result(output: &Json) -> Option<String> {
 }
 
 /// Manual follow-up tasks of a completed run, line by line.
-pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
+pub fn follow_up(run: &OpenRun) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &run.ended else {
         return Vec::new();
     };
@@ -35,7 +35,7 @@ pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
 }
 
 /// Splits a run's error from the follow-up command, which workflows put on its own line.
-pub(crate) fn split_next_command(error: &str) -> (String, Option<&str>) {
+pub fn split_next_command(error: &str) -> (String, Option<&str>) {
     // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
     let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
         [

@@ -2,15 +2,15 @@
 
 use windlass_engine::PendingRevert;
 
-use crate::output::format;
+use crate::report::format;
 
 /// Describes the change: `pool infra is paused`.
-pub(crate) fn describe(change: &PendingRevert) -> String {
+pub fn describe(change: &PendingRevert) -> String {
     format!("{}{}", split(&change.text).0, format::was(&change.prior))
 }
 
 /// The same with the revert command, on its own line for copying.
-pub(crate) fn with_revert_command(change: &PendingRevert) -> Vec<String> {
+pub fn with_revert_command(change: &PendingRevert) -> Vec<String> {
     let mut lines = vec![describe(change)];
     if let Some((how, command)) = split(&change.text).1 {
         lines.extend([format!("  {how}:"), format!("  {command}")]);
@@ -19,7 +19,7 @@ pub(crate) fn with_revert_command(change: &PendingRevert) -> Vec<String> {
 }
 
 /// The same for a run that has ended.
-pub(crate) fn not_reverted(change: &PendingRevert) -> Vec<String> {
+pub fn not_reverted(change: &PendingRevert) -> Vec<String> {
     let mut lines = with_revert_command(change);
     lines[0].insert_str(0, "not reverted: ");
     lines

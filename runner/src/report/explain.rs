@@ -3,28 +3,28 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
-use windlass_runner::local_time;
 
-use crate::output::format::PushLine as _;
-use crate::render::cause::rough;
-use crate::render::logbook::park_reason;
-use crate::render::result::split_next_command;
-use crate::render::run_details::RunDetails;
-use crate::render::schedule::RunSchedule;
-use crate::render::status::decided;
-use crate::render::wrap::wrap;
-use crate::render::{change, options, parked};
+use crate::local_time;
+use crate::report::cause::rough;
+use crate::report::format::PushLine as _;
+use crate::report::logbook::park_reason;
+use crate::report::result::split_next_command;
+use crate::report::run_details::RunDetails;
+use crate::report::schedule::RunSchedule;
+use crate::report::status::decided;
+use crate::report::wrap::wrap;
+use crate::report::{change, options, parked};
 
 /// The cause, the evidence and the options.
-pub(crate) struct Explanation {
-    pub(crate) headline: String,
-    pub(crate) evidence: Vec<String>,
-    pub(crate) options: Vec<String>,
+pub struct Explanation {
+    pub headline: String,
+    pub evidence: Vec<String>,
+    pub options: Vec<String>,
 }
 
 impl Explanation {
     /// The answer as text; no line is wider than a terminal.
-    pub(crate) fn text(&self, width: Option<usize>) -> String {
+    pub fn text(&self, width: Option<usize>) -> String {
         let width = width.unwrap_or(usize::MAX);
         let inner = width.saturating_sub(2);
         let mut lines = wrap(&self.headline, width, 2);
@@ -51,7 +51,7 @@ impl Explanation {
 }
 
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
-pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
+pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let view = details.view;
     if let Some(end) = &view.state.ended {
         return ended(details, end);

@@ -2,22 +2,23 @@
 
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
-use windlass_runner::plan_in;
 use windlass_workflows::PlannedStep;
 
-use crate::render::cause::Situation;
+use crate::plan_in;
+use crate::report::cause::Situation;
 
 /// One run, with its latest progress and its planned steps.
-pub(crate) struct WatchedRun {
-    pub(crate) view: RunView,
+#[derive(Clone)]
+pub struct WatchedRun {
+    pub view: RunView,
     /// The workflow's status line.
-    pub(crate) status: Option<String>,
-    progress: Vec<Progress>,
-    planned: Vec<PlannedStep>,
+    pub status: Option<String>,
+    pub progress: Vec<Progress>,
+    pub planned: Vec<PlannedStep>,
 }
 
 impl WatchedRun {
-    pub(crate) fn new(view: RunView) -> Self {
+    pub fn new(view: RunView) -> Self {
         Self {
             view,
             status: None,
@@ -27,7 +28,7 @@ impl WatchedRun {
     }
 
     /// Applies the next record; ignores duplicates.
-    pub(crate) fn apply(&mut self, record: &Record) -> bool {
+    pub fn apply(&mut self, record: &Record) -> bool {
         if record.seq < self.view.state.next_seq {
             return false;
         }
@@ -42,13 +43,13 @@ impl WatchedRun {
         true
     }
 
-    pub(crate) fn on_progress(&mut self, progress: &Progress) {
+    pub fn on_progress(&mut self, progress: &Progress) {
         self.progress
             .retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
     }
 
-    pub(crate) fn at(&self, now: Timestamp) -> Situation<'_> {
+    pub fn at(&self, now: Timestamp) -> Situation<'_> {
         Situation {
             view: &self.view,
             progress: &self.progress,
@@ -59,7 +60,7 @@ impl WatchedRun {
 
     /// The run's name and why it needs attention, if it does. The text is stable while the cause
     /// lasts.
-    pub(crate) fn needs_person(&self, now: Timestamp) -> Option<String> {
+    pub fn needs_person(&self, now: Timestamp) -> Option<String> {
         let state = &self.view.state;
         self.at(now)
             .needs_person()

@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use console::Style;
+use serde::Deserialize;
 use windlass_activities::condition::HELD_UP;
+use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
     Activity as _, ActivityError, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict,
     ParkReason, PendingRevert, Record, Timestamp,
 };
-use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
-use crate::output::format;
-use crate::output::printable::Printable;
-use crate::output::ui::Ui;
-use crate::procedure;
-use crate::render::change;
-use crate::render::result::result;
-use crate::render::wrap::wrap;
+use crate::report::change;
+use crate::report::format;
+use crate::report::printable::{Printable, TextStyle};
+use crate::report::result::result;
+use crate::report::wrap::wrap;
+use crate::{local_time, plan_in};
 
 /// Turns records into lines, in order. Tracks only open steps.
-pub(crate) struct Logbook {
+pub struct Logbook {
     styles: Styles,
     /// Terminal width to the right of the timestamps.
     room: usize,
@@ -50,14 +50,15 @@ struct OpenLogStep {
 }
 
 /// A record in readable form.
-pub(crate) struct LogEntry {
+pub struct LogEntry {
     /// The day and its zone.
     day: String,
     text: Printable,
 }
 
-#[derive(Clone, Copy)]
-enum Tone {
+/// How a line of the log is set off.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Tone {
     Plain,
     Dim,
     Good,
@@ -70,22 +71,12 @@ const INDENT: usize = 22;
 
 impl Logbook {
     /// An empty logbook without colours.
-    pub(crate) fn plain() -> Self {
-        Self::with(|style| style.force_styling(false))
+    pub fn plain() -> Self {
+        Self::new(TextStyle::default())
     }
 
-    /// An empty logbook in the colours of stdout.
-    pub(crate) fn new(ui: &Ui) -> Self {
-        let room = ui
-            .out_width()
-            .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30));
-        Self {
-            room,
-            ..Self::with(|style| ui.on_out(style))
-        }
-    }
-
-    fn with(on: impl Fn(Style) -> Style) -> Self {
+    pub fn new(text: TextStyle) -> Self {
+        let on = |style: Style| style.force_styling(text.coloured);
         let styles = Styles {
             dim: on(Style::new().dim()),
             good: on(Style::new().green()),
@@ -94,7 +85,9 @@ impl Logbook {
         };
         Self {
             styles,
-            room: usize::MAX,
+            room: text
+                .width
+                .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30)),
             began: None,
             day: None,
             open: BTreeMap::new(),
@@ -104,21 +97,21 @@ impl Logbook {
     }
 
     #[must_use]
-    pub(crate) fn detailed(mut self, detailed: bool) -> Self {
+    pub fn detailed(mut self, detailed: bool) -> Self {
         self.detailed = detailed;
         self
     }
 
     /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden
     /// records.
-    pub(crate) fn lines(&mut self, record: &Record) -> String {
+    pub fn lines(&mut self, record: &Record) -> String {
         self.entry(record)
             .map(|entry| self.dated(entry).to_string())
             .unwrap_or_default()
     }
 
     /// Formats an entry, with the date if the day changed.
-    pub(crate) fn dated(&mut self, LogEntry { day, text }: LogEntry) -> Printable {
+    pub fn dated(&mut self, LogEntry { day, text }: LogEntry) -> Printable {
         if self.day.as_ref() == Some(&day) {
             return text;
         }
@@ -131,7 +124,7 @@ impl Logbook {
     }
 
     /// Renders a record, to be printed now or later.
-    pub(crate) fn entry(&mut self, record: &Record) -> Option<LogEntry> {
+    pub fn entry(&mut self, record: &Record) -> Option<LogEntry> {
         let began = *self.began.get_or_insert(record.at);
         let (tone, said) = self.describe(record)?;
         let said = wrap(&local_time::local_times(&said), self.room, 2);
@@ -164,7 +157,8 @@ impl Logbook {
         })
     }
 
-    fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
+    /// What a record says, unescaped and without its time; `None` for a hidden record.
+    pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
         match &record.event {
             Event::RunStarted { .. }
             | Event::RunResumed { .. }
@@ -666,11 +660,31 @@ fn on_cluster(cluster: Option<&str>) -> String {
 }
 
 fn accepted_checks(input: &Json) -> String {
-    procedure::accepted_in(input)
+    accepted_in(input)
         .into_iter()
         .map(|one| format!("\ncheck {} {one}", one.check))
         .collect::<Vec<_>>()
         .concat()
+}
+
+/// The checks that a run's input names as accepted.
+fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct RecordedTerms {
+        accepted_checks: Vec<AcceptedCheck>,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct RecordedInput {
+        terms: RecordedTerms,
+    }
+    // Other workflows have other terms, or none.
+    input
+        .to::<RecordedInput>()
+        .unwrap_or_default()
+        .terms
+        .accepted_checks
 }
 
 fn effect_label(class: Effect, approval: Option<&str>) -> String {
@@ -696,7 +710,7 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
 }
 
 /// An approval's scope: ` (text 0123456789abcdef, plan …)`.
-pub(crate) fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
+pub fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
     let bound = [("text", seen), ("plan", plan)];
     let bound: Vec<String> = bound
         .iter()
@@ -710,7 +724,7 @@ pub(crate) fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
 }
 
 /// One line on why a run starts no new steps, if so.
-pub(crate) fn suspension_reason(run: &OpenRun) -> Option<String> {
+pub fn suspension_reason(run: &OpenRun) -> Option<String> {
     let paused = run
         .paused
         .as_ref()
@@ -736,7 +750,7 @@ fn held_up(output: &Json) -> Vec<String> {
 }
 
 /// Why a run is parked, in one line.
-pub(crate) fn park_reason(why: &ParkReason) -> String {
+pub fn park_reason(why: &ParkReason) -> String {
     match why {
         ParkReason::RetriesExhausted {
             summary,

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use windlass_engine::{Effect, Timestamp};
 
-use crate::output::printable::visible;
+use crate::report::printable::visible;
 
 /// Parses a duration: `90m`, `4 hours`, `1d12h`.
-pub(crate) use windlass_activities::parse::duration as parse_duration;
+pub use windlass_activities::parse::duration as parse_duration;
 
 /// Text that grows line by line.
-pub(crate) trait PushLine {
+pub trait PushLine {
     /// Appends a line and a newline.
     fn line(&mut self, line: impl AsRef<str>);
 }
@@ -23,7 +23,7 @@ impl PushLine for String {
 }
 
 /// A duration in at most two units: `42 s`, `12 min 5 s`, `3 h 12 min`, `2 d 4 h`.
-pub(crate) fn duration(length: Duration) -> String {
+pub fn duration(length: Duration) -> String {
     let seconds = length.as_secs();
     let two = |big: u64, big_unit: &str, small: u64, small_unit: &str| {
         if small == 0 {
@@ -42,7 +42,7 @@ pub(crate) fn duration(length: Duration) -> String {
 }
 
 /// Time since a run began, in a column: `0:42`, `1:02:03`.
-pub(crate) fn elapsed(length: Duration) -> String {
+pub fn elapsed(length: Duration) -> String {
     let seconds = length.as_secs();
     let hours = seconds / 3600;
     let minutes = seconds % 3600 / 60;
@@ -55,7 +55,7 @@ pub(crate) fn elapsed(length: Duration) -> String {
 }
 
 /// The value before a temporary change: ` (was 3)`. Empty if obvious.
-pub(crate) fn was(prior: &windlass_engine::Json) -> String {
+pub fn was(prior: &windlass_engine::Json) -> String {
     if ["null", "false"].contains(&prior.as_str()) {
         String::new()
     } else {
@@ -64,7 +64,7 @@ pub(crate) fn was(prior: &windlass_engine::Json) -> String {
 }
 
 /// Describes whether a step with an unknown outcome can be repeated.
-pub(crate) const fn effect(effect: Effect) -> &'static str {
+pub const fn effect(effect: Effect) -> &'static str {
     match effect {
         Effect::Observe => "read-only",
         Effect::Declare => "idempotent",
@@ -75,12 +75,12 @@ pub(crate) const fn effect(effect: Effect) -> &'static str {
 }
 
 /// Always in UTC.
-pub(crate) fn rfc3339(at: Timestamp) -> String {
+pub fn rfc3339(at: Timestamp) -> String {
     at.to_string()
 }
 
 /// `1 step`, `2 steps`.
-pub(crate) fn count(n: usize, thing: &str) -> String {
+pub fn count(n: usize, thing: &str) -> String {
     if n == 1 {
         format!("1 {thing}")
     } else {
@@ -89,7 +89,7 @@ pub(crate) fn count(n: usize, thing: &str) -> String {
 }
 
 /// The text on one line of at most `width` characters.
-pub(crate) fn one_line(text: &str, width: usize) -> String {
+pub fn one_line(text: &str, width: usize) -> String {
     let flat = text.split_whitespace().collect::<Vec<_>>().join(" ");
     console::truncate_str(&visible(&flat), width, "…").into_owned()
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use windlass_activities::windows::{Blackout, Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 
-use crate::output::format::{self, PushLine as _};
+use crate::report::format::{self, PushLine as _};
 
 #[derive(PartialEq, Debug)]
 enum CalendarRow<'a> {
@@ -17,21 +17,16 @@ enum CalendarRow<'a> {
 
 /// A step that waits for its window.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Planned {
+pub struct Planned {
     /// The step, in a few words.
-    pub(crate) step: String,
+    pub step: String,
     /// Where it fits.
-    pub(crate) placement: Placement,
+    pub placement: Placement,
 }
 
 /// A summary line, upcoming windows with their steps, all remaining blackouts, and a note if there
 /// is no window. Shows more than `windows` if a step falls into a later one.
-pub(crate) fn text(
-    calendar: &Calendar,
-    now: Timestamp,
-    windows: usize,
-    steps: &[Planned],
-) -> String {
+pub fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
     let mut text = format!(
         "maintenance windows, in {} time: {}\n",
         calendar.zone,
@@ -81,12 +76,7 @@ impl CalendarRow<'_> {
 }
 
 /// The next windows with their steps, and the blackouts, as JSON.
-pub(crate) fn value(
-    calendar: &Calendar,
-    now: Timestamp,
-    windows: usize,
-    steps: &[Planned],
-) -> Value {
+pub fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Value {
     let rows = rows(calendar, now, windows, steps);
     let open = rows.iter().filter_map(|row| match row {
         CalendarRow::Open(window) => Some(json!({

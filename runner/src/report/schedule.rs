@@ -5,11 +5,11 @@ use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::view::{RunView, StepKind, StepState};
 use windlass_engine::{Activity, OpenCommand, Timestamp};
-use windlass_runner::local_time;
 use windlass_workflows::WINDOW_SIGNAL;
 
-use crate::output::format;
-use crate::render::calendar;
+use crate::local_time;
+use crate::report::calendar;
+use crate::report::format;
 
 /// How many deadlines are shown, the nearest first.
 const DEADLINES_SHOWN: usize = 3;
@@ -18,14 +18,14 @@ const DEADLINES_SHOWN: usize = 3;
 const SHOWN: usize = 4;
 
 /// The schedule recorded in a run's history.
-pub(crate) struct RunSchedule {
+pub struct RunSchedule {
     calendar: Option<Calendar>,
     awaited: Option<(FindWindow, Placement)>,
     deadlines: Vec<Deadline>,
 }
 
 impl RunSchedule {
-    pub(crate) fn of(view: &RunView) -> Self {
+    pub fn of(view: &RunView) -> Self {
         let input = view.state.input.to_value();
         let places = ["/terms/windows", "/windows", "/migration/windows"];
         let calendar = places
@@ -53,8 +53,23 @@ impl RunSchedule {
         }
     }
 
+    /// The run's maintenance windows, if it has any.
+    pub fn calendar(&self) -> Option<&Calendar> {
+        self.calendar.as_ref()
+    }
+
+    /// The step that waits for a window, and its place in the next one.
+    pub fn awaited_step(&self) -> Option<&(FindWindow, Placement)> {
+        self.awaited.as_ref()
+    }
+
+    /// The cluster's deadlines, the nearest first.
+    pub fn known_deadlines(&self) -> &[Deadline] {
+        &self.deadlines
+    }
+
     /// One line on the current wait, if any.
-    pub(crate) fn awaited(&self) -> Option<String> {
+    pub fn awaited(&self) -> Option<String> {
         let (asked, found) = self.awaited.as_ref()?;
         let begins = asked.calendar.local_text(found.begin_at);
         let latest = asked.calendar.local_text(found.latest_start);
@@ -73,7 +88,7 @@ impl RunSchedule {
         self.awaited.iter().map(planned).collect()
     }
 
-    pub(crate) fn windows(&self, now: Timestamp) -> Vec<String> {
+    pub fn windows(&self, now: Timestamp) -> Vec<String> {
         let mut lines: Vec<String> = self.awaited().into_iter().collect();
         let Some(calendar) = &self.calendar else {
             return lines;
@@ -87,7 +102,7 @@ impl RunSchedule {
     }
 
     /// The windows as JSON, with the step that waits for one.
-    pub(crate) fn window_objects(&self, now: Timestamp) -> Vec<Value> {
+    pub fn window_objects(&self, now: Timestamp) -> Vec<Value> {
         let Some(calendar) = &self.calendar else {
             return Vec::new();
         };
@@ -98,7 +113,7 @@ impl RunSchedule {
     }
 
     /// The deadlines as text, with urgent ones marked.
-    pub(crate) fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
+    pub fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
         if let Some(first) = self
             .deadlines
             .first()
@@ -148,7 +163,7 @@ impl RunSchedule {
         lines
     }
 
-    pub(crate) fn deadline_objects(&self, now: Timestamp) -> Vec<Value> {
+    pub fn deadline_objects(&self, now: Timestamp) -> Vec<Value> {
         let object = |deadline: &Deadline| {
             json!({
                 "what": deadline.what,

@@ -4,16 +4,16 @@ use serde::Serialize;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
-use windlass_runner::{is_interrupted, local_time, short_ids};
 use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
 
-use crate::output::format;
-use crate::render::columns::columns;
+use crate::report::columns::columns;
+use crate::report::format;
+use crate::{is_interrupted, local_time, short_ids};
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
-pub(crate) struct ListedRun {
+pub struct ListedRun {
     run: String,
     workflow: String,
     state: RunStatus,
@@ -25,7 +25,7 @@ pub(crate) struct ListedRun {
 }
 
 impl ListedRun {
-    pub(crate) fn of(run: &OpenRun) -> Self {
+    pub fn of(run: &OpenRun) -> Self {
         Self {
             run: run.run.to_string(),
             workflow: run.workflow.clone(),
@@ -41,7 +41,7 @@ impl ListedRun {
 /// A run in a list. Its `state` is that of its history, which does not know whether a worker drives
 /// the run.
 #[derive(Serialize)]
-pub(crate) struct Item {
+pub struct Item {
     #[serde(flatten)]
     row: ListedRun,
     /// Whether it should be running but has no worker.
@@ -50,7 +50,7 @@ pub(crate) struct Item {
 
 impl Item {
     /// Summarizes a run, given the journal's current worker.
-    pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
+    pub fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
         Self {
             row: ListedRun::of(run),
             interrupted: is_interrupted(run, worker),
@@ -59,7 +59,7 @@ impl Item {
 }
 
 /// `eus-update`, or `hosted-update of clusters/shop`.
-pub(crate) fn subject(run: &OpenRun) -> String {
+pub fn subject(run: &OpenRun) -> String {
     match hosted_cluster(&run.input) {
         Some(hosted) => format!("{} of {hosted}", run.workflow),
         None => run.workflow.clone(),
@@ -67,7 +67,7 @@ pub(crate) fn subject(run: &OpenRun) -> String {
 }
 
 /// Describes the run's current step.
-pub(crate) fn step(run: &OpenRun) -> Option<String> {
+pub fn step(run: &OpenRun) -> Option<String> {
     if let Some(
         ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. },
     ) = &run.parked
@@ -93,7 +93,7 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
 }
 
 /// A one-word status that also reflects whether a worker drives the run.
-pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
+pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
     let status = RunStatus::of(run);
     let special = [
         (run.parked.is_none() && run.paused.is_some(), "paused"),
@@ -110,7 +110,7 @@ pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
 const STEP_WIDTH: usize = 60;
 
 /// The runs as a table, newest last. Lines never exceed the terminal width.
-pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
+pub fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
     let zones: Vec<String> = runs
         .iter()
@@ -153,6 +153,6 @@ pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<
 }
 
 /// Formats the time since `at`.
-pub(crate) fn ago(at: Timestamp, now: Timestamp) -> String {
+pub fn ago(at: Timestamp, now: Timestamp) -> String {
     format!("{} ago", format::duration(now.since(at)))
 }

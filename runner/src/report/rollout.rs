@@ -3,11 +3,11 @@
 use windlass_activities::condition::{NodePhase, NodeRollout, PoolRollout};
 use windlass_engine::Timestamp;
 
-use crate::render::cause::rough;
-use crate::render::columns::columns;
+use crate::report::cause::rough;
+use crate::report::columns::columns;
 
 /// A title and up to `rows` nodes, problem nodes first. The rest are counted.
-pub(crate) fn table(
+pub fn table(
     rollout: &PoolRollout,
     now: Timestamp,
     width: Option<usize>,

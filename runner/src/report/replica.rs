@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 use windlass_engine::Timestamp;
-use windlass_runner::ReplicaStatus;
 
-use crate::output::format;
+use crate::ReplicaStatus;
+use crate::report::format;
 
 /// A one-line summary.
-pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
+pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     let ReplicaStatus {
         target,
         required,
@@ -36,7 +36,7 @@ pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     format!("{target}{required}: {lag}{error}")
 }
 
-pub(crate) fn object(status: &ReplicaStatus) -> Value {
+pub fn object(status: &ReplicaStatus) -> Value {
     let ReplicaStatus {
         target,
         required,

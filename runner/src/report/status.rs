@@ -6,26 +6,25 @@ use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
-use windlass_runner::local_time;
 use windlass_workflows::hosted::UNFINISHED;
 
-use crate::output::format::{self, PushLine as _};
-use crate::output::printable::{Printable, quoted};
-use crate::output::ui::Ui;
-use crate::render::cause::{Situation, TimeRemaining, rough};
-use crate::render::list::{ListedRun, ago};
-use crate::render::result::{follow_up, result};
-use crate::render::run_details::RunDetails;
-use crate::render::schedule::RunSchedule;
-use crate::render::wrap::wrap;
-use crate::render::{change, logbook, options, parked, replica, rollout};
+use crate::local_time;
+use crate::report::cause::{Situation, TimeRemaining, rough};
+use crate::report::format::{self, PushLine as _};
+use crate::report::list::{ListedRun, ago};
+use crate::report::printable::{Printable, TextStyle, quoted};
+use crate::report::result::{follow_up, result};
+use crate::report::run_details::RunDetails;
+use crate::report::schedule::RunSchedule;
+use crate::report::wrap::wrap;
+use crate::report::{change, logbook, options, parked, replica, rollout};
 
 /// The column where header values start.
 const HEAD: usize = 13;
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
-pub(crate) struct Object {
+pub struct Object {
     #[serde(flatten)]
     row: ListedRun,
     ended_at: Option<String>,
@@ -51,7 +50,7 @@ struct LockOwnerObject {
 }
 
 impl RunDetails<'_> {
-    pub(crate) fn object(&self) -> Object {
+    pub fn object(&self) -> Object {
         let view = self.view;
         let (output, error) = match &view.state.ended {
             Some(RunEnd::Completed(output)) => (Some(output.to_value()), None),
@@ -127,7 +126,7 @@ impl RunDetails<'_> {
         object
     }
 
-    pub(crate) fn situation(&self) -> Situation<'_> {
+    pub fn situation(&self) -> Situation<'_> {
         Situation {
             view: self.view,
             progress: self.progress,
@@ -137,9 +136,9 @@ impl RunDetails<'_> {
     }
 
     /// The status as text, within the terminal width.
-    pub(crate) fn text(&self, ui: &Ui) -> Printable {
-        let bold = ui.on_out(Style::new().bold());
-        let width = ui.out_width().unwrap_or(usize::MAX);
+    pub fn text(&self, style: TextStyle) -> Printable {
+        let bold = Style::new().bold().force_styling(style.coloured);
+        let width = style.width.unwrap_or(usize::MAX);
         let head = self
             .head()
             .lines()
@@ -165,8 +164,8 @@ impl RunDetails<'_> {
         section("gates", self.gates());
         let schedule = RunSchedule::of(self.view);
         section("windows", schedule.windows(self.now));
-        let mut deadlines = schedule.deadlines(self.now, ui.verbose());
-        deadlines.extend(self.situation().next_check().filter(|_| ui.verbose()));
+        let mut deadlines = schedule.deadlines(self.now, style.verbose);
+        deadlines.extend(self.situation().next_check().filter(|_| style.verbose));
         section("deadlines", deadlines);
         section("temporary changes (will be reverted)", self.held(false));
         section("unfinished", self.held(true));
@@ -325,7 +324,7 @@ impl RunDetails<'_> {
     }
 
     /// The details below the headline: findings, updating nodes and steps.
-    pub(crate) fn evidence(&self, width: usize) -> Vec<String> {
+    pub fn evidence(&self, width: usize) -> Vec<String> {
         let situation = self.situation();
         let mut lines = situation.others();
         for pool in situation.rollouts() {
@@ -345,7 +344,7 @@ impl RunDetails<'_> {
     }
 
     /// Renders an open step.
-    pub(crate) fn step(&self, step: &StepView) -> Vec<String> {
+    pub fn step(&self, step: &StepView) -> Vec<String> {
         let attempt = if step.attempts > 1 {
             format!(", attempt {}", step.attempts)
         } else {
@@ -447,7 +446,7 @@ impl RunDetails<'_> {
 }
 
 /// A gate decision, its author and its scope.
-pub(crate) fn decided(gate: &GateView, decision: &Decision) -> String {
+pub fn decided(gate: &GateView, decision: &Decision) -> String {
     let verb = if decision.approved {
         "approved"
     } else {

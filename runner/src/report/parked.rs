@@ -1,10 +1,11 @@
 //! The full explanation of why a run is halted. Remedies are in `options`.
 
 use windlass_engine::{OpenRun, ParkReason};
-use windlass_runner::local_time;
+
+use crate::local_time;
 
 /// Explains a run that is paused, parked, or both.
-pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
+pub fn explain(run: &OpenRun) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {
         lines.push(format!(

@@ -1,10 +1,10 @@
 //! Word wrapping.
 
-use crate::output::printable::{GUTTER, visible};
+use crate::report::printable::{GUTTER, visible};
 
 /// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words stay
 /// whole on their own line, so addresses can be copied.
-pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
+pub fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
     visible(text)
         .lines()
         .flat_map(|line| wrap_line(line.trim_end(), width, hang))
@@ -12,7 +12,7 @@ pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
 }
 
 /// Like `wrap`, but never exceeds `width`, as redrawing requires.
-pub(crate) fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
+pub fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
     let broken = |line: String| {
         let mut lines = Vec::new();
         let mut part = String::new();

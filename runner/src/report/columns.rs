@@ -1,9 +1,9 @@
 //! Aligned columns.
 
-use crate::output::printable::visible;
+use crate::report::printable::visible;
 
 /// Sizes each column to its widest cell. Lines never exceed the terminal width.
-pub(crate) fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> String {
+pub fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> String {
     let flat = |cell: &String| visible(&cell.replace('\n', " "));
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(flat)).collect();
     let widths: [usize; N] = std::array::from_fn(|column| {

@@ -6,14 +6,14 @@ use console::Style;
 
 /// Longer text is truncated to half this many characters, so that indenting does not truncate it
 /// again.
-pub(crate) const LONGEST: usize = 16_000;
+pub const LONGEST: usize = 16_000;
 
 /// Marks a line that continues the text above it, or is quoted.
-pub(crate) const GUTTER: &str = "| ";
+pub const GUTTER: &str = "| ";
 
 /// Escapes control and invisible characters and bounds the length. Continuation lines are indented
 /// after a [`GUTTER`], so they can't pass for our own output.
-pub(crate) fn visible(text: &str) -> String {
+pub fn visible(text: &str) -> String {
     let length = text.chars().count();
     let kept = if length > LONGEST {
         LONGEST / 2
@@ -45,7 +45,7 @@ fn is_invisible(letter: char) -> bool {
 }
 
 /// Prefixes each line of a recorded text, such as a gate's, with a [`GUTTER`].
-pub(crate) fn quoted(text: &str) -> Vec<String> {
+pub fn quoted(text: &str) -> Vec<String> {
     visible(&format!("\n{text}"))
         .lines()
         .skip(1)
@@ -53,13 +53,21 @@ pub(crate) fn quoted(text: &str) -> Vec<String> {
         .collect()
 }
 
+/// How text is laid out for its reader. The default is plain and unwrapped.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TextStyle {
+    pub width: Option<usize>,
+    pub coloured: bool,
+    pub verbose: bool,
+}
+
 /// Lines that may be printed as they are: their only escape sequences are our own colours.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Printable(String);
+pub struct Printable(String);
 
 impl Printable {
     /// Wraps lines that we formatted.
-    pub(crate) fn of(lines: &str) -> Self {
+    pub fn of(lines: &str) -> Self {
         Self(
             lines
                 .split('\n')
@@ -70,15 +78,15 @@ impl Printable {
     }
 
     /// Appends lines that we formatted.
-    pub(crate) fn plain(self, lines: &str) -> Self {
+    pub fn plain(self, lines: &str) -> Self {
         self.then(&Self::of(lines))
     }
 
-    pub(crate) fn styled(self, text: &str, style: &Style) -> Self {
+    pub fn styled(self, text: &str, style: &Style) -> Self {
         Self(self.0 + &style.apply_to(visible(text)).to_string())
     }
 
-    pub(crate) fn then(self, more: &Self) -> Self {
+    pub fn then(self, more: &Self) -> Self {
         Self(self.0 + &more.0)
     }
 }

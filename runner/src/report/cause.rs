@@ -9,21 +9,21 @@ use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, Progress, Timestamp};
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
-use crate::output::format;
+use crate::report::format;
 
 /// A run's state at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct Situation<'a> {
-    pub(crate) view: &'a RunView,
+pub struct Situation<'a> {
+    pub view: &'a RunView,
     /// The latest progress of in-flight attempts.
-    pub(crate) progress: &'a [Progress],
-    pub(crate) planned: &'a [PlannedStep],
-    pub(crate) now: Timestamp,
+    pub progress: &'a [Progress],
+    pub planned: &'a [PlannedStep],
+    pub now: Timestamp,
 }
 
 /// A run's estimated completion, based on its plan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum TimeRemaining {
+pub enum TimeRemaining {
     /// No estimate is available.
     Unknown,
     /// Median time remaining.
@@ -46,7 +46,7 @@ const QUIET: Duration = Duration::from_secs(5 * 60);
 
 impl<'a> Situation<'a> {
     /// The open steps worth showing; omits the background deadline watch.
-    pub(crate) fn steps(&self) -> Vec<&'a StepView> {
+    pub fn steps(&self) -> Vec<&'a StepView> {
         let (watches, steps): (Vec<_>, Vec<_>) = self
             .view
             .current()
@@ -56,7 +56,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The next deadline check, if other work is in progress.
-    pub(crate) fn next_check(&self) -> Option<String> {
+    pub fn next_check(&self) -> Option<String> {
         let timer = self
             .view
             .current()
@@ -70,19 +70,19 @@ impl<'a> Situation<'a> {
     }
 
     /// A step's latest progress.
-    pub(crate) fn progress_of(&self, step: &StepView) -> Option<&'a Progress> {
+    pub fn progress_of(&self, step: &StepView) -> Option<&'a Progress> {
         self.progress
             .iter()
             .find(|progress| progress.command == step.command)
     }
 
     /// A step's latest progress, as findings.
-    pub(crate) fn report(&self, step: &StepView) -> WaitReport {
+    pub fn report(&self, step: &StepView) -> WaitReport {
         self.progress_of(step).map(report).unwrap_or_default()
     }
 
     /// The most severe finding that blocks the run; `None` if progress is normal.
-    pub(crate) fn cause(&self) -> Option<Finding> {
+    pub fn cause(&self) -> Option<Finding> {
         let findings = self
             .steps()
             .into_iter()
@@ -93,7 +93,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The cause in one line: `Stuck for 1 h 51 min: node worker-0 does not drain: …`.
-    pub(crate) fn headline(&self) -> Option<String> {
+    pub fn headline(&self) -> Option<String> {
         let cause = self.cause()?;
         let lasted = cause
             .since
@@ -108,7 +108,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The remaining findings, one per line, most severe first.
-    pub(crate) fn others(&self) -> Vec<String> {
+    pub fn others(&self) -> Vec<String> {
         let cause = self.cause();
         let reports = self.steps().into_iter().map(|step| self.report(step));
         let lines = |report: WaitReport| {
@@ -131,7 +131,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The pools that are rolling out.
-    pub(crate) fn rollouts(&self) -> Vec<PoolRollout> {
+    pub fn rollouts(&self) -> Vec<PoolRollout> {
         self.steps()
             .into_iter()
             .flat_map(|step| self.report(step).rollouts)
@@ -139,7 +139,7 @@ impl<'a> Situation<'a> {
     }
 
     /// How long a step has reported nothing new, if notable.
-    pub(crate) fn quiet_for(&self, step: &StepView) -> Option<Duration> {
+    pub fn quiet_for(&self, step: &StepView) -> Option<Duration> {
         let quiet = self.now.since(self.progress_of(step)?.at);
         (quiet >= QUIET).then_some(quiet)
     }
@@ -153,7 +153,7 @@ impl<'a> Situation<'a> {
     }
 
     /// By how much a step is late.
-    pub(crate) fn overdue(&self, step: &StepView) -> Option<Duration> {
+    pub fn overdue(&self, step: &StepView) -> Option<Duration> {
         let expected = Duration::from_secs(self.expected(step)?.p50_seconds);
         let late = self.now.since(step.started_at).saturating_sub(expected);
         (late > TOLERANCE.max(expected / 4)).then_some(late)
@@ -161,7 +161,7 @@ impl<'a> Situation<'a> {
 
     /// How long a step has taken, against its plan: `6 min of about 1 h 21 min`,
     /// `2 h, overdue by 39 min`.
-    pub(crate) fn pace(&self, step: &StepView) -> String {
+    pub fn pace(&self, step: &StepView) -> String {
         if let StepKind::Timer { due_at } = step.kind {
             let left = due_at.since(self.now);
             return if left.is_zero() {
@@ -182,7 +182,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The planned steps after the last one started.
-    pub(crate) fn ahead(&self) -> &'a [PlannedStep] {
+    pub fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
         for step in &self.view.steps {
             if let Some(at) = rest
@@ -195,7 +195,7 @@ impl<'a> Situation<'a> {
         rest
     }
 
-    pub(crate) fn time_remaining(&self) -> TimeRemaining {
+    pub fn time_remaining(&self) -> TimeRemaining {
         if self.planned.is_empty() || self.view.status().is_end() {
             return TimeRemaining::Unknown;
         }
@@ -230,7 +230,7 @@ impl<'a> Situation<'a> {
 
     /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90.
     /// The text is stable while the cause lasts.
-    pub(crate) fn needs_person(&self) -> Option<String> {
+    pub fn needs_person(&self) -> Option<String> {
         let state = &self.view.state;
         if state.ended.is_some() || state.paused.is_some() {
             return None;
@@ -238,7 +238,7 @@ impl<'a> Situation<'a> {
         if let Some(why) = &state.parked {
             return Some(format!(
                 "parked: {}",
-                crate::render::logbook::park_reason(why)
+                crate::report::logbook::park_reason(why)
             ));
         }
         if let Some(gate) = self.view.open_gates().next() {
@@ -248,7 +248,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The stuck step, and why.
-    pub(crate) fn trouble(&self) -> Option<(&'a StepView, String)> {
+    pub fn trouble(&self) -> Option<(&'a StepView, String)> {
         let lasting = |finding: &Finding| {
             finding.severity == Severity::Problem
                 && finding
@@ -276,7 +276,7 @@ impl<'a> Situation<'a> {
 }
 
 /// Whether to show the step. The listener for a window override is hidden.
-pub(crate) fn is_shown(step: &StepView) -> bool {
+pub fn is_shown(step: &StepView) -> bool {
     !matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL)
 }
 
@@ -294,7 +294,7 @@ const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries
 /// are equal.
-pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
+pub fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
     let unknown_then =
         planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
     planned.summary == started || unknown_then
@@ -302,7 +302,7 @@ pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
 
 /// The structured report, or one parsed from the text. Older workers and most activities report
 /// only text.
-pub(crate) fn report(progress: &Progress) -> WaitReport {
+pub fn report(progress: &Progress) -> WaitReport {
     let details: Option<WaitReport> = progress
         .details
         .as_ref()
@@ -344,7 +344,7 @@ fn finding(line: &str) -> Finding {
 }
 
 /// A finding with its mark: `!! node worker-0 does not drain: …`.
-pub(crate) fn marked(finding: &Finding) -> String {
+pub fn marked(finding: &Finding) -> String {
     let mark = MARKS
         .iter()
         .find(|(severity, _)| *severity == finding.severity)
@@ -353,7 +353,7 @@ pub(crate) fn marked(finding: &Finding) -> String {
 }
 
 /// A finding on a line: `!! node worker-0 does not drain: … (for 1 h 51 min)`.
-pub(crate) fn line(finding: &Finding, now: Timestamp) -> String {
+pub fn line(finding: &Finding, now: Timestamp) -> String {
     let lasted = finding
         .since
         .map(|since| format!(" (for {})", rough(now.since(since))))
@@ -362,7 +362,7 @@ pub(crate) fn line(finding: &Finding, now: Timestamp) -> String {
 }
 
 /// Whether the node table already shows the finding.
-pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
+pub fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
     let text = &finding.text;
     let of_nodes = ["node ", "pool "]
         .iter()
@@ -372,7 +372,7 @@ pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
 }
 
 /// Formats a duration, with seconds only below two minutes.
-pub(crate) fn rough(length: Duration) -> String {
+pub fn rough(length: Duration) -> String {
     let seconds = length.as_secs();
     format::duration(Duration::from_secs(if seconds < 120 {
         seconds

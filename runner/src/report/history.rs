@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use windlass_engine::{Event, Record, Timestamp};
 
-use crate::output::format;
+use crate::report::format;
 
 /// Turns records into objects, in order; knows which activity an attempt belongs to.
 #[derive(Default)]
-pub(crate) struct Flattener {
+pub struct Flattener {
     open: BTreeMap<u32, (String, &'static str)>,
 }
 
 impl Flattener {
     /// `{seq, at, type, …}` with the event's own fields beside them.
-    pub(crate) fn object(&mut self, record: &Record) -> Value {
+    pub fn object(&mut self, record: &Record) -> Value {
         let mut object = Map::new();
         object.insert("seq".to_owned(), json!(record.seq));
         object.insert("at".to_owned(), json!(format::rfc3339(record.at)));

@@ -1,0 +1,20 @@
+//! The facts behind `status` and `explain`.
+
+use windlass_engine::journal::LockOwner;
+use windlass_engine::view::RunView;
+use windlass_engine::{Progress, Registry, Timestamp};
+use windlass_workflows::PlannedStep;
+
+use crate::ReplicaStatus;
+
+/// The inputs for rendering a status.
+pub struct RunDetails<'a> {
+    pub view: &'a RunView,
+    pub worker: Option<&'a LockOwner>,
+    /// The latest progress of in-flight attempts.
+    pub progress: &'a [Progress],
+    pub planned: &'a [PlannedStep],
+    pub registry: &'a Registry,
+    pub replica: Option<&'a ReplicaStatus>,
+    pub now: Timestamp,
+}

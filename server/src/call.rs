@@ -1,0 +1,47 @@
+//! An HTTP request that has passed the guards, and its reply.
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Method, Response, StatusCode};
+
+pub(crate) struct HttpCall {
+    pub(crate) method: Method,
+    /// The decoded segments of the path; empty for `/`.
+    pub(crate) path: Vec<String>,
+    pub(crate) query: Params,
+    pub(crate) body: Bytes,
+    /// Who is logged in, as the history records it.
+    pub(crate) user: String,
+}
+
+impl HttpCall {
+    pub(crate) fn segments(&self) -> Vec<&str> {
+        self.path.iter().map(String::as_str).collect()
+    }
+}
+
+/// A query string or a form.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Params(Vec<(String, String)>);
+
+impl Params {
+    pub(crate) fn parse(encoded: &[u8]) -> Self {
+        Self(form_urlencoded::parse(encoded).into_owned().collect())
+    }
+
+    /// The first value of a name; an empty field counts as absent.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
+        Some(value.trim()).filter(|value| !value.is_empty())
+    }
+}
+
+pub(crate) type HttpReply = Response<Bytes>;
+
+pub(crate) fn reply(status: StatusCode, media: &'static str, body: impl Into<Bytes>) -> HttpReply {
+    let mut reply = Response::new(body.into());
+    *reply.status_mut() = status;
+    let headers = reply.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(media));
+    reply
+}

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use windlass_cluster::{Connection, PlainHttp};
 use windlass_engine::Clock;
-use windlass_runner::{BlockingRun, ClusterAccess, ClusterEndpoint, Failure, Planner, Runner};
+use windlass_runner::{
+    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, KnownContext, Planner, Runner,
+};
 
 use crate::args::global::Global;
 use crate::live::notify::Channels;
@@ -29,15 +31,7 @@ impl App {
 
     /// The cluster that the global options name.
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
-        let connection = Connection {
-            kubeconfig: self.global.kubeconfig.clone(),
-            context: self.global.context.clone(),
-        };
-        ClusterAccess {
-            settings: clock::settings(&connection),
-            endpoint: ClusterEndpoint::Kubeconfig(connection),
-            plain_http: PlainHttp(self.global.allow_http.clone()),
-        }
+        access_to(own_connection(&self.global), &self.global.allow_http)
     }
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
@@ -64,4 +58,31 @@ impl App {
 pub(crate) fn new_runner(ui: &Ui, journal_dir: Option<PathBuf>) -> Runner {
     let ui = ui.clone();
     Runner::new(journal_dir, move |event| render::event::print(&ui, event))
+}
+
+/// Lets a runner find each run's cluster by the context that was last used for it.
+pub(crate) fn locating(runner: Runner, global: &Global) -> Runner {
+    let own = own_connection(global);
+    let allow_http = global.allow_http.clone();
+    runner.locating(move |_, known| {
+        let candidates = KnownContext::candidates(known, &own).into_iter();
+        candidates
+            .map(|connection| access_to(connection, &allow_http))
+            .collect()
+    })
+}
+
+fn own_connection(global: &Global) -> Connection {
+    Connection {
+        kubeconfig: global.kubeconfig.clone(),
+        context: global.context.clone(),
+    }
+}
+
+fn access_to(connection: Connection, allow_http: &[String]) -> ClusterAccess {
+    ClusterAccess {
+        settings: clock::settings(&connection),
+        endpoint: ClusterEndpoint::Kubeconfig(connection),
+        plain_http: PlainHttp(allow_http.to_vec()),
+    }
 }

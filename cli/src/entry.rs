@@ -9,7 +9,7 @@ use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
 use windlass_runner::{Failure, FailureClass, find_worker, has_replica};
 
-use crate::app::{App, new_runner};
+use crate::app::{App, locating, new_runner};
 use crate::args::config::{self, Config};
 use crate::args::global::journal_dir;
 use crate::args::root::Cli;
@@ -31,7 +31,7 @@ pub(crate) fn main() -> ExitCode {
     let runner = new_runner(&ui, journal_dir(cli.global.journal.clone()));
     let app = App {
         ui,
-        runner,
+        runner: locating(runner, &cli.global),
         global: cli.global,
         notify,
     };

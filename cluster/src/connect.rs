@@ -27,6 +27,27 @@ impl Connection {
             .unwrap_or_default()
     }
 
+    /// The same connection, independent of the environment, the working directory and the current
+    /// context, and its server's address. `None` if the context can't be resolved.
+    pub fn pinned(&self) -> Option<(Self, String)> {
+        let kubeconfig = Kubeconfig::read(self).ok()?;
+        let named = self.context.as_deref().filter(|name| !name.is_empty());
+        let context = named.or(kubeconfig.current_context())?;
+        let server = ApiAccess::to(kubeconfig.target(Some(context)).ok()?)
+            .ok()?
+            .server();
+        let files: Result<Vec<_>, _> = self.files().iter().map(std::path::absolute).collect();
+        let files = match files.ok()?.as_slice() {
+            [file] => file.clone(),
+            files => std::env::join_paths(files).ok()?.into(),
+        };
+        let pinned = Self {
+            kubeconfig: Some(files),
+            context: Some(context.to_owned()),
+        };
+        Some((pinned, server))
+    }
+
     /// Whether the server's identity goes unverified: `insecure-skip-tls-verify` or `http://`.
     pub fn is_unverified(&self) -> bool {
         self.access().is_ok_and(|access| !access.verifies_server())

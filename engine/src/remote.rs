@@ -3,6 +3,7 @@
 //! JSON lines, one request and response at a time; `Watch` turns a connection into an update
 //! stream. Only the lock holder listens, so an existing socket is stale and is replaced.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
@@ -38,6 +39,8 @@ enum WireRequest {
     Progress,
     Watch,
     Call(Box<embed::ClientCall>),
+    Offer(RunId),
+    Undriven,
 }
 
 /// A worker's response.
@@ -51,6 +54,7 @@ enum WireResponse {
         worker: String,
     },
     Progress(Vec<Progress>),
+    Undriven(Vec<(RunId, Option<String>)>),
     Watching,
     Called(embed::CallResult),
     News(WireEvent),
@@ -169,6 +173,17 @@ async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Optio
             Ok(WireRequest::Progress) => {
                 let progress = handle.progress().await.unwrap_or_default();
                 wire.send(&WireResponse::Progress(progress)).await
+            }
+            Ok(WireRequest::Offer(run)) => {
+                handle.offer(run);
+                wire.send(&WireResponse::Told).await
+            }
+            Ok(WireRequest::Undriven) => {
+                let Ok(undriven) = handle.undriven().await else {
+                    return;
+                };
+                wire.send(&WireResponse::Undriven(undriven.into_iter().collect()))
+                    .await
             }
             Ok(WireRequest::Call(call)) => {
                 let called = tokio::select! {
@@ -308,6 +323,28 @@ impl Remote {
         let answer = self.answer().await?;
         if let WireResponse::Progress(progress) = answer {
             Ok(progress)
+        } else {
+            Err(unexpected(&answer))
+        }
+    }
+
+    /// See [`WorkerHandle::offer`].
+    pub async fn offer(&mut self, run: RunId) -> Result<(), RemoteError> {
+        self.wire.send(&WireRequest::Offer(run)).await?;
+        let answer = self.answer().await?;
+        if matches!(answer, WireResponse::Told) {
+            Ok(())
+        } else {
+            Err(unexpected(&answer))
+        }
+    }
+
+    /// See [`WorkerHandle::undriven`].
+    pub async fn undriven(&mut self) -> Result<BTreeMap<RunId, Option<String>>, RemoteError> {
+        self.wire.send(&WireRequest::Undriven).await?;
+        let answer = self.answer().await?;
+        if let WireResponse::Undriven(undriven) = answer {
+            Ok(undriven.into_iter().collect())
         } else {
             Err(unexpected(&answer))
         }

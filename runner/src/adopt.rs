@@ -14,7 +14,8 @@ use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
 use windlass_workflows::local::LocalUse;
 
-use crate::connect::{ClusterAccess, wrong_cluster};
+use crate::access::ClusterAccess;
+use crate::connect::wrong_cluster;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{current_user, hostname};
@@ -116,9 +117,6 @@ impl RunAdoption<'_> {
         approver
             .approve(&format!("A run from mirror {replica}"), &allowed)
             .await?;
-        for run in states(&found, &runs) {
-            self.runner.warn_of_plain_http(&run, &cluster);
-        }
         self.take_over(cluster, runs, &allowed).await
     }
 
@@ -157,7 +155,9 @@ impl RunAdoption<'_> {
         } else {
             None
         };
-        let mut session = Session::open(self.runner, cluster, &self.access.settings.clock, only)?;
+        let clock = &self.access.settings.clock;
+        let mut session = Session::open(self.runner, clock, only, &self.options.replica)?;
+        self.runner.remember(&cluster, self.access)?;
         // The lease comes first, so that no write of the old worker can still take effect.
         let reason = self
             .options
@@ -168,7 +168,7 @@ impl RunAdoption<'_> {
             force: self.options.force,
         };
         let id = session.journal.id();
-        let ownership = ownership::acquire(self.runner, &session.cluster, id, &mode, &runs).await?;
+        let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs).await?;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
         if local_uses(&found, &runs)
@@ -191,10 +191,8 @@ impl RunAdoption<'_> {
             paused += usize::from(self.import(&mut session, found, is_superseded)?);
         }
         // Only now: until the import, this journal's own replica may be ahead of it.
-        session
-            .attach_replica(&self.options.replica, Some(ownership))
-            .await?;
-        session.exclude_runs_adopted_elsewhere();
+        session.attach_replica(&cluster, Some(ownership)).await?;
+        session.runs.clone_from(&runs);
         Ok(Adopted {
             session,
             runs,

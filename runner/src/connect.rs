@@ -2,31 +2,15 @@
 
 use std::sync::Arc;
 
-use windlass_cluster::{Cluster, ConnectError, Connection, PlainHttp, Settings};
+use windlass_cluster::{Cluster, ConnectError};
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::local::LocalUse;
 
+use crate::access::{ClusterAccess, ClusterEndpoint};
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::journal::left_paused;
 use crate::ownership;
 use crate::runner::{Runner, RunnerFuture};
-
-/// How to reach one cluster. Each operation connects once, because a connection is fenced by one
-/// lease.
-#[derive(Clone)]
-pub struct ClusterAccess {
-    pub endpoint: ClusterEndpoint,
-    pub settings: Settings,
-    pub plain_http: PlainHttp,
-}
-
-#[derive(Clone)]
-pub enum ClusterEndpoint {
-    Kubeconfig(Connection),
-    /// An existing client, such as one for an API server in this process.
-    Client(kube::Client),
-}
 
 /// Subdirectory of the journal for data that runs copied from clusters.
 pub(crate) const COPIES: &str = "copies";
@@ -45,7 +29,6 @@ impl Runner {
                     cluster.introduce(holder);
                 }
                 cluster.keep_files_in(dir.join(COPIES));
-                cluster.remember_left_paused(left_paused(dir, cluster.id()));
             }
             Ok(Arc::new(cluster))
         })

@@ -36,6 +36,12 @@ pub enum RunnerEvent<'a> {
         until: Timestamp,
     },
 
+    /// The worker can't drive a cluster's runs for now, and keeps trying.
+    ClusterNotDriven {
+        cluster: &'a str,
+        cause: &'a str,
+    },
+
     /// Why acquiring the lease takes time.
     LeaseProgress(&'a str),
     /// The result of the last write is unknown, so the lease is left to expire.

@@ -22,24 +22,30 @@
 //! | start a run | [`Runner::starter`], show the plan, then [`Starter::start`] |
 //! | rehearse it | [`Runner::rehearsal_starter`], then the same |
 //! | continue open runs | [`Runner::resume`] |
+//! | drive all runs until stopped | [`Runner::serve`] |
 //! | take over the runs of a lost machine | [`Runner::adopt`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
 //! | read runs, also beside a worker | [`JournalView`] |
 //!
 //! Starting, resuming and adopting all lead to a [`Session`]. It takes the journal's lock, the
-//! cluster's lease and the replica, in that order. [`ActiveWorker::finish`] releases them.
+//! cluster's lease and the replica, in that order. The worker claims further clusters as their runs
+//! need them, and releases each when its runs can't continue.
 //!
 //! This crate never prints or prompts. It reports [`RunnerEvent`]s, asks a [`LocalUseApprover`],
 //! and fails with a [`Failure`] that says what to do next.
 
+mod access;
 mod adopt;
+mod claim;
 mod connect;
+mod contexts;
 mod event;
 mod failure;
 mod identity;
 mod import;
 mod journal;
 pub mod local_time;
+mod locate;
 mod ownership;
 mod plan;
 mod reconnect;
@@ -50,10 +56,12 @@ mod resume;
 mod runner;
 mod session;
 mod start;
+mod supervisor;
 mod worker;
 
+pub use access::{ClusterAccess, ClusterEndpoint};
 pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
-pub use connect::{ClusterAccess, ClusterEndpoint};
+pub use contexts::KnownContext;
 pub use event::RunnerEvent;
 pub use failure::{Failure, FailureClass};
 pub use identity::current_user;
@@ -67,5 +75,6 @@ pub use request::{Delivery, offline_registry, user_request};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
 pub use session::Session;
-pub use start::{StartOptions, Starter};
-pub use worker::{ActiveWorker, GatePolicy};
+pub use start::{StartOptions, Started, Starter};
+pub use supervisor::{DrivenRun, MetricSink};
+pub use worker::{ActiveWorker, GatePolicy, ServeOptions};

@@ -1,7 +1,6 @@
 //! Cluster ownership: a worker acquires the lease before driving anything and releases it when
 //! done.
 
-use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -97,11 +96,6 @@ impl Ownership {
         self.held.epoch()
     }
 
-    /// The runs adopted by other journals.
-    pub(crate) fn elsewhere(&self) -> BTreeSet<RunId> {
-        self.held.elsewhere()
-    }
-
     /// The journal that had adopted a run before ours did.
     pub(crate) fn adopted_after(&self, run: RunId) -> Option<&str> {
         self.held.adopted_after(run)
@@ -122,7 +116,7 @@ impl Ownership {
     pub(crate) fn stop_when_lost(
         &self,
         worker: WorkerHandle,
-    ) -> impl Future<Output = ()> + Send + 'static {
+    ) -> impl Future<Output = ()> + Send + use<> {
         let mut lost = self.held.lost();
         async move {
             if lost.wait_for(Option::is_some).await.is_ok() {

@@ -1,6 +1,7 @@
 //! Sends a request to a run through its worker, or writes it under the journal lock if there is
 //! none.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +61,16 @@ impl Runner {
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move { deliver(self.journal_dir()?, clock, request).await })
     }
+
+    /// The open runs that the journal's worker does not drive, with the obstacle if it is trying.
+    /// Empty if no worker answers.
+    pub async fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
+        let asked = async {
+            let mut remote = Remote::connect(self.unchecked_dir().ok()?).await.ok()?;
+            remote.undriven().await.ok()
+        };
+        asked.await.unwrap_or_default()
+    }
 }
 
 async fn deliver(
@@ -93,18 +104,18 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
         Err(error) => return Err(error.into()),
     };
     match remote.send(request.clone()).await {
-        // The command found the run in the journal, so it exists.
-        Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
-            FailureClass::Busy,
-            format!("the worker on this journal does not drive run {run:#}"),
-            "stop that worker (`windlass list` names it), then retry",
-        )),
+        // The command found the run in the journal, so the worker is exiting.
+        Ok(Err(Refusal::NoSuchRun { .. })) | Err(RemoteError::NoWorker) => Ok(None),
         Ok(answer) => {
             answer?;
-            Ok(Some(Delivery::Worker))
+            let undriven = remote.undriven().await.unwrap_or_default();
+            let is_left_alone = undriven.get(&request.run) == Some(&None);
+            Ok(Some(if is_left_alone {
+                Delivery::Offline
+            } else {
+                Delivery::Worker
+            }))
         }
-        // The worker just exited.
-        Err(RemoteError::NoWorker) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

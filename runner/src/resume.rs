@@ -1,18 +1,24 @@
-//! Continuing the open runs of a cluster.
+//! Continuing open runs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::AcquireMode;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
+use windlass_engine::remote::Remote;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
-use crate::connect::{ClusterAccess, wrong_cluster};
+use crate::access::ClusterAccess;
+use crate::connect::wrong_cluster;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
+use crate::locate::{ReachedCluster, unlocated};
 use crate::ownership;
 use crate::reconnect::Reconnect;
 use crate::replica::{self, ReplicaOptions};
@@ -45,6 +51,8 @@ pub enum Resumed {
         run: RunId,
         delivery: Delivery,
     },
+    /// A worker was already running, and drives the run now.
+    HandedOver(RunId),
     /// All of these runs are paused or parked.
     Suspended(Vec<OpenRun>),
     /// The runs that could continue now belong to other journals.
@@ -52,7 +60,8 @@ pub enum Resumed {
 }
 
 impl Runner {
-    /// Claims the journal and the cluster for the open runs, waiting out an API outage.
+    /// Claims the journal for the open runs. If they are on one cluster, it also claims that,
+    /// waiting out an API outage. Other clusters count unless `access` names a context.
     pub fn resume<'a>(
         &'a self,
         access: &'a ClusterAccess,
@@ -107,69 +116,170 @@ impl Resumption<'_> {
         let request = overridden
             .map(|run| window_override(&self.journal, run, self.options))
             .transpose()?;
-        if let Some(owner) = self.journal.worker().await {
-            let request = request.ok_or(JournalError::Locked { owner })?;
-            let delivery = self
-                .runner
-                .send(request, &self.access.settings.clock)
-                .await?;
-            return Ok(Resumed::Forwarded {
-                run: first.run,
-                delivery,
-            });
+        let Some(owner) = self.journal.worker().await else {
+            return self.claim(&open, request).await;
+        };
+        if self.only.is_none() || self.options.replica.changes_anything() {
+            return Err(JournalError::Locked { owner }.into());
         }
-        self.claim(&open, request).await
+        let is_driven = !self.runner.undriven().await.contains_key(&first.run);
+        match request {
+            Some(request) if is_driven => Ok(Resumed::Forwarded {
+                run: first.run,
+                delivery: self
+                    .runner
+                    .send(request, &self.access.settings.clock)
+                    .await?,
+            }),
+            None if is_driven && first.parked.is_none() => {
+                Err(JournalError::Locked { owner }.into())
+            }
+            request => self.hand_over(first, request).await,
+        }
+    }
+
+    /// Tells the running worker how to reach the run's cluster, and to continue the run.
+    async fn hand_over(
+        &self,
+        run: &OpenRun,
+        window_override: Option<Request>,
+    ) -> Result<Resumed, Failure> {
+        let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
+        self.runs_of(&cluster, std::slice::from_ref(run))?;
+        self.runner.remember(&cluster, &access)?;
+        for request in window_override
+            .into_iter()
+            .chain(self.unpark_and_approve(run))
+        {
+            self.runner.send(request, &access.settings.clock).await?;
+        }
+        Remote::connect(&self.journal.dir)
+            .await?
+            .offer(run.run)
+            .await?;
+        Ok(Resumed::HandedOver(run.run))
+    }
+
+    /// The known ways to a cluster that the user's own choice of a kubeconfig or context leaves.
+    fn candidates(&self, cluster: &str) -> Vec<ClusterAccess> {
+        let own = self.access.connection().cloned().unwrap_or_default();
+        let is_allowed = |access: &ClusterAccess| {
+            let file = access
+                .connection()
+                .and_then(|other| other.kubeconfig.as_ref());
+            own.context.is_none() && own.kubeconfig.as_ref().is_none_or(|own| Some(own) == file)
+        };
+        let mut candidates = self.runner.candidates(cluster);
+        candidates.retain(is_allowed);
+        candidates
+    }
+
+    /// The user's own access comes first, because its login may be newer.
+    async fn reach(&self, cluster: Option<&str>) -> Result<ReachedCluster, Failure> {
+        let mut candidates = cluster.map(|id| self.candidates(id)).unwrap_or_default();
+        let own = self.access.connection();
+        candidates.retain(|other| own.is_none() || other.connection() != own);
+        candidates.insert(0, self.access.clone());
+        self.runner.reach(cluster, candidates).await
     }
 
     async fn claim(
         &self,
         open: &[OpenRun],
+        window_override: Option<Request>,
+    ) -> Result<Resumed, Failure> {
+        let can_continue = |run: &&OpenRun| self.only.is_some() || !run.is_suspended();
+        let bound = open
+            .iter()
+            .filter(can_continue)
+            .filter_map(|run| run.cluster.as_deref());
+        let mut clusters: BTreeSet<&str> = bound.collect();
+        clusters.retain(|cluster| !self.candidates(cluster).is_empty());
+        let is_known = |cluster: &&str| self.runner.known_context(cluster).is_some();
+        // Without a known context, every candidate is the user's own.
+        let is_own_only = self.access.connection().is_some() && !clusters.iter().any(is_known);
+        if clusters.len() > 1 && !is_own_only {
+            return self.claim_journal(open, &clusters).await;
+        }
+        let target = clusters.first().filter(|_| clusters.len() == 1);
+        self.claim_cluster(open, target.copied(), window_override)
+            .await
+    }
+
+    /// The worker claims each cluster by itself, so that none waits for another.
+    async fn claim_journal(
+        &self,
+        open: &[OpenRun],
+        clusters: &BTreeSet<&str>,
+    ) -> Result<Resumed, Failure> {
+        let clock = self.runner.clock_of(clusters.first().copied());
+        let mut session = Session::open(self.runner, &clock, None, &self.options.replica)?;
+        session.replicas.attach_directory(&clock).await?;
+        for run in open {
+            let cluster = run.cluster.as_deref().unwrap_or("none");
+            if !self.is_runnable(run) {
+                session.runs.push(run.run);
+            } else if clusters.contains(cluster) {
+                session.runs.push(run.run);
+                for request in self.unpark_and_approve(run) {
+                    session.record(&request)?;
+                }
+            } else {
+                self.runner
+                    .report(RunnerEvent::RunSkipped(&unlocated(run.run, cluster)));
+            }
+        }
+        Ok(Resumed::Ready(Box::new(session)))
+    }
+
+    async fn claim_cluster(
+        &self,
+        open: &[OpenRun],
+        target: Option<&str>,
         mut window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
         let runner = self.runner;
-        let settings = &self.access.settings;
         let reconnect = Reconnect {
             runner,
             journal: &self.journal,
             open,
-            settings,
+            settings: &self.access.settings,
         };
-        let cluster = reconnect.retry(|| runner.connect(self.access)).await?;
+        let ReachedCluster { cluster, access } =
+            reconnect.retry(|| Box::pin(self.reach(target))).await?;
         let runs = self.runs_of(&cluster, open)?;
-        let mut session = Session::open(runner, cluster.clone(), &settings.clock, self.only)?;
+        let clock = &access.settings.clock;
+        let mut session = Session::open(runner, clock, self.only, &self.options.replica)?;
+        runner.remember(&cluster, &access)?;
         let mut runnable: Vec<&OpenRun> = runs.iter().filter(|run| self.is_runnable(run)).collect();
         if runnable.is_empty() {
-            self.update_replica(session).await?;
+            self.update_replica(session, &cluster).await?;
             return Ok(Resumed::Suspended(runs));
         }
         let id = session.journal.id();
+        let mode = AcquireMode::IfFree;
         let ownership = reconnect
-            .retry(|| {
-                Box::pin(ownership::acquire(
-                    runner,
-                    &cluster,
-                    id,
-                    &AcquireMode::IfFree,
-                    &[],
-                ))
-            })
+            .retry(|| Box::pin(ownership::acquire(runner, &cluster, id, &mode, &[])))
             .await?;
-        session
-            .attach_replica(&self.options.replica, Some(ownership))
-            .await?;
-        session.exclude_runs_adopted_elsewhere();
-        runnable.retain(|run| !session.excluded.contains(&run.run));
+        session.attach_replica(&cluster, Some(ownership)).await?;
+        let ours = runs.iter().map(|run| run.run);
+        session.runs = ours
+            .filter(|run| session.refusal_to_drive(*run).is_none())
+            .collect();
+        runnable.retain(|run| session.runs.contains(&run.run));
         let checked = self.check_adopted_elsewhere(&session, &runs);
         if runnable.is_empty() {
             session.close().await?;
             return checked.map(|()| Resumed::AdoptedElsewhere);
         }
         for run in runnable {
-            runner.warn_of_plain_http(run, &cluster);
-            if let Some(request) = window_override.take() {
+            for request in window_override
+                .take()
+                .into_iter()
+                .chain(self.unpark_and_approve(run))
+            {
                 session.record(&request)?;
             }
-            self.unpark_and_approve(&mut session, run)?;
         }
         Ok(Resumed::Ready(Box::new(session)))
     }
@@ -210,10 +320,9 @@ impl Resumption<'_> {
 
     /// Such a run is an error if the user named it, and is reported otherwise.
     fn check_adopted_elsewhere(&self, session: &Session, runs: &[OpenRun]) -> Result<(), Failure> {
-        let ownership = session.resources.ownership.as_ref();
         for failure in runs
             .iter()
-            .filter_map(|run| ownership?.refusal_to_drive(run.run))
+            .filter_map(|run| session.refusal_to_drive(run.run))
         {
             if self.only.is_some() {
                 return Err(failure);
@@ -225,34 +334,41 @@ impl Resumption<'_> {
 
     /// Updates or replaces the replica although nothing is driven. An unchanged one in a cluster is
     /// left to the next worker.
-    async fn update_replica(&self, mut session: Session) -> Result<(), Failure> {
+    async fn update_replica(
+        &self,
+        mut session: Session,
+        cluster: &Arc<Cluster>,
+    ) -> Result<(), Failure> {
         let options = &self.options.replica;
         if !replica::needs_lease(&self.journal.dir, options)? {
-            session.attach_replica(options, None).await?;
+            session.attach_replica(cluster, None).await?;
         } else if options.changes_anything() {
-            session.claim(options).await?;
+            session.claim(cluster).await?;
         }
         session.close().await
     }
 
-    fn unpark_and_approve(&self, session: &mut Session, run: &OpenRun) -> Result<(), Failure> {
-        let mut record =
-            |action| session.record(&user_request(run.run, self.options.reason.clone(), action));
+    fn unpark_and_approve(&self, run: &OpenRun) -> Vec<Request> {
+        let mut actions = Vec::new();
         if run.parked.is_some() {
-            record(Action::Unpark)?;
+            actions.push(Action::Unpark);
         }
         if self.options.approve_all {
             let plan = self.journal.plan_of(run.run).map(|plan| plan.digest);
-            for gate in undecided_gates(&self.journal, run.run) {
-                record(Action::Approve {
-                    gate,
-                    in_advance: true,
-                    seen: None,
-                    plan: plan.clone(),
-                })?;
-            }
+            let approve = |gate| Action::Approve {
+                gate,
+                in_advance: true,
+                seen: None,
+                plan: plan.clone(),
+            };
+            actions.extend(
+                undecided_gates(&self.journal, run.run)
+                    .into_iter()
+                    .map(approve),
+            );
         }
-        Ok(())
+        let request = |action| user_request(run.run, self.options.reason.clone(), action);
+        actions.into_iter().map(request).collect()
     }
 }
 

@@ -1,11 +1,15 @@
 //! The entry point. Each operation is in the file of its name.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Mutex, Once};
 
+use windlass_engine::Clock;
 use windlass_engine::journal::{JournalError, private};
 
+use crate::access::ClusterAccess;
+use crate::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::JournalView;
@@ -13,12 +17,18 @@ use crate::journal::JournalView;
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
 
+pub(crate) type ClusterLocator =
+    Arc<dyn Fn(&str, Option<&KnownContext>) -> Vec<ClusterAccess> + Send + Sync>;
+
 /// Operates on the runs of one journal. It holds no lock and is cheap to clone.
 #[derive(Clone)]
 pub struct Runner {
     dir: Option<PathBuf>,
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
+    pub(crate) locator: Option<ClusterLocator>,
+    /// By cluster id.
+    pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
 }
 
 impl Runner {
@@ -31,6 +41,31 @@ impl Runner {
             dir: journal_dir,
             on_event: Arc::new(on_event),
             permissions_checked: Arc::new(Once::new()),
+            locator: None,
+            clocks: Arc::default(),
+        }
+    }
+
+    /// Lets it drive clusters other than the one that an operation is given. `locator` gets a
+    /// cluster's id and the context last used for it, and returns the ways to try, best first.
+    #[must_use]
+    pub fn locating(
+        self,
+        locator: impl Fn(&str, Option<&KnownContext>) -> Vec<ClusterAccess> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            locator: Some(Arc::new(locator)),
+            ..self
+        }
+    }
+
+    pub(crate) fn reporting_to(
+        &self,
+        on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            on_event: Arc::new(on_event),
+            ..self.clone()
         }
     }
 

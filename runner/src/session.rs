@@ -1,6 +1,5 @@
-//! Exclusive access to a journal and a cluster.
+//! Exclusive access to a journal, and the runs to drive.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
@@ -9,33 +8,28 @@ use windlass_engine::control::{Request, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _};
 use windlass_engine::{Clock, RunId};
 
+use crate::claim::ClusterClaim;
 use crate::failure::Failure;
 use crate::journal::open_for_writing;
 use crate::ownership::{self, Ownership};
-use crate::replica::{self, AttachedReplica, ReplicaOptions};
+use crate::replica::{ReplicaOptions, Replicas};
 use crate::runner::{Runner, RunnerFuture};
 
-/// A locked journal with its cluster's lease and its replica, ready to [`drive`](Self::drive).
+/// A locked journal, ready to [`drive`](Self::drive). If its runs are on one cluster, it holds
+/// that cluster's lease; other clusters are claimed as their runs need them.
 #[must_use = "a dropped session keeps the lease until it expires"]
 pub struct Session {
-    pub(crate) journal: DiskJournal,
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) resources: SessionResources,
-    pub(crate) only: Option<RunId>,
-    /// Runs that another journal has adopted.
-    pub(crate) excluded: BTreeSet<RunId>,
-}
-
-/// Resources to release after the journal is closed.
-pub(crate) struct SessionResources {
     pub(crate) runner: Runner,
-    pub(crate) ownership: Option<Ownership>,
-    pub(crate) replica: Option<AttachedReplica>,
+    pub(crate) journal: DiskJournal,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) replicas: Arc<Replicas>,
+    pub(crate) claim: Option<ClusterClaim>,
+    pub(crate) runs: Vec<RunId>,
+    only: Option<RunId>,
 }
 
 impl Session {
-    /// The run that will be driven; `None` for all open runs of the cluster.
+    /// The run that the user named or started, if it is just one.
     pub fn only_run(&self) -> Option<RunId> {
         self.only
     }
@@ -48,100 +42,64 @@ impl Session {
     pub fn close(self) -> RunnerFuture<'static, ()> {
         Box::pin(async move {
             Box::new(self.journal).close()?;
-            self.resources.release().await;
+            if let Some(claim) = self.claim {
+                claim.release(&self.runner).await;
+            }
+            self.replicas.finish().await;
             Ok(())
         })
     }
 
     pub(crate) fn open(
         runner: &Runner,
-        cluster: Arc<Cluster>,
         clock: &Arc<dyn Clock>,
         only: Option<RunId>,
+        replica: &ReplicaOptions,
     ) -> Result<Self, Failure> {
+        let mut journal = open_for_writing(runner.unchecked_dir()?, clock)?;
         Ok(Self {
-            journal: open_for_writing(runner.unchecked_dir()?, clock)?,
-            cluster,
+            runner: runner.clone(),
+            replicas: Arc::new(Replicas::new(runner, &mut journal, replica)),
+            journal,
             clock: clock.clone(),
-            resources: SessionResources {
-                runner: runner.clone(),
-                ownership: None,
-                replica: None,
-            },
+            claim: None,
+            runs: only.into_iter().collect(),
             only,
-            excluded: BTreeSet::new(),
         })
     }
 
     /// Acquires the lease if it is free, then attaches the replica.
-    pub(crate) async fn claim(&mut self, options: &ReplicaOptions) -> Result<(), Failure> {
+    pub(crate) async fn claim(&mut self, cluster: &Arc<Cluster>) -> Result<(), Failure> {
         let id = self.journal.id();
-        let ownership = ownership::acquire(
-            &self.resources.runner,
-            &self.cluster,
-            id,
-            &AcquireMode::IfFree,
-            &[],
-        )
-        .await?;
-        self.attach_replica(options, Some(ownership)).await
+        let ownership =
+            ownership::acquire(&self.runner, cluster, id, &AcquireMode::IfFree, &[]).await?;
+        self.attach_replica(cluster, Some(ownership)).await
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.
     pub(crate) async fn attach_replica(
         &mut self,
-        options: &ReplicaOptions,
+        cluster: &Arc<Cluster>,
         ownership: Option<Ownership>,
     ) -> Result<(), Failure> {
-        let runner = &self.resources.runner;
-        let dir = runner.journal_dir()?;
-        match replica::attach(
+        let Self {
             runner,
-            dir,
-            &mut self.journal,
-            options,
-            &self.cluster,
-            &self.clock,
-        )
-        .await
-        {
-            Ok(replica) => {
-                self.resources.replica = replica;
-                self.resources.ownership = ownership;
-                Ok(())
-            }
-            Err(failure) => {
-                if let Some(ownership) = ownership {
-                    ownership.release(runner).await;
-                }
-                Err(failure)
-            }
-        }
+            replicas,
+            clock,
+            ..
+        } = self;
+        let claim =
+            ClusterClaim::replicated(runner, replicas, cluster.clone(), clock.clone(), ownership);
+        self.claim = Some(claim.await?);
+        Ok(())
     }
 
-    pub(crate) fn exclude_runs_adopted_elsewhere(&mut self) {
-        self.excluded = self
-            .resources
-            .ownership
-            .as_ref()
-            .map(Ownership::elsewhere)
-            .unwrap_or_default();
+    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
+        self.claim.as_ref()?.refusal_to_drive(run)
     }
 
     pub(crate) fn record(&mut self, request: &Request) -> Result<(), Failure> {
         record_offline(&mut self.journal, request, self.clock.now())??;
         Ok(())
-    }
-}
-
-impl SessionResources {
-    /// Flushes the replica first, because one in the cluster needs the lease. Returns a failure if
-    /// the lease had been lost.
-    pub(crate) async fn release(self) -> Option<Failure> {
-        if let Some(replica) = self.replica {
-            replica.finish(&self.runner).await;
-        }
-        let lost = self.ownership?.release(&self.runner).await?;
-        Some(ownership::lease_lost(&lost))
     }
 }

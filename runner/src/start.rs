@@ -5,19 +5,21 @@ use std::sync::Arc;
 use serde::Serialize;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Action, Request};
-use windlass_engine::journal::{JournalError, private, refuse_newer};
+use windlass_engine::journal::{private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::Plan;
 use windlass_workflows::local::LocalUse;
 
-use crate::connect::{COPIES, ClusterAccess};
+use crate::access::ClusterAccess;
+use crate::claim::ClusterClaim;
+use crate::connect::COPIES;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
-use crate::journal::{PLAN_SIGNAL, find_worker};
+use crate::journal::{PLAN_SIGNAL, StartLock, find_worker};
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
-use crate::replica::ReplicaOptions;
-use crate::request::user_request;
+use crate::replica::{ClusterReplication, ReplicaOptions};
+use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
 
@@ -25,7 +27,36 @@ use crate::session::Session;
 pub struct Starter {
     runner: Runner,
     planner: Planner,
-    rehearsal_seed: Option<u64>,
+    mode: StartMode,
+}
+
+enum StartMode {
+    Real(Box<ClusterAccess>),
+    /// With the seed of the run's id.
+    Rehearsal(u64),
+}
+
+#[must_use]
+pub enum Started {
+    Here(Box<Session>),
+    /// The journal's worker drives it.
+    HandedOver,
+    /// The worker stopped during the hand-over. The run is recorded, and can be resumed.
+    Recorded,
+}
+
+impl Started {
+    /// For a caller that must drive the run itself. A rehearsal is never handed over.
+    pub fn into_session(self) -> Result<Session, Failure> {
+        match self {
+            Self::Here(session) => Ok(*session),
+            Self::HandedOver | Self::Recorded => Err(Failure::new(
+                FailureClass::Busy,
+                "the run was handed to the worker that holds the journal",
+                "`windlass list` shows it",
+            )),
+        }
+    }
 }
 
 /// What the user approved, and where the records are replicated.
@@ -40,8 +71,7 @@ pub struct StartOptions {
 }
 
 impl Runner {
-    /// Fails if an open run excludes all others, or if another worker holds the journal or the
-    /// lease.
+    /// Fails if an open run excludes all others, or if another journal's worker holds the lease.
     pub fn starter<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Starter> {
         Box::pin(async move {
             let dir = self.journal_dir()?;
@@ -51,14 +81,11 @@ impl Runner {
             if let Some(blocking) = planner.open.iter().find(|run| !run.allows_any()) {
                 return Err(blocking.refusal());
             }
-            if let Some(owner) = find_worker(dir).await {
-                return Err(JournalError::Locked { owner }.into());
-            }
             ownership::refuse_if_held(self, &planner.cluster, dir).await?;
             Ok(Starter {
                 runner: self.clone(),
                 planner,
-                rehearsal_seed: None,
+                mode: StartMode::Real(Box::new(access.clone())),
             })
         })
     }
@@ -81,7 +108,7 @@ impl Runner {
                     clock,
                     open: Vec::new(),
                 },
-                rehearsal_seed: Some(seed),
+                mode: StartMode::Rehearsal(seed),
             })
         })
     }
@@ -111,35 +138,81 @@ impl Starter {
             })
     }
 
-    /// Claims the journal and the cluster, and records the run. Refuses a plan with blockers.
+    /// Records the run, and hands it to the journal's worker if there is one. Otherwise it claims
+    /// the journal and the cluster. Refuses a plan with blockers.
     pub fn start(
-        self,
+        mut self,
         prepared: &PreparedRun,
         options: StartOptions,
-    ) -> RunnerFuture<'_, (RunId, Session)> {
+    ) -> RunnerFuture<'_, (RunId, Started)> {
         Box::pin(async move {
             prepared.refuse_blocked()?;
-            self.refuse_open_run(&WorkflowInput::read(
-                &prepared.plan.workflow,
-                &prepared.input,
-            )?)?;
-            let Planner { cluster, clock, .. } = &self.planner;
-            let run = match self.rehearsal_seed {
-                Some(seed) => rehearsal_id(clock, seed),
-                None => RunId::generate(clock.now()),
+            let input = WorkflowInput::read(&prepared.plan.workflow, &prepared.input)?;
+            let access = match &self.mode {
+                StartMode::Real(access) => access,
+                StartMode::Rehearsal(seed) => return self.rehearse(*seed, prepared, &options),
             };
+            self.refuse_plain_http(prepared)?;
+            let Planner { cluster, clock, .. } = &self.planner;
+            let run = RunId::generate(clock.now());
             let requests = self.requests(run, prepared, &options)?;
-            let mut session = Session::open(&self.runner, cluster.clone(), clock, Some(run))?;
+            let dir = self.runner.journal_dir()?;
+            let session = match find_worker(dir).await {
+                None => Some(Session::open(
+                    &self.runner,
+                    clock,
+                    Some(run),
+                    &options.replica,
+                )?),
+                Some(_) if options.replica.changes_anything() => return Err(mirror_is_taken()),
+                Some(_) => None,
+            };
+            // Another run may have started while the user read the plan.
+            let _turn = StartLock::take(dir).await?;
+            self.planner.open = self.runner.blocking_runs(cluster).await?;
+            self.refuse_open_run(&input)?;
+            self.runner.remember(&self.planner.cluster, access)?;
+            let Some(mut session) = session else {
+                return Ok((run, self.hand_over(requests).await?));
+            };
             // Before the run is created, so a refusal leaves nothing behind.
-            if self.rehearsal_seed.is_none() {
-                self.refuse_plain_http(prepared)?;
-                session.claim(&options.replica).await?;
-            }
-            for request in &requests {
-                session.record(request)?;
-            }
-            Ok((run, session))
+            session.claim(&self.planner.cluster).await?;
+            requests
+                .iter()
+                .try_for_each(|request| session.record(request))?;
+            Ok((run, Started::Here(Box::new(session))))
         })
+    }
+
+    async fn hand_over(&self, requests: [Request; 2]) -> Result<Started, Failure> {
+        let mut started = Started::HandedOver;
+        for request in requests {
+            if self.runner.send(request, &self.planner.clock).await? == Delivery::Offline {
+                started = Started::Recorded;
+            }
+        }
+        Ok(started)
+    }
+
+    fn rehearse(
+        &self,
+        seed: u64,
+        prepared: &PreparedRun,
+        options: &StartOptions,
+    ) -> Result<(RunId, Started), Failure> {
+        let Planner { cluster, clock, .. } = &self.planner;
+        let run = rehearsal_id(clock, seed);
+        let mut session = Session::open(&self.runner, clock, Some(run), &options.replica)?;
+        session.claim = Some(ClusterClaim {
+            cluster: cluster.clone(),
+            clock: clock.clone(),
+            ownership: None,
+            replication: ClusterReplication::default(),
+        });
+        for request in &self.requests(run, prepared, options)? {
+            session.record(request)?;
+        }
+        Ok((run, Started::Here(Box::new(session))))
     }
 
     fn requests(
@@ -158,19 +231,27 @@ impl Starter {
             plan: Some(prepared.plan.digest.clone()),
         };
         let plan = plan_signal(&prepared.plan, &options.shown, options.reason.clone())?;
-        Ok(match self.rehearsal_seed {
-            Some(_) => [start, plan].map(|what| Request {
+        Ok(match self.mode {
+            StartMode::Rehearsal(_) => [start, plan].map(|what| Request {
                 run,
                 by: "rehearsal".to_owned(),
                 reason: None,
                 what,
             }),
-            None => [
+            StartMode::Real(_) => [
                 user_request(run, options.reason.clone(), start),
                 user_request(run, None, plan),
             ],
         })
     }
+}
+
+fn mirror_is_taken() -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        "the mirror can't be changed while a worker is using this journal",
+        "leave out the mirror options, or stop that worker (`windlass list` names it) and retry",
+    )
 }
 
 /// The plan sent to a run, with its approval.

@@ -1,4 +1,4 @@
-//! Driving a session: the engine's worker and the tasks around it.
+//! Driving a session: the supervisor and the tasks around it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{Journal as _, RecoveryNote};
 use windlass_engine::remote::Listener;
 use windlass_engine::{
-    Clock, DeterminismCheck, Event, OpenRun, Registry, Until, Update, Worker, WorkerError,
-    WorkerHandle, WorkerOptions, WorkerReport,
+    Clock, Event, OpenRun, SystemClock, Until, Update, WorkerGroup, WorkerHandle,
 };
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::identity::{BUILD, hostname};
-use crate::ownership::Ownership;
-use crate::replica::AttachedReplica;
-use crate::runner::RunnerFuture;
-use crate::session::{Session, SessionResources};
+use crate::journal::refuse_unfinished_import;
+use crate::replica::ReplicaOptions;
+use crate::request::offline_registry;
+use crate::runner::{Runner, RunnerFuture};
+use crate::session::Session;
+use crate::supervisor::{DrivenRun, MetricSink, Supervisor, SupervisorSetup};
 
 /// What the worker does when a run waits for approval.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,70 +31,100 @@ pub enum GatePolicy {
     AutoApprove,
 }
 
+#[derive(Clone, Default)]
+pub struct ServeOptions {
+    pub replica: ReplicaOptions,
+    pub metrics: Option<MetricSink>,
+}
+
 /// A worker that runs in this process.
-#[must_use = "`finish` flushes the replica and releases the lease"]
+#[must_use = "`finish` waits until the replica is flushed and the leases are released"]
 pub struct ActiveWorker {
     handle: WorkerHandle,
-    task: JoinHandle<Result<WorkerReport, WorkerError>>,
-    outcome: Option<Result<Result<WorkerReport, WorkerError>, Failure>>,
-    /// The control socket, the lease watch and automatic approvals; aborted on drop.
-    background: JoinSet<()>,
-    resources: SessionResources,
+    task: JoinHandle<Result<Vec<DrivenRun>, Failure>>,
+    outcome: Option<Result<Vec<DrivenRun>, Failure>>,
+}
+
+impl Runner {
+    /// Drives every open run and each new one, on all known clusters, until the worker is stopped.
+    /// Creates the journal if there is none.
+    pub fn serve(&self, options: ServeOptions) -> RunnerFuture<'_, ActiveWorker> {
+        Box::pin(async move {
+            refuse_unfinished_import(self.journal_dir()?, None)?;
+            let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+            let mut session = Session::open(self, &clock, None, &options.replica)?;
+            session.replicas.attach_directory(&clock).await?;
+            let open = session
+                .journal
+                .runs()?
+                .into_iter()
+                .filter(|head| !head.ended);
+            session.runs = open.map(|head| head.run).collect();
+            session.supervise(Until::Stopped, options.metrics, false)
+        })
+    }
 }
 
 impl Session {
     /// Spawns the worker on the current runtime, and opens its control socket.
     pub fn drive(self, gates: GatePolicy) -> Result<ActiveWorker, Failure> {
-        self.report_recovery();
-        let dir = self.resources.runner.unchecked_dir()?;
-        let listener =
-            Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
-        let options = self.worker_options(gates);
-        let registry = windlass_workflows::register(Registry::new(), &self.cluster);
-        let worker = Worker::new(
-            Box::new(self.journal),
-            registry,
-            self.clock.clone(),
-            options,
-        );
-        let handle = worker.handle();
-        let mut background = JoinSet::new();
-        if let Some(ownership) = &self.resources.ownership {
-            background.spawn(ownership.stop_when_lost(handle.clone()));
-        } else if gates == GatePolicy::AutoApprove {
-            background.spawn(approve_all(handle.clone(), self.clock));
-        }
-        background.spawn(listener.serve(handle.clone(), Some(self.cluster.id().to_string())));
-        Ok(ActiveWorker {
-            handle,
-            task: tokio::spawn(worker.run()),
-            outcome: None,
-            background,
-            resources: self.resources,
-        })
+        let until = if gates == GatePolicy::Stop {
+            Until::Settled
+        } else {
+            Until::Ended
+        };
+        let is_rehearsal = self
+            .claim
+            .as_ref()
+            .is_some_and(|claim| claim.ownership.is_none());
+        self.supervise(
+            until,
+            None,
+            is_rehearsal && gates == GatePolicy::AutoApprove,
+        )
     }
 
-    fn worker_options(&self, gates: GatePolicy) -> WorkerOptions {
-        WorkerOptions {
-            build: BUILD.to_owned(),
-            host: hostname(),
-            until: if gates == GatePolicy::Stop {
-                Until::Settled
-            } else {
-                Until::Ended
-            },
-            cluster: Some(self.cluster.id().to_string()),
-            only: self.only,
-            leave: self.excluded.clone(),
-            epoch: self.resources.ownership.as_ref().map(Ownership::epoch),
-            scrutiny: DeterminismCheck::default(),
-            barrier: self
-                .resources
-                .replica
-                .as_ref()
-                .and_then(AttachedReplica::barrier),
-            hook: None,
+    fn supervise(
+        self,
+        until: Until,
+        metrics: Option<MetricSink>,
+        approves: bool,
+    ) -> Result<ActiveWorker, Failure> {
+        self.report_recovery();
+        let dir = self.runner.unchecked_dir()?;
+        let listener =
+            Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
+        let setup = SupervisorSetup {
+            runner: self.runner.clone(),
+            journal: self.journal.id(),
+            replicas: self.replicas.clone(),
+            until,
+            metrics,
+        };
+        let runner = self.runner;
+        let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
+        let group = WorkerGroup::new(Box::new(self.journal), offline_registry(), clock_of)?;
+        let handle = group.handle();
+        let mut background = JoinSet::new();
+        if approves {
+            background.spawn(approve_all(handle.clone(), self.clock));
         }
+        background.spawn(listener.serve(handle.clone(), None));
+        let mut supervisor = Supervisor::new(setup, group);
+        let task = tokio::spawn(async move {
+            let runs = match supervisor.begin(&self.runs, self.claim) {
+                Ok(()) => supervisor.run().await,
+                Err(failure) => Err(failure),
+            };
+            drop(background);
+            self.replicas.finish().await;
+            runs
+        });
+        Ok(ActiveWorker {
+            handle,
+            task,
+            outcome: None,
+        })
     }
 
     fn report_recovery(&self) {
@@ -102,9 +132,7 @@ impl Session {
         let is_new = self.journal.incarnation() == 1;
         for note in self.journal.recovery() {
             if !(is_new && matches!(note, RecoveryNote::StoreRebuilt { .. })) {
-                self.resources
-                    .runner
-                    .report(RunnerEvent::JournalRecovered(note));
+                self.runner.report(RunnerEvent::JournalRecovered(note));
             }
         }
     }
@@ -119,26 +147,26 @@ impl ActiveWorker {
     /// Waits until the worker has stopped. Cancel safe.
     pub async fn stopped(&mut self) {
         if self.outcome.is_none() {
-            self.outcome = Some((&mut self.task).await.map_err(|error| crashed(&error)));
+            let ended = (&mut self.task).await;
+            self.outcome = Some(ended.unwrap_or_else(|error| Err(crashed(&error))));
         }
     }
 
-    /// Waits until the worker has stopped, flushes the replica and releases the lease. Returns the
-    /// runs that were driven.
+    /// Waits until the worker has stopped, flushed the replica and released the leases. Returns the
+    /// runs that it took on; a server leaves out the ended ones.
+    pub fn finish_each(mut self) -> RunnerFuture<'static, Vec<DrivenRun>> {
+        Box::pin(async move {
+            self.stopped().await;
+            self.outcome.unwrap_or(Ok(Vec::new()))
+        })
+    }
+
+    /// As [`finish_each`](Self::finish_each), but fails if any run was given up.
     pub fn finish(self) -> RunnerFuture<'static, Vec<OpenRun>> {
         Box::pin(async move {
-            let outcome = match self.outcome {
-                Some(outcome) => outcome?,
-                None => self.task.await.map_err(|error| crashed(&error))?,
-            };
-            drop(self.background);
-            let lease_lost = self.resources.release().await;
-            let report = outcome.map_err(|WorkerError::Journal(error)| error)?;
-            match lease_lost {
-                // Losing the lease after the last step does no harm.
-                Some(failure) if report.runs.iter().any(|run| run.ended.is_none()) => Err(failure),
-                Some(_) | None => Ok(report.runs),
-            }
+            let runs = self.finish_each().await?.into_iter();
+            runs.map(|run| run.failure.map_or(Ok(run.state), Err))
+                .collect()
         })
     }
 }

@@ -5,4 +5,3 @@
 
 mod call;
 mod tracker;
-

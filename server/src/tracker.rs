@@ -215,7 +215,11 @@ impl Tracker {
     fn on_record(&self, record: Arc<Record>) {
         let run = record.run;
         let mut runs = self.lock();
-        let TrackedRuns { open, ended, recent } = &mut *runs;
+        let TrackedRuns {
+            open,
+            ended,
+            recent,
+        } = &mut *runs;
         let is_first = !open.contains_key(&run) && !ended.contains_key(&run);
         if is_first && let Some(tracked) = self.begin(&record) {
             open.insert(run, (Arc::new(tracked), Logbook::plain()));
@@ -228,7 +232,13 @@ impl Tracker {
         }
         if let Some((tone, text)) = logbook.describe(&record) {
             let cluster = tracked.cluster.clone();
-            recent.push_back(RecentLine { run, cluster, at: record.at, tone, text });
+            recent.push_back(RecentLine {
+                run,
+                cluster,
+                at: record.at,
+                tone,
+                text,
+            });
             recent.drain(..recent.len().saturating_sub(RECENT));
         }
         if tracked.state().ended.is_some() {
@@ -239,7 +249,9 @@ impl Tracker {
     }
 
     fn on_progress(&self, progress: &Progress) {
-        self.change(progress.run, |tracked| tracked.watched.on_progress(progress));
+        self.change(progress.run, |tracked| {
+            tracked.watched.on_progress(progress)
+        });
     }
 
     /// Returns `false` if the worker has stopped.

@@ -62,7 +62,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         session.close().await?;
         return Ok(print_next(app, &runs, paused));
     }
-    Ok(drive(app, session).await?.conclude(app))
+    drive(app, session).await?.conclude(app)
 }
 
 /// Reports runs that were adopted but not driven, and the next command.

@@ -84,10 +84,10 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
         approvals: prepared.approvals(!args.ask, &[])?,
         ..StartOptions::default()
     };
-    let (run, session) = starter.start(&prepared, options).await?;
-    let exit = rehearse(app, &args, session, &dir)
+    let (run, begun) = starter.start(&prepared, options).await?;
+    let exit = rehearse(app, &args, begun.into_session()?, &dir)
         .await?
-        .conclude_one(app, run);
+        .conclude_one(app, run)?;
     report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await
 }
 

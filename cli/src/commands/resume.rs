@@ -6,10 +6,13 @@ use crate::app::App;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::WatchEnd;
-use crate::live::drive::{conclude, drive};
+use crate::live::drive::{conclude, drive, follow_handed_over};
 use crate::steer;
 
-/// Continue open runs from where they stopped: one, or all of this cluster.
+/// Continue open runs from where they stopped: one, or those of all known clusters.
+///
+/// With --context, only the runs of that cluster continue. If a worker is running, a named run is
+/// handed to it.
 ///
 /// A parked run continues only if it is named, a paused one only after `windlass unpause`.
 #[derive(clap::Args)]
@@ -25,6 +28,9 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
+    /// If the run is handed to a running worker, return at once
+    #[arg(long)]
+    detach: bool,
     #[command(flatten)]
     replica: ReplicaArgs,
 }
@@ -38,7 +44,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         replica: args.replica.options(),
     };
     match app.runner.resume(&app.cluster_access(), &options).await? {
-        Resumed::Ready(session) => Ok(drive(app, *session).await?.conclude(app)),
+        Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
+        Resumed::HandedOver(run) => follow_handed_over(app, run, args.detach).await,
         Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput};
+use windlass_runner::{
+    Failure, FailureClass, PreparedRun, StartOptions, Started, Starter, WorkflowInput, find_worker,
+};
 use windlass_workflows::Plan;
 
 use crate::app::App;
@@ -11,7 +13,7 @@ use crate::args::local_consent::LocalConsent;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::live::drive::drive;
+use crate::live::drive::{drive, follow_handed_over};
 use crate::output::progress::ReadProgress;
 use crate::procedure::{ManualProcedure, Procedure, typed};
 use crate::render::essentials;
@@ -56,6 +58,9 @@ pub(crate) struct Consent {
     /// Why, for the record
     #[arg(long, value_name = "TEXT", global = true)]
     reason: Option<String>,
+    /// Hand the run to the running worker and return at once
+    #[arg(long, global = true)]
+    detach: bool,
     #[command(flatten)]
     replica: ReplicaArgs,
 }
@@ -74,6 +79,12 @@ impl Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if args.consent.detach && find_worker(&app.journal()?).await.is_none() {
+        return Err(Failure::usage(
+            "--detach needs a running worker, and this journal has none",
+            "start `windlass serve` first, or leave out --detach",
+        ));
+    }
     let starter = app.runner.starter(&app.cluster_access()).await?;
     let ProposedRun { prepared, drift } = propose(app, args, &starter).await?;
     starter.refuse_plain_http(&prepared)?;
@@ -105,13 +116,21 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.consent.reason.clone(),
         replica: args.consent.replica.options(),
     };
-    let (run, session) = starter.start(&prepared, options).await?;
+    let (run, begun) = starter.start(&prepared, options).await?;
     app.ui.info(&format!("run {run:#}"));
-    let driven = drive(app, session).await?;
+    let exit = match begun {
+        Started::Here(session) => drive(app, *session).await?.conclude_one(app, run)?,
+        Started::HandedOver => follow_handed_over(app, run, args.consent.detach).await?,
+        Started::Recorded => {
+            app.ui.notice("the worker stopped before it took the run");
+            app.ui.notice(&format!("next: windlass resume {run:#}"));
+            Exit::NeedsPerson
+        }
+    };
     if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
     }
-    Ok(driven.conclude_one(app, run))
+    Ok(exit)
 }
 
 /// The work to run, and any drift since it was planned.

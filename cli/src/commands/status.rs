@@ -7,7 +7,7 @@ use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::run_details::RunDetails;
-use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, is_interrupted, offline_registry};
+use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
 use windlass_workflows::PlannedStep;
 
 use crate::app::App;
@@ -54,6 +54,7 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
 pub(crate) struct StatusSources {
     read: ReadRun,
     worker: Option<LockOwner>,
+    obstacle: Option<String>,
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
     registry: Registry,
@@ -67,10 +68,12 @@ impl StatusSources {
         let journal = app.runner.view()?;
         let run = journal.resolve(run)?;
         let read = journal.run(run)?;
-        let worker = journal
-            .worker()
-            .await
-            .filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
+        let undriven = app.runner.undriven().await.remove(&run);
+        let worker = journal.worker().await.filter(|_| undriven != Some(None));
+        let now = app
+            .runner
+            .clock_of(read.view.state.cluster.as_deref())
+            .now();
         let progress = if worker.is_some() {
             progress_of(&journal.dir, run).await
         } else {
@@ -89,7 +92,8 @@ impl StatusSources {
             planned,
             registry,
             replica,
-            now: app.clock().now(),
+            obstacle: undriven.flatten(),
+            now,
         })
     }
 
@@ -97,6 +101,7 @@ impl StatusSources {
         RunDetails {
             view: &self.read.view,
             worker: self.worker.as_ref(),
+            obstacle: self.obstacle.as_deref(),
             progress: &self.progress,
             planned: &self.planned,
             registry: &self.registry,

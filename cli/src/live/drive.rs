@@ -8,7 +8,9 @@ use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::format;
 use windlass_runner::report::result::{follow_up, result, split_next_command};
 use windlass_runner::report::{change, logbook};
-use windlass_runner::{ActiveWorker, Failure, GatePolicy, Session, find_worker, local_time};
+use windlass_runner::{
+    ActiveWorker, DrivenRun, Failure, GatePolicy, Session, find_worker, local_time,
+};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -19,17 +21,30 @@ use crate::output::ui::Ui;
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
     ending: WatchEnd,
-    runs: Vec<OpenRun>,
+    runs: Vec<DrivenRun>,
 }
 
 impl DriveOutcome {
-    pub(crate) fn conclude(&self, app: &App) -> Exit {
-        conclude(app, &self.runs, self.ending)
+    /// Fails if a cluster was given up, after the status of the other runs.
+    pub(crate) fn conclude(self, app: &App) -> Outcome {
+        let mut failures: Vec<Failure> = Vec::new();
+        let mut runs = Vec::new();
+        for DrivenRun { state, failure } in self.runs {
+            match failure {
+                None => runs.push(state),
+                Some(failure) if failures.contains(&failure) => {}
+                Some(failure) => failures.push(failure),
+            }
+        }
+        let exit = conclude(app, &runs, self.ending);
+        let last = failures.pop();
+        failures.iter().for_each(|failure| app.ui.fail(failure));
+        last.map_or(Ok(exit), Err)
     }
 
     /// Leaves out the runs that other processes handed to the worker.
-    pub(crate) fn conclude_one(mut self, app: &App, run: RunId) -> Exit {
-        self.runs.retain(|driven| driven.run == run);
+    pub(crate) fn conclude_one(mut self, app: &App, run: RunId) -> Outcome {
+        self.runs.retain(|driven| driven.state.run == run);
         self.conclude(app)
     }
 }
@@ -62,12 +77,32 @@ pub(crate) async fn show(
             Some(&mut worker),
         )
         .await?;
-    let runs = worker.finish().await;
+    let runs = worker.finish_each().await;
     live.notified().await;
     Ok(DriveOutcome {
         ending,
         runs: runs?,
     })
+}
+
+/// Follows a run that was just given to the worker of another process.
+pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> Outcome {
+    let dir = app.journal()?;
+    let Some(owner) = find_worker(&dir).await else {
+        // It has ended or stopped already.
+        let state = app.runner.view()?.run(run)?.view.state;
+        return Ok(conclude(app, &[state], WatchEnd::Interrupted));
+    };
+    app.ui.info(&format!(
+        "run {run:#} is driven by the running worker, pid {}",
+        owner.pid
+    ));
+    if detach {
+        app.ui
+            .info(&format!("next: windlass status --watch {run:#}"));
+        return Ok(Exit::Done);
+    }
+    follow(app, &dir, run).await
 }
 
 /// Follows a run that the worker of another process drives.

@@ -21,7 +21,8 @@ pub(crate) async fn watch_remote(
     dir: &Path,
     run: RunId,
 ) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
-    let clock = app.clock();
+    let cluster = app.runner.view()?.run(run)?.view.state.cluster;
+    let clock = app.runner.clock_of(cluster.as_deref());
     let watch = Remote::connect(dir).await?.watch().await?;
     // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.
     let progress = Remote::connect(dir).await?.progress().await?;

@@ -74,6 +74,7 @@ pub(crate) struct LiveView<'a> {
     /// When progress was last printed, if progress lines replace the log.
     paced_at: Option<Instant>,
     notifier: Option<Notifier>,
+    obstacle: Option<String>,
 }
 
 impl<'a> LiveView<'a> {
@@ -102,6 +103,7 @@ impl<'a> LiveView<'a> {
             quiet: false,
             paced_at: None,
             notifier: None,
+            obstacle: None,
         }
     }
 
@@ -233,6 +235,7 @@ impl<'a> LiveView<'a> {
                 _ = ticks.tick(), if self.ticks => {
                     self.drawn_at = None;
                     self.flag_needed_input();
+                    self.report_obstacle(sink).await;
                 }
             }
         }
@@ -366,6 +369,18 @@ impl<'a> LiveView<'a> {
                 self.called.insert(*run, (why, now));
             }
         }
+    }
+
+    /// Says why the worker of another process can't drive the run, whenever that changes.
+    async fn report_obstacle(&mut self, sink: &RequestSink) {
+        let (RequestSink::Remote(runner, _), Some(run)) = (sink, self.focus) else {
+            return;
+        };
+        let obstacle = runner.undriven().await.remove(&run).flatten();
+        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.obstacle) {
+            self.print(&format!("the worker waits for the cluster: {why}"));
+        }
+        self.obstacle = obstacle;
     }
 
     fn draw(&mut self) {

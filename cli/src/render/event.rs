@@ -46,6 +46,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             hosts,
             until,
         } => outage(cause, rebooting, hosts, until),
+        RunnerEvent::ClusterNotDriven { cluster, cause } => format!("cluster {cluster}: {cause}"),
         RunnerEvent::LeaseProgress(text) => text.to_owned(),
         RunnerEvent::LeaseKept => LEASE_KEPT.to_owned(),
         RunnerEvent::LeaseNotReleased { cause } => {

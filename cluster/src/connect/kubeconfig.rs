@@ -147,18 +147,11 @@ pub(super) struct Variable {
 impl Kubeconfig {
     /// Reads the file that was named, or those of `$KUBECONFIG`, or the one in the home directory.
     pub(super) fn read(connection: &Connection) -> Result<Self, ConnectError> {
-        let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
-        let paths = match (&connection.kubeconfig, listed) {
-            (Some(path), _) => vec![path.clone()],
-            (None, Some(list)) => std::env::split_paths(&list)
-                .filter(|path| !path.as_os_str().is_empty())
-                .collect(),
-            (None, None) => std::env::home_dir()
-                .map(|home| home.join(".kube/config"))
-                .into_iter()
-                .collect(),
-        };
-        Self::merged(&paths)
+        Self::merged(&connection.files())
+    }
+
+    pub(super) fn current_context(&self) -> Option<&str> {
+        self.current_context.as_deref()
     }
 
     /// Merges files; the first to define a name or the current context wins. Missing files are
@@ -448,8 +441,26 @@ pub(super) fn content(
 /// Selects a kubeconfig and context, as kubectl does.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Connection {
-    /// Defaults to `$KUBECONFIG`, then the file in the home directory.
+    /// A file, or a list as in `$KUBECONFIG`. Defaults to that variable, then the file in the home directory.
     pub kubeconfig: Option<PathBuf>,
     /// Defaults to the current context.
     pub context: Option<String>,
+}
+
+impl Connection {
+    /// The kubeconfig's files, in the order in which they are merged.
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        let list = match &self.kubeconfig {
+            Some(path) if path.exists() => return vec![path.clone()],
+            Some(list) => Some(list.clone().into_os_string()),
+            None => std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()),
+        };
+        let Some(list) = list else {
+            let default = std::env::home_dir().map(|home| home.join(".kube/config"));
+            return default.into_iter().collect();
+        };
+        std::env::split_paths(&list)
+            .filter(|path| !path.as_os_str().is_empty())
+            .collect()
+    }
 }

@@ -14,7 +14,7 @@ const SHORTEST_LEARNED: usize = 6;
 const STUCK: &str = "replacing the value would make the event invalid";
 
 /// Replaces the given values and anything that looks like a secret.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Redactor {
     /// The given values, both raw and JSON-escaped.
     named: Vec<String>,
@@ -50,7 +50,29 @@ impl Redactor {
         })
     }
 
-    /// Collects an event's secrets, to find them in other events.
+    /// Collects an event's secrets, so that they are also found in other text.
+    pub fn learn_from(&mut self, event: &Event) {
+        if let Ok(payload) = serde_json::to_vec(event) {
+            self.learn(&payload);
+        }
+    }
+
+    /// The text without secrets; `None` if it has none.
+    pub fn redact_text(&mut self, text: &str) -> Option<String> {
+        self.mask(text, false)
+    }
+
+    /// Redacts the strings of a value, and remembers their secrets. Returns whether any changed.
+    pub fn redact(&mut self, value: &mut Value) -> bool {
+        let mut pass = RedactionPass {
+            redactor: self,
+            everywhere: false,
+            paths: Vec::new(),
+        };
+        pass.visit(value, "", false);
+        !pass.paths.is_empty()
+    }
+
     pub(super) fn learn(&mut self, payload: &[u8]) {
         if let Ok(mut value) = serde_json::from_slice(payload) {
             RedactionPass {

@@ -29,6 +29,12 @@ impl LogTail {
         }
     }
 
+    /// Another tail of the same journal, from its first record.
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        Self::new(self.log_dir.clone(), self.durable.clone())
+    }
+
     /// Restarts from the first record.
     pub fn rewind(&mut self) {
         self.scan = Scanner::new(self.log_dir.clone(), Position::START);

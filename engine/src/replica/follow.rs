@@ -50,6 +50,7 @@ pub struct Follower {
     clock: Arc<dyn Clock>,
     publisher: StatePublisher,
     failures: u32,
+    finish: Option<watch::Receiver<()>>,
 }
 
 impl Follower {
@@ -75,6 +76,7 @@ impl Follower {
                 ..ReplicaState::default()
             }),
             failures: 0,
+            finish: None,
         }
     }
 
@@ -82,6 +84,14 @@ impl Follower {
     #[must_use]
     pub fn required(mut self, required: bool) -> Self {
         self.required = required;
+        self
+    }
+
+    /// Makes the follower return once it has caught up after the sender of `finish` was dropped,
+    /// even if the journal stays open.
+    #[must_use]
+    pub fn finishing(mut self, finish: watch::Receiver<()>) -> Self {
+        self.finish = Some(finish);
         self
     }
 
@@ -128,7 +138,7 @@ impl Follower {
                 continue;
             }
             if records.is_empty() {
-                if self.durable.changed().await.is_err() && self.at_end() {
+                if !self.await_more().await && self.at_end() {
                     return Ok(());
                 }
                 continue;
@@ -145,6 +155,18 @@ impl Follower {
             }
             self.failures = 0;
             self.publisher.held_to(read_to);
+        }
+    }
+
+    /// Waits until the journal grows; `false` if there is no need to wait any longer.
+    async fn await_more(&mut self) -> bool {
+        let Some(finish) = &mut self.finish else {
+            return self.durable.changed().await.is_ok();
+        };
+        tokio::select! {
+            biased;
+            changed = self.durable.changed() => changed.is_ok(),
+            changed = finish.changed() => changed.is_ok(),
         }
     }
 

@@ -307,7 +307,7 @@ impl Worker {
                 None => break,
             }
             self.journal.append(&self.batch)?;
-            self.batch.clear();
+            self.announce();
             self.after.clear();
         }
         for driven in self.runs.values_mut() {

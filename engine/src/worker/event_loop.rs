@@ -1,5 +1,6 @@
 //! The event loop: wait, process messages, commit once, act.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -120,6 +121,8 @@ impl Worker {
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
             Message::AskProgress { reply } => self.on_progress_request(reply),
+            Message::AskUndriven { reply } => drop(reply.send(BTreeMap::new())),
+            Message::Offer(run) => self.load_offered(run)?,
             Message::Stop => self.stopping = true,
         }
         Ok(())
@@ -179,7 +182,7 @@ impl Worker {
         Ok(())
     }
 
-    fn announce(&mut self) {
+    pub(super) fn announce(&mut self) {
         if !self.updates.is_watched() {
             self.batch.clear();
             return;

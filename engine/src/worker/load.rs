@@ -48,6 +48,24 @@ impl Worker {
         Ok(())
     }
 
+    pub(super) fn load_offered(&mut self, run: RunId) -> Result<(), WorkerError> {
+        if self.stopping || self.runs.contains_key(&run) || self.options.leave.contains(&run) {
+            return Ok(());
+        }
+        let mut heads = self.journal.runs()?.into_iter();
+        if let Some(head) = heads.find(|head| head.run == run && !head.ended) {
+            self.load_run(head)?;
+        }
+        if self
+            .runs
+            .get(&run)
+            .is_some_and(|driven| driven.machine.is_some())
+        {
+            self.resume_loaded(run);
+        }
+        Ok(())
+    }
+
     fn load_run(&mut self, head: RunHead) -> Result<(), WorkerError> {
         let run = head.run;
         let registry = self.registry.clone();

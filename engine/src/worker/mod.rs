@@ -10,6 +10,7 @@ mod calls;
 mod deadlines;
 mod event_loop;
 mod family;
+mod group;
 mod hook;
 mod intake;
 mod load;
@@ -17,6 +18,7 @@ mod metrics;
 mod options;
 mod outcome;
 mod progress;
+mod shared_journal;
 mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +26,7 @@ use std::sync::Arc;
 
 use tokio::sync::{broadcast, mpsc, oneshot};
 
+pub use group::{GroupEvent, WorkerGroup};
 pub use hook::{AttemptHook, AttemptInfo, Before};
 pub use metrics::Metric;
 pub(crate) use metrics::MetricsHook;
@@ -123,6 +126,22 @@ impl WorkerHandle {
         let (reply, answer) = oneshot::channel();
         self.mailbox
             .send(Message::AskProgress { reply })
+            .map_err(|_| WorkerGone)?;
+        answer.await.map_err(|_| WorkerGone)
+    }
+
+    /// Asks the worker to drive an open run that it left alone so far.
+    pub fn offer(&self, run: RunId) {
+        // A worker that is gone drives nothing.
+        let _ = self.mailbox.send(Message::Offer(run));
+    }
+
+    /// The open runs that a [`WorkerGroup`] does not drive. A run that it is trying to drive is
+    /// listed only with an obstacle; the others have none. Empty for a single worker.
+    pub async fn undriven(&self) -> Result<BTreeMap<RunId, Option<String>>, WorkerGone> {
+        let (reply, answer) = oneshot::channel();
+        self.mailbox
+            .send(Message::AskUndriven { reply })
             .map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
@@ -328,6 +347,10 @@ enum Message {
     AskProgress {
         reply: oneshot::Sender<Vec<Progress>>,
     },
+    AskUndriven {
+        reply: oneshot::Sender<BTreeMap<RunId, Option<String>>>,
+    },
+    Offer(RunId),
     Call {
         call: Box<ClientCall>,
         reply: oneshot::Sender<CallResult>,

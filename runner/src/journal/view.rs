@@ -139,6 +139,11 @@ impl JournalView {
         (count, since)
     }
 
+    /// All records, oldest first.
+    pub fn records(&self) -> Records {
+        self.reader.records()
+    }
+
     /// The records of one run.
     pub fn records_of(&self, run: RunId) -> Records {
         self.reader.records_of(run)

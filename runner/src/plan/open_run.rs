@@ -15,10 +15,10 @@ use windlass_workflows::{
 };
 
 use super::input::WorkflowInput;
-use crate::connect::ClusterAccess;
+use crate::access::ClusterAccess;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::journal::find_worker;
+use crate::journal::{find_worker, left_paused};
 use crate::runner::Runner;
 use crate::{local_time, ownership};
 
@@ -71,32 +71,46 @@ impl Runner {
         &self,
         access: &ClusterAccess,
     ) -> Result<(Arc<Cluster>, Vec<BlockingRun>), Failure> {
-        let mut open = open_runs(self);
         let cluster = self.connect(access).await.inspect_err(|_| {
-            for run in &open {
+            for run in &open_runs(self) {
                 self.report(RunnerEvent::OpenRunUnreachable {
                     run,
                     title: &title(run),
                 });
             }
         })?;
+        if let Ok(dir) = self.journal_dir() {
+            cluster.remember_left_paused(left_paused(dir, cluster.id()));
+        }
+        let blocking = self.blocking_runs(&cluster).await?;
+        Ok((cluster, blocking))
+    }
+
+    /// The journal's open runs on a cluster, newest first.
+    pub(crate) async fn blocking_runs(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Vec<BlockingRun>, Failure> {
+        let mut open = open_runs(self);
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
         if open.is_empty() {
-            return Ok((cluster, Vec::new()));
+            return Ok(Vec::new());
         }
         let dir = self.journal_dir()?;
         let elsewhere = match ownership::existing_holder(dir)? {
             // If the lease is unreadable, trust the journal.
-            Some(holder) => lease::adopted_by_others(&cluster, &holder)
+            Some(holder) => lease::adopted_by_others(cluster, &holder)
                 .await
                 .unwrap_or_default(),
             None => BTreeSet::new(),
         };
         open.retain(|run| !elsewhere.contains(&run.run));
         let worker = find_worker(dir).await;
+        let undriven = self.undriven().await;
+        let driver = |run: &OpenRun| worker.as_ref().filter(|_| !undriven.contains_key(&run.run));
         let newest_first = open.iter().rev();
-        let blocking = newest_first.map(|run| BlockingRun::of(run, worker.as_ref()));
-        Ok((cluster, blocking.collect()))
+        let blocking = newest_first.map(|run| BlockingRun::of(run, driver(run)));
+        Ok(blocking.collect())
     }
 }
 

@@ -17,7 +17,7 @@ use super::input::WorkflowInput;
 use super::open_run::BlockingRun;
 use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
-use crate::connect::ClusterAccess;
+use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 

@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_cluster::Cluster;
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinHandle;
 use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
-use windlass_engine::journal::DiskJournal;
+use windlass_engine::journal::LogTail;
 use windlass_engine::replica::{Barrier, BarrierCondition, Follower, ReplicaWatch, Selection};
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::options::{IN_CLUSTER, ReplicaOptions};
-use super::saved::SavedReplica;
+use super::saved::{LastKnownReplica, SavedReplica};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
@@ -21,13 +22,22 @@ use crate::runner::Runner;
 const SAVED_EVERY: Duration = Duration::from_secs(1);
 
 /// A replica of this process's journal.
-pub(crate) struct AttachedReplica {
+pub(super) struct AttachedReplica {
+    recorder: StateRecorder,
+    following: JoinHandle<()>,
+    saving: JoinHandle<()>,
+    /// Dropped to let the follower return once it has caught up.
+    keep_following: Option<watch::Sender<()>>,
+    clock: Arc<dyn Clock>,
+}
+
+/// Saves a replica's state so that it can be read without a worker.
+#[derive(Clone)]
+struct StateRecorder {
     dir: PathBuf,
     saved: SavedReplica,
     watch: ReplicaWatch,
-    following: tokio::task::JoinHandle<()>,
-    saving: tokio::task::JoinHandle<()>,
-    clock: Arc<dyn Clock>,
+    file: Arc<Mutex<()>>,
 }
 
 /// Whether applying the replica settings writes to a cluster, and so needs its lease.
@@ -37,105 +47,87 @@ pub(crate) fn needs_lease(dir: &Path, options: &ReplicaOptions) -> Result<bool, 
     Ok(known || options.target.as_deref() == Some(IN_CLUSTER))
 }
 
-/// Attaches the given or saved replica to a locked journal, before any run is driven.
-pub(crate) async fn attach(
-    runner: &Runner,
-    dir: &Path,
-    journal: &mut DiskJournal,
-    options: &ReplicaOptions,
-    cluster: &Arc<Cluster>,
-    clock: &Arc<dyn Clock>,
-) -> Result<Option<AttachedReplica>, Failure> {
-    let id = journal.id().to_string();
-    let setup = ReplicaSetup {
-        dir,
-        id: &id,
-        cluster,
-        clock,
-    };
-    let Some(saved) = setup.configure(options).await? else {
-        return Ok(None);
-    };
-    let target = setup.open(&saved.target);
-    let selection = match &saved.cluster {
-        Some(cluster) => Selection::OfCluster(cluster.clone()),
-        None => Selection::All,
-    };
-    let follower = Follower::new(
-        journal.tail(),
-        target,
-        selection,
-        &saved.state,
-        clock.clone(),
-    );
-    let follower = follower.required(saved.required);
-    let watch = follower.watch();
-    let following = tokio::spawn(follower.run());
-    let saving = tokio::spawn(keep_saving(
-        dir.to_owned(),
-        saved.clone(),
-        watch.clone(),
-        clock.clone(),
-    ));
-    let replica = AttachedReplica {
-        dir: dir.to_owned(),
-        saved,
-        watch,
-        following,
-        saving,
-        clock: clock.clone(),
-    };
-    replica.await_attached(runner, options).await?;
-    Ok(Some(replica))
-}
-
-/// Saves the replica's state so that it can be read without a worker.
-async fn keep_saving(
-    dir: PathBuf,
-    saved: SavedReplica,
-    mut watch: ReplicaWatch,
-    clock: Arc<dyn Clock>,
-) {
-    while watch.changed().await {
-        save_state(&dir, &saved, &watch).await;
-        sleep_real_time(&clock, SAVED_EVERY).await;
+impl StateRecorder {
+    async fn keep_saving(mut self, clock: Arc<dyn Clock>) {
+        while self.watch.changed().await {
+            self.save().await;
+            sleep_real_time(&clock, SAVED_EVERY).await;
+        }
+        self.save().await;
     }
-    save_state(&dir, &saved, &watch).await;
-}
 
-async fn save_state(dir: &Path, saved: &SavedReplica, watch: &ReplicaWatch) {
-    let vouches = saved.required || (saved.vouches && !watch.is_attached());
-    let now = SavedReplica {
-        state: watch.state(),
-        vouches,
-        ..saved.clone()
-    };
-    let dir = dir.to_owned();
-    let written = tokio::task::spawn_blocking(move || now.save(&dir)).await;
-    // This state is for display only; decisions query the replica itself.
-    if let Ok(Err(error)) = written {
-        tracing::warn!(%error, "could not save the state of the mirror");
+    async fn save(&self) {
+        let Self {
+            dir,
+            saved,
+            watch,
+            file,
+        } = self.clone();
+        let file = file.lock_owned().await;
+        let last_known = LastKnownReplica {
+            vouches: saved.required || (saved.vouches && !watch.is_attached()),
+            state: watch.state(),
+        };
+        let written = tokio::task::spawn_blocking(move || {
+            let _file = file;
+            saved.update(&dir, last_known)
+        });
+        // This state is for display only; decisions query the replica itself.
+        if let Ok(Err(error)) = written.await {
+            tracing::warn!(%error, "could not save the state of the mirror");
+        }
     }
 }
 
 impl AttachedReplica {
-    pub(crate) fn barrier(&self) -> Option<Barrier> {
-        let demand = match (self.saved.required, self.saved.vouches) {
+    pub(super) fn start(
+        setup: &ReplicaSetup<'_>,
+        saved: SavedReplica,
+        tail: LogTail,
+        file: &Arc<Mutex<()>>,
+    ) -> Self {
+        let selection = match &saved.cluster {
+            Some(cluster) => Selection::OfCluster(cluster.clone()),
+            None => Selection::All,
+        };
+        let clock = setup.clock.clone();
+        let target = setup.open(&saved.target);
+        let (keep_following, finish) = watch::channel(());
+        let follower = Follower::new(tail, target, selection, &saved.state, clock.clone())
+            .required(saved.required)
+            .finishing(finish);
+        let recorder = StateRecorder {
+            dir: setup.dir.to_owned(),
+            saved,
+            watch: follower.watch(),
+            file: file.clone(),
+        };
+        Self {
+            following: tokio::spawn(follower.run()),
+            saving: tokio::spawn(recorder.clone().keep_saving(clock.clone())),
+            recorder,
+            keep_following: Some(keep_following),
+            clock,
+        }
+    }
+
+    pub(super) fn barrier(&self) -> Option<Barrier> {
+        let demand = match (self.recorder.saved.required, self.recorder.saved.vouches) {
             (true, _) => BarrierCondition::Holds,
             (false, true) => BarrierCondition::KnowsItIsNotRequired,
             (false, false) => return None,
         };
-        Some(self.watch.barrier(demand))
+        Some(self.recorder.watch.barrier(demand))
     }
 
     /// A newly specified replica must work. A saved one may be unreachable for now, but must not
     /// refuse.
-    async fn await_attached(
-        &self,
+    pub(super) async fn attached(
+        self,
         runner: &Runner,
         options: &ReplicaOptions,
-    ) -> Result<(), Failure> {
-        let mut watch = self.watch.clone();
+    ) -> Result<Self, Failure> {
+        let mut watch = self.recorder.watch.clone();
         let answered = async {
             while !watch.is_attached() && watch.state().error.is_none() && watch.changed().await {}
         };
@@ -143,17 +135,16 @@ impl AttachedReplica {
             () = answered => {}
             () = sleep_real_time(&self.clock, RESPONSE_TIMEOUT) => {}
         }
-        if self.watch.is_attached() {
-            return Ok(());
+        if self.recorder.watch.is_attached() {
+            return Ok(self);
         }
-        let state = self.watch.state();
-        let target = &self.saved.target;
+        let state = self.recorder.watch.state();
+        let target = &self.recorder.saved.target;
         let why = state
             .error
             .unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("mirror {target}: {why}");
         if state.refused {
-            self.stop();
             let next = format!(
                 "take over its runs with `windlass adopt --from {}`, or use another mirror with \
                  --mirror",
@@ -162,41 +153,35 @@ impl AttachedReplica {
             return Err(Failure::new(FailureClass::Failed, message, next));
         }
         if options.target.is_some() {
-            self.stop();
             let next = format!("make {target} available, or use another mirror with --mirror");
             return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
         runner.report(RunnerEvent::ReplicaUnavailable {
             replica: target,
             cause: &why,
-            required: self.saved.required,
+            required: self.recorder.saved.required,
         });
-        Ok(())
+        Ok(self)
     }
 
-    fn stop(&self) {
-        self.following.abort();
-        self.saving.abort();
-    }
-
-    /// Flushes the last records to the replica, with a timeout. The journal is already closed.
-    pub(crate) async fn finish(self, runner: &Runner) {
-        let Self {
-            dir,
-            saved,
-            watch,
-            mut following,
-            saving,
-            clock,
-        } = self;
+    /// Flushes the last records to the replica, with a timeout.
+    pub(super) async fn finish(mut self, runner: &Runner) {
+        self.keep_following = None;
         tokio::select! {
-            _ = &mut following => {}
-            () = sleep_real_time(&clock, RESPONSE_TIMEOUT) => {
-                runner.report(RunnerEvent::ReplicaIncomplete { replica: &saved.target });
+            _ = &mut self.following => {}
+            () = sleep_real_time(&self.clock, RESPONSE_TIMEOUT) => {
+                runner.report(RunnerEvent::ReplicaIncomplete { replica: &self.recorder.saved.target });
             }
         }
-        following.abort();
-        saving.abort();
-        save_state(&dir, &saved, &watch).await;
+        let recorder = self.recorder.clone();
+        drop(self);
+        recorder.save().await;
+    }
+}
+
+impl Drop for AttachedReplica {
+    fn drop(&mut self) {
+        self.following.abort();
+        self.saving.abort();
     }
 }

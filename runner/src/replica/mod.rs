@@ -3,11 +3,13 @@
 mod attached;
 mod configure;
 mod options;
+mod replicas;
 mod saved;
 mod source;
 mod status;
 
-pub(crate) use attached::{AttachedReplica, attach, needs_lease};
+pub(crate) use attached::needs_lease;
 pub use options::{IN_CLUSTER, ReplicaOptions};
+pub(crate) use replicas::{ClusterReplication, Replicas};
 pub(crate) use source::ReplicaSource;
 pub use status::{ReplicaStatus, has_replica};

@@ -81,6 +81,23 @@ impl SavedReplica {
         })
     }
 
+    pub(super) fn is_in_cluster(&self) -> bool {
+        self.cluster.is_some()
+    }
+
+    /// Saves this replica's state, and keeps what was saved for other clusters meanwhile.
+    pub(super) fn update(self, dir: &Path, last_known: LastKnownReplica) -> Result<(), Failure> {
+        let cluster = self.cluster.clone();
+        let mut saved = Self::read(dir)?.unwrap_or(self);
+        if let Some(cluster) = cluster.filter(|cluster| saved.cluster.as_ref() != Some(cluster)) {
+            saved.elsewhere.insert(cluster, last_known);
+        } else {
+            saved.vouches = last_known.vouches;
+            saved.state = last_known.state;
+        }
+        saved.persist(dir)
+    }
+
     /// Saves durably, or removes the file if there is nothing to save.
     pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
         let path = dir.join(FILE);
@@ -97,7 +114,7 @@ impl SavedReplica {
         }
     }
 
-    pub(super) fn save(&self, dir: &Path) -> io::Result<()> {
+    fn save(&self, dir: &Path) -> io::Result<()> {
         let path = dir.join(FILE);
         let new = dir.join("mirror.json.new");
         let mut file = private::create(&new)?;

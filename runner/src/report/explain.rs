@@ -91,6 +91,9 @@ fn headline(details: &RunDetails<'_>) -> String {
             "Interrupted: no windlass process drives run {run:#}; its last event was at {last}."
         );
     }
+    if let Some(obstacle) = details.obstacle {
+        return format!("Waiting for its cluster: {obstacle}");
+    }
     if let Some(awaited) = RunSchedule::of(view).awaited() {
         return format!("Waiting for a maintenance window {awaited}.");
     }

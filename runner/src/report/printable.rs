@@ -63,6 +63,7 @@ pub struct TextStyle {
 
 /// Lines that may be printed as they are: their only escape sequences are our own colours.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[must_use]
 pub struct Printable(String);
 
 impl Printable {

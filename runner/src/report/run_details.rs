@@ -11,6 +11,8 @@ use crate::ReplicaStatus;
 pub struct RunDetails<'a> {
     pub view: &'a RunView,
     pub worker: Option<&'a LockOwner>,
+    /// Why the worker can't drive the run for now.
+    pub obstacle: Option<&'a str>,
     /// The latest progress of in-flight attempts.
     pub progress: &'a [Progress],
     pub planned: &'a [PlannedStep],

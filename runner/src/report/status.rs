@@ -30,6 +30,8 @@ pub struct Object {
     ended_at: Option<String>,
     steps_done: usize,
     worker: Option<LockOwnerObject>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    obstacle: Option<String>,
     waiting_on: Vec<Value>,
     gates: Vec<Value>,
     windows: Vec<Value>,
@@ -78,6 +80,7 @@ impl RunDetails<'_> {
                     host: owner.host.clone(),
                     since: format::rfc3339(owner.since),
                 }),
+            obstacle: self.obstacle.map(str::to_owned),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view.gates.iter().map(gate_object).collect(),
             windows: schedule.window_objects(self.now),
@@ -229,6 +232,7 @@ impl RunDetails<'_> {
                 format::duration(self.now.since(state.started_at)),
             ));
             rows.push(("driven by", self.driver()));
+            rows.extend(self.obstacle.map(|why| ("held up by", why.to_owned())));
         }
         if let Some(mirror) = self.replica {
             rows.push(("mirror", replica::text(mirror, self.now)));

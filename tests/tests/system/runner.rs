@@ -73,11 +73,11 @@ async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
         approvals: prepared.plan.gates(),
         ..StartOptions::default()
     };
-    let (_, session) = starter
+    let (_, begun) = starter
         .start(&prepared, options)
         .await
         .expect("the run starts");
-    session
+    begun.into_session().expect("no other worker runs")
 }
 
 async fn stop_at_first_change(worker: &ActiveWorker) {

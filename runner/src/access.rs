@@ -1,0 +1,27 @@
+//! How to reach a cluster.
+
+use windlass_cluster::{Connection, PlainHttp, Settings};
+
+/// Each operation connects anew, because a connection is fenced by one lease.
+#[derive(Clone)]
+pub struct ClusterAccess {
+    pub endpoint: ClusterEndpoint,
+    pub settings: Settings,
+    pub plain_http: PlainHttp,
+}
+
+#[derive(Clone)]
+pub enum ClusterEndpoint {
+    Kubeconfig(Connection),
+    /// An existing client, such as one for an API server in this process.
+    Client(kube::Client),
+}
+
+impl ClusterAccess {
+    pub(crate) fn connection(&self) -> Option<&Connection> {
+        match &self.endpoint {
+            ClusterEndpoint::Kubeconfig(connection) => Some(connection),
+            ClusterEndpoint::Client(_) => None,
+        }
+    }
+}

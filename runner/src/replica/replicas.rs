@@ -1,0 +1,118 @@
+//! The replicas that a worker keeps: one directory for all clusters, or one in each cluster.
+
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
+use windlass_cluster::Cluster;
+use windlass_engine::Clock;
+use windlass_engine::journal::{DiskJournal, LogTail};
+use windlass_engine::replica::Barrier;
+
+use super::attached::{AttachedReplica, needs_lease};
+use super::configure::ReplicaSetup;
+use super::options::ReplicaOptions;
+use crate::failure::Failure;
+use crate::runner::Runner;
+
+pub(crate) struct Replicas {
+    runner: Runner,
+    journal: String,
+    tail: LogTail,
+    options: ReplicaOptions,
+    directory: Mutex<Option<AttachedReplica>>,
+    /// Held while the saved settings are read and rewritten.
+    file: Arc<Mutex<()>>,
+}
+
+/// How the runs of one cluster are replicated.
+#[derive(Default)]
+pub(crate) struct ClusterReplication {
+    in_cluster: Option<AttachedReplica>,
+    pub(crate) barrier: Option<Barrier>,
+}
+
+impl Replicas {
+    pub(crate) fn new(
+        runner: &Runner,
+        journal: &mut DiskJournal,
+        options: &ReplicaOptions,
+    ) -> Self {
+        Self {
+            runner: runner.clone(),
+            journal: journal.id().to_string(),
+            tail: journal.tail(),
+            options: options.clone(),
+            directory: Mutex::default(),
+            file: Arc::default(),
+        }
+    }
+
+    /// Attaches a replica that needs no cluster, so that a bad one is refused at the start.
+    pub(crate) async fn attach_directory(&self, clock: &Arc<dyn Clock>) -> Result<(), Failure> {
+        if !needs_lease(self.runner.journal_dir()?, &self.options)? {
+            self.attach(&Arc::new(Cluster::absent()), clock).await?;
+        }
+        Ok(())
+    }
+
+    /// Attaches the given or saved replica, before any run of the cluster is driven.
+    pub(crate) async fn attach(
+        &self,
+        cluster: &Arc<Cluster>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<ClusterReplication, Failure> {
+        let setup = ReplicaSetup {
+            dir: self.runner.journal_dir()?,
+            id: &self.journal,
+            cluster,
+            clock,
+        };
+        let mut directory = self.directory.lock().await;
+        // The options were applied when the directory was attached.
+        let unchanged = ReplicaOptions::default();
+        let options = if directory.is_some() {
+            &unchanged
+        } else {
+            &self.options
+        };
+        let saved = {
+            let _file = self.file.lock().await;
+            setup.configure(options).await?
+        };
+        let Some(saved) = saved else {
+            return Ok(ClusterReplication::default());
+        };
+        let is_in_cluster = saved.is_in_cluster();
+        let start = || AttachedReplica::start(&setup, saved, self.tail.fork(), &self.file);
+        if is_in_cluster {
+            drop(directory);
+            let replica = start().attached(&self.runner, options).await?;
+            return Ok(ClusterReplication {
+                barrier: replica.barrier(),
+                in_cluster: Some(replica),
+            });
+        }
+        if directory.is_none() {
+            *directory = Some(start().attached(&self.runner, options).await?);
+        }
+        Ok(ClusterReplication {
+            in_cluster: None,
+            barrier: directory.as_ref().and_then(AttachedReplica::barrier),
+        })
+    }
+
+    /// Flushes the last records to the directory, with a timeout.
+    pub(crate) async fn finish(&self) {
+        if let Some(replica) = self.directory.lock().await.take() {
+            replica.finish(&self.runner).await;
+        }
+    }
+}
+
+impl ClusterReplication {
+    pub(crate) async fn finish(self, runner: &Runner) {
+        if let Some(replica) = self.in_cluster {
+            replica.finish(runner).await;
+        }
+    }
+}

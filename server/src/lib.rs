@@ -4,4 +4,9 @@
 //! page, scrape or message can delay a step.
 
 mod call;
+mod metrics;
+pub mod notify;
 mod tracker;
+
+pub use metrics::WorkerMetrics;
+pub use notify::NotifyTargets;

@@ -14,6 +14,7 @@ use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, local_time};
 
 use crate::args::help;
+use crate::args::notify_targets::{self, ConfiguredTarget};
 use crate::files::text_file;
 use crate::live::notify;
 use crate::output::ui::Format;
@@ -127,6 +128,7 @@ pub(crate) struct Config {
     /// Its actual or expected location.
     pub(crate) path: Option<PathBuf>,
     pub(crate) entries: Vec<ConfigEntry>,
+    pub(crate) targets: Vec<ConfiguredTarget>,
 }
 
 impl Config {
@@ -143,7 +145,7 @@ impl Config {
         if named.is_none() && !path.exists() {
             return Ok(Self {
                 path: Some(path),
-                entries: Vec::new(),
+                ..Self::default()
             });
         }
         Self::parse(&path, &text_file::read(&path, "the settings")?)
@@ -154,33 +156,15 @@ impl Config {
         let refuse = |line: usize, fault: &str, next: &str| {
             Failure::usage(format!("{shown} line {line}: {fault}"), next)
         };
-        let how = "write one `key: value` per line; docs/config.md has an example";
-        let is_comment = |line: &str| line.trim().is_empty() || line.trim_start().starts_with('#');
-        let file = if text.lines().all(is_comment) {
-            Ok(Value::Null)
-        } else {
-            serde_saphyr::from_str(text)
-        };
-        let file = file.map_err(|error| {
-            let fault = error
-                .to_string()
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .trim_start_matches("error: ")
-                .to_owned();
-            Failure::usage(format!("{shown}: {fault}"), how)
-        })?;
-        let file = match file {
-            Value::Null => Map::new(),
-            Value::Object(file) => file,
-            Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-                return Err(refuse(1, "it has no settings", how));
-            }
-        };
+        let file = top_level(path, text)?;
         let mut entries = Vec::new();
+        let mut targets = Vec::new();
         for (key, value) in flattened(file) {
             let line = line_of(text, &key);
+            if key == notify_targets::KEY {
+                targets = notify_targets::parse(path, &value, |name| line_of(text, name))?;
+                continue;
+            }
             let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
                 let keys = SETTINGS
                     .iter()
@@ -209,6 +193,7 @@ impl Config {
         let config = Self {
             path: Some(path.to_owned()),
             entries,
+            targets,
         };
         config
             .check()
@@ -394,7 +379,7 @@ pub(crate) fn template() -> String {
             "\n",
         ]);
     }
-    text
+    text + notify_targets::TEMPLATE
 }
 
 /// In the XDG config directory.
@@ -415,6 +400,34 @@ pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
         matches = inner;
     }
     matches
+}
+
+fn top_level(path: &Path, text: &str) -> Result<Map<String, Value>, Failure> {
+    let shown = path.display();
+    let how = "write one `key: value` per line; docs/config.md has an example";
+    let is_comment = |line: &str| line.trim().is_empty() || line.trim_start().starts_with('#');
+    let file = if text.lines().all(is_comment) {
+        Ok(Value::Null)
+    } else {
+        serde_saphyr::from_str(text)
+    };
+    let file = file.map_err(|error| {
+        let fault = error
+            .to_string()
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .trim_start_matches("error: ")
+            .to_owned();
+        Failure::usage(format!("{shown}: {fault}"), how)
+    })?;
+    match file {
+        Value::Null => Ok(Map::new()),
+        Value::Object(file) => Ok(file),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => Err(
+            Failure::usage(format!("{shown} line 1: it has no settings"), how),
+        ),
+    }
 }
 
 /// Prefixes keys under `notify` with `notify.`.
@@ -471,124 +484,4 @@ fn texts(value: &Value) -> Option<Vec<String>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const PATH: &str = "/etc/windlass/config.yaml";
-
-    fn parsed(text: &str) -> Result<Config, Failure> {
-        Config::parse(Path::new(PATH), text)
-    }
-
-    #[test]
-    fn errors_report_their_line() {
-        let check = |text: &str, line: usize, fault: &str| {
-            let failure = parsed(text).unwrap_err();
-            let message = failure
-                .message
-                .strip_prefix(&format!("{PATH} line {line}: "))
-                .unwrap_or(&failure.message);
-            assert!(message.starts_with(fault), "{text:?}: {}", failure.message);
-            assert!(!failure.next.is_empty());
-        };
-        check("output: table\nwindwo: x", 2, "there is no setting windwo");
-        check(
-            "window: Sat 22:00-06:00",
-            1,
-            "window \"Sat 22:00-06:00\" names no time zone",
-        );
-        check(
-            "\n\nexpect-hop: soon",
-            3,
-            "\"soon\" is not a valid value of expect-hop",
-        );
-        check(
-            "output: [json, yaml]",
-            1,
-            "\"json, yaml\" is not a valid value of output",
-        );
-        check(
-            "probes: gone.yaml",
-            1,
-            "probes: there is no file /etc/windlass/gone.yaml",
-        );
-        check("mirror:\n", 1, "mirror has no value");
-        check(
-            "output: json\nnotify:\n  bell: loud",
-            3,
-            "\"loud\" is not a valid value of notify.bell",
-        );
-        check(
-            "notify:\n  comand: x",
-            2,
-            "there is no setting notify.comand",
-        );
-        check("- window", 1, "it has no settings");
-    }
-
-    #[test]
-    fn template_sets_nothing_and_its_examples_are_valid() {
-        assert_eq!(parsed(&template()).unwrap().entries, []);
-        // After the `#`, a comment has one space; a setting has none, or two if nested.
-        let is_setting = |line: &&str| !line.starts_with(' ') || line.starts_with("  ");
-        let template = template();
-        let lines = template
-            .lines()
-            .filter_map(|line| line.strip_prefix('#'))
-            .filter(is_setting);
-        let text = lines
-            .filter(|line| !line.contains("probes"))
-            .collect::<Vec<_>>()
-            .join("\n");
-        assert_eq!(
-            parsed(&text).unwrap().entries.len(),
-            SETTINGS.len() - 1,
-            "{text}"
-        );
-    }
-
-    /// Catches: the file overrides the command line, or a typed freeze replaces a configured one.
-    #[test]
-    fn command_line_overrides_file_but_freezes_accumulate() {
-        let config = parsed(
-            "window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: \
-             /mnt",
-        )
-        .unwrap();
-        let check = |line: &str, has_replica: bool, expect: &str| {
-            let matches = help::command()
-                .try_get_matches_from(shlex::split(line).unwrap())
-                .unwrap();
-            let entries = config.applicable(&matches, || has_replica);
-            let keys: Vec<&str> = entries.iter().map(|entry| entry.setting.key).collect();
-            assert_eq!(keys.join(" "), expect, "{line}");
-        };
-        check(
-            "windlass plan eus-update --to 4.18",
-            false,
-            "blackout output window",
-        );
-        check(
-            "windlass start eus-update --to 4.18",
-            false,
-            "blackout mirror output window",
-        );
-        check(
-            "windlass start eus-update --to 4.18",
-            true,
-            "blackout output window",
-        );
-        check(
-            "windlass plan eus-update --window 'Sun 22:00-06:00 UTC' --blackout 2026-12-27",
-            false,
-            "blackout output",
-        );
-        check(
-            "windlass -o yaml plan eus-update --windows FILE",
-            false,
-            "blackout",
-        );
-        check("windlass start --mirror none --plan FILE", false, "output");
-        check("windlass list", false, "output");
-    }
-}
+mod tests;

@@ -6,6 +6,7 @@ pub(crate) mod config;
 pub(crate) mod global;
 pub(crate) mod help;
 pub(crate) mod local_consent;
+pub(crate) mod notify_targets;
 pub(crate) mod replica;
 pub(crate) mod root;
 pub(crate) mod since;

@@ -11,6 +11,7 @@ use windlass_runner::report::columns::columns;
 
 use crate::app::App;
 use crate::args::config::{Config, SETTINGS, template};
+use crate::args::notify_targets::ConfiguredTarget;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
 
@@ -79,7 +80,14 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
             .iter()
             .map(|entry| (entry.setting.key.to_owned(), json!(entry.values)))
             .collect();
-        return app.ui.value(&json!({ "path": path, "settings": values }));
+        let targets: Vec<_> = config
+            .targets
+            .iter()
+            .map(ConfiguredTarget::object)
+            .collect();
+        return app
+            .ui
+            .value(&json!({ "path": path, "settings": values, "targets": targets }));
     }
     let mut rows = Vec::new();
     for setting in &SETTINGS {
@@ -97,6 +105,7 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
             None => rows.push([setting.key.to_owned(), "-".to_owned(), String::new()]),
         }
     }
+    rows.extend(config.targets.iter().map(ConfiguredTarget::row));
     app.ui.data(&format!(
         "{}\n\n{}",
         path.display(),

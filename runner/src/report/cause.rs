@@ -145,7 +145,7 @@ impl<'a> Situation<'a> {
     }
 
     /// The step's plan entry; `None` for very short steps.
-    fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
+    pub fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
         self.planned
             .iter()
             .find(|planned| matches_planned(planned, &step.summary))

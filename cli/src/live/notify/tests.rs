@@ -1,10 +1,11 @@
+use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
 use windlass_activities::condition::{Finding, Severity, WaitReport};
 use windlass_engine::view::RunView;
 use windlass_engine::{
-    ActivityError, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp,
+    ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp,
 };
 
 use super::*;
@@ -39,10 +40,10 @@ fn notifier(dir: &Path, command: &str) -> Notifier {
         is_typed: true,
         bell: false,
     };
-    Notifier::new(
-        Ui::new(Format::Table, Detail::Normal, false),
-        channels,
-        Some(dir.join(FILE)),
+    Notifier::driving(
+        &Ui::new(Format::Table, Detail::Normal, false),
+        &channels,
+        dir,
     )
 }
 

@@ -1,0 +1,11 @@
+//! `/metrics`, in Prometheus' text format. docs/monitoring.md lists the metrics.
+
+mod exposition;
+mod process;
+mod runs;
+mod scrape;
+mod worker;
+
+pub(crate) use scrape::{CONTENT_TYPE, render};
+pub(crate) use worker::SendOutcome;
+pub use worker::WorkerMetrics;

@@ -1,0 +1,247 @@
+//! Gauges of the open runs and their clusters. A run's series end with the run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use windlass_engine::Timestamp;
+use windlass_engine::view::{RunStatus, StepKind, StepView};
+use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::{Failure, ReplicaStatus, has_replica};
+
+use super::exposition::Exposition;
+use crate::tracker::{TrackedRun, Tracker};
+
+const WORKING: &str = "working";
+const WAITING_FOR_WINDOW: &str = "waiting_for_window";
+const WAITING_FOR_PERSON: &str = "waiting_for_person";
+const BLOCKED: &str = "blocked";
+const PARKED: &str = "parked";
+const PAUSED: &str = "paused";
+const STATES: [&str; 6] = [
+    WORKING,
+    WAITING_FOR_WINDOW,
+    WAITING_FOR_PERSON,
+    BLOCKED,
+    PARKED,
+    PAUSED,
+];
+
+struct MeasuredRun<'a> {
+    tracked: &'a TrackedRun,
+    id: String,
+    schedule: RunSchedule,
+    state: &'static str,
+}
+
+pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
+    let open = tracker.open();
+    let runs: Vec<_> = open.iter().map(|run| MeasuredRun::of(run)).collect();
+    states(out, &runs);
+    steps(out, &runs);
+    times(out, &runs);
+    claims(out, &runs);
+    out.gauge(
+        "windlass_mirror_behind_events",
+        "Events that the mirror does not have yet.",
+    );
+    if let Err(failure) = replicas(out, tracker, &runs) {
+        tracing::warn!(
+            cause = failure.message,
+            "could not measure the mirror's lag"
+        );
+    }
+}
+
+impl<'a> MeasuredRun<'a> {
+    fn of(tracked: &'a TrackedRun) -> Self {
+        let view = &tracked.watched.view;
+        let schedule = RunSchedule::of(view);
+        let state = if view.state.parked.is_some() {
+            PARKED
+        } else if view.state.paused.is_some() {
+            PAUSED
+        } else if tracked.obstacle.is_some() {
+            BLOCKED
+        } else if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
+            WAITING_FOR_PERSON
+        } else if schedule.awaited_step().is_some() {
+            WAITING_FOR_WINDOW
+        } else {
+            WORKING
+        };
+        Self {
+            tracked,
+            id: view.state.run.to_string(),
+            schedule,
+            state,
+        }
+    }
+
+    fn labels<'b>(&'b self, more: &[(&'b str, &'b str)]) -> Vec<(&'b str, &'b str)> {
+        [
+            &[
+                ("run", self.id.as_str()),
+                ("cluster", &self.tracked.cluster),
+            ],
+            more,
+        ]
+        .concat()
+    }
+
+    /// The oldest step of each activity in progress. Steps of a run that is not working don't run.
+    fn activities(&self) -> BTreeMap<&'a str, &'a StepView> {
+        let mut oldest = BTreeMap::new();
+        for step in self
+            .tracked
+            .watched
+            .view
+            .current()
+            .filter(|_| self.state == WORKING)
+        {
+            if let StepKind::Activity { name, .. } = &step.kind {
+                oldest.entry(name.as_str()).or_insert(step);
+            }
+        }
+        oldest
+    }
+}
+
+fn states(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+    out.gauge("windlass_runs", "Open runs.");
+    let workflows: BTreeSet<_> = runs
+        .iter()
+        .map(|run| &run.tracked.state().workflow)
+        .collect();
+    for workflow in workflows {
+        let its = runs
+            .iter()
+            .filter(|run| run.tracked.state().workflow == *workflow);
+        for state in STATES {
+            let count = its.clone().filter(|run| run.state == state).count();
+            out.sample(&[("workflow", workflow), ("state", state)], count);
+        }
+    }
+    out.gauge(
+        "windlass_run_info",
+        "1 for each open run; the labels have its state.",
+    );
+    for run in runs {
+        let workflow = &run.tracked.state().workflow;
+        out.sample(
+            &run.labels(&[("workflow", workflow), ("state", run.state)]),
+            1,
+        );
+    }
+    out.gauge(
+        "windlass_held_changes",
+        "Temporary changes that have not been reverted.",
+    );
+    for run in runs {
+        out.sample(&run.labels(&[]), run.tracked.state().held.len());
+    }
+}
+
+fn steps(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+    out.gauge(
+        "windlass_step_started_timestamp_seconds",
+        "When a step in progress started.",
+    );
+    for run in runs {
+        for (activity, step) in run.activities() {
+            out.sample(
+                &run.labels(&[("activity", activity)]),
+                unix_seconds(step.started_at),
+            );
+        }
+    }
+    out.gauge(
+        "windlass_step_expected_seconds",
+        "The plan's P90 for a long step in progress.",
+    );
+    for run in runs {
+        let situation = run.tracked.watched.at(run.tracked.now());
+        for (activity, step) in run.activities() {
+            if let Some(planned) = situation.expected(step) {
+                out.sample(&run.labels(&[("activity", activity)]), planned.p90_seconds);
+            }
+        }
+    }
+}
+
+fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+    out.gauge(
+        "windlass_gate_opened_timestamp_seconds",
+        "When an unanswered gate opened.",
+    );
+    for run in runs {
+        for gate in run.tracked.watched.view.open_gates() {
+            let opened = unix_seconds(gate.opened_at.unwrap_or_default());
+            out.sample(&run.labels(&[("gate", &gate.name)]), opened);
+        }
+    }
+    out.gauge(
+        "windlass_window_end_timestamp_seconds",
+        "When the open maintenance window ends.",
+    );
+    for run in runs {
+        let now = run.tracked.now();
+        let window = run
+            .schedule
+            .calendar()
+            .and_then(|calendar| calendar.windows_from(now).next());
+        if let Some(window) = window.filter(|window| window.begins <= now) {
+            out.sample(&run.labels(&[]), unix_seconds(window.ends));
+        }
+    }
+    out.gauge(
+        "windlass_deadline_timestamp_seconds",
+        "The cluster's nearest deadline.",
+    );
+    for run in runs {
+        if let Some(deadline) = run.schedule.known_deadlines().first() {
+            out.sample(&run.labels(&[]), unix_seconds(deadline.at));
+        }
+    }
+}
+
+/// A cluster whose runs are all parked or paused needs no lease, so it has no series.
+fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+    out.gauge(
+        "windlass_cluster_claimed",
+        "0 if a run could continue, but none can be driven.",
+    );
+    let mut claimed = BTreeMap::<&str, bool>::new();
+    for run in runs
+        .iter()
+        .filter(|run| !run.tracked.state().is_suspended())
+    {
+        *claimed.entry(&run.tracked.cluster).or_default() |= run.state != BLOCKED;
+    }
+    for (cluster, is_claimed) in claimed {
+        out.sample(&[("cluster", cluster)], u8::from(is_claimed));
+    }
+}
+
+fn replicas(
+    out: &mut Exposition,
+    tracker: &Tracker,
+    runs: &[MeasuredRun<'_>],
+) -> Result<(), Failure> {
+    if !has_replica(tracker.runner().journal_dir()?) {
+        return Ok(());
+    }
+    let journal = tracker.runner().view()?;
+    let clusters: BTreeMap<_, _> = runs
+        .iter()
+        .map(|run| (&run.tracked.cluster, run.tracked.state().cluster.as_deref()))
+        .collect();
+    for (cluster, id) in clusters {
+        if let Some(status) = ReplicaStatus::read(&journal, id)? {
+            out.sample(&[("cluster", cluster)], status.behind);
+        }
+    }
+    Ok(())
+}
+
+fn unix_seconds(at: Timestamp) -> i64 {
+    at.to_datetime().timestamp()
+}

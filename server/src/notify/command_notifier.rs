@@ -1,0 +1,103 @@
+//! The `--notify` command, which every worker runs, in the foreground or under `serve`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use tokio::task::{JoinError, JoinSet};
+use windlass_engine::Timestamp;
+use windlass_engine::journal::private;
+use windlass_runner::report::watched::WatchedRun;
+
+use super::command;
+use super::notice::{Notice, is_of_open_step, needs};
+use super::target::SEND_LIMIT;
+
+/// Records sent notifications, in the journal directory.
+const FILE: &str = "notified.json";
+
+/// Runs a command once for each event, even if another process resumes the run. It never blocks the
+/// run, and is not retried.
+pub struct CommandNotifier {
+    line: Option<String>,
+    store: Option<PathBuf>,
+    called: BTreeSet<String>,
+    calls: JoinSet<Result<(), String>>,
+}
+
+impl CommandNotifier {
+    /// Without a command it only counts events. Without a directory it remembers them in memory.
+    pub fn new(line: Option<String>, journal_dir: Option<&Path>) -> Self {
+        let store = journal_dir.map(|dir| dir.join(FILE));
+        // Without the file a notification is repeated, which is harmless.
+        let read = |path: &PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
+        Self {
+            line,
+            called: store.as_ref().and_then(read).unwrap_or_default(),
+            store,
+            calls: JoinSet::new(),
+        }
+    }
+
+    /// Starts the command for each new event of a run, and returns their number.
+    pub fn poll(&mut self, watched: &WatchedRun, now: Timestamp) -> usize {
+        let needs = needs(watched, now);
+        let run = watched.view.state.run.to_string();
+        let before = self.called.len();
+        self.called.retain(|key| {
+            !key.starts_with(&run)
+                || needs.iter().any(|need| need.key == *key)
+                || is_of_open_step(watched, key)
+        });
+        let kept = self.called.len();
+        for need in needs {
+            if self.called.insert(need.key) {
+                self.call(need.notice);
+            }
+        }
+        let new = self.called.len() - kept;
+        if new > 0 || kept < before {
+            self.save();
+        }
+        new
+    }
+
+    /// The results of the commands that have ended since the last call.
+    pub fn outcomes(&mut self) -> Vec<Result<(), String>> {
+        std::iter::from_fn(|| self.calls.try_join_next())
+            .map(outcome)
+            .collect()
+    }
+
+    /// Waits for the running commands; each has a timeout.
+    pub async fn finish(&mut self) -> Vec<Result<(), String>> {
+        let mut outcomes = Vec::new();
+        while let Some(ended) = self.calls.join_next().await {
+            outcomes.push(outcome(ended));
+        }
+        outcomes
+    }
+
+    fn call(&mut self, notice: Notice) {
+        if let Some(line) = self.line.clone() {
+            self.calls.spawn(async move {
+                command::run(&line, notice.variables(), &notice, SEND_LIMIT).await
+            });
+        }
+    }
+
+    fn save(&self) {
+        let Some(path) = &self.store else { return };
+        let text = serde_json::to_vec(&self.called).unwrap_or_default();
+        if let Err(error) = private::create(path).and_then(|mut file| file.write_all(&text)) {
+            tracing::warn!(%error, "could not save which notifications were sent");
+        }
+    }
+}
+
+fn outcome(ended: Result<Result<(), String>, JoinError>) -> Result<(), String> {
+    ended
+        .unwrap_or_else(|error| Err(error.to_string()))
+        .map_err(|cause| format!("the notify command {cause}; the run continues"))
+}

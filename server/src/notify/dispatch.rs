@@ -1,0 +1,400 @@
+//! The loop that queues messages and sends them, one at a time for each target.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::TryRecvError;
+use tokio::time::MissedTickBehavior;
+use windlass_engine::{Clock as _, Record, RunId, SystemClock, Timestamp};
+use windlass_runner::Failure;
+
+use super::command_notifier::CommandNotifier;
+use super::ledger::{self, NotifyLedger};
+use super::message::{Attention, Notification, announcement, is_announced};
+use super::post::SendError;
+use super::target::{NotifyTarget, NotifyTargets};
+use crate::metrics::{SendOutcome, WorkerMetrics};
+use crate::tracker::{RunChange, TrackedRun, Tracker};
+
+/// How often runs and retries are looked at. Some conditions arise from time alone.
+const TICK: Duration = Duration::from_millis(500);
+
+/// How long a server that stops waits for messages in flight. The next start sends the rest.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// The `--notify` command's name in metrics; no target can have it.
+const COMMAND: &str = "notify.command";
+
+/// Sends notifications until `stop`. Failures are reported, and never end the server.
+pub(crate) async fn run(
+    tracker: Arc<Tracker>,
+    targets: NotifyTargets,
+    metrics: WorkerMetrics,
+    public_url: String,
+    stop: impl Future<Output = ()>,
+) {
+    if targets.targets.is_empty() && targets.command.is_none() {
+        return stop.await;
+    }
+    let dir = match tracker.runner().journal_dir() {
+        Ok(dir) => dir.to_owned(),
+        Err(failure) => {
+            (targets.on_problem)(&format!("can't send notifications: {}", failure.message));
+            return stop.await;
+        }
+    };
+    let mut dispatcher = NotifyDispatcher {
+        changes: tracker.subscribe(),
+        is_behind: true,
+        tracker,
+        metrics,
+        public_url,
+        targets: targets.targets.into_iter().map(Arc::new).collect(),
+        command: targets
+            .command
+            .map(|line| CommandNotifier::new(Some(line), Some(&dir))),
+        on_problem: targets.on_problem,
+        path: dir.join(ledger::FILE),
+        ledger: NotifyLedger::default(),
+        is_unsaved: true,
+        last_problem: None,
+        newcomers: BTreeSet::new(),
+        blocked_since: BTreeMap::new(),
+        busy: BTreeSet::new(),
+        in_flight: FuturesUnordered::new(),
+    };
+    dispatcher.load();
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut stop = pin!(stop);
+    loop {
+        tokio::select! {
+            () = &mut stop => break,
+            Some(attempt) = dispatcher.in_flight.next() => dispatcher.settle(attempt),
+            _ = ticks.tick() => {}
+        }
+        dispatcher.advance();
+    }
+    if tokio::time::timeout(GRACE, dispatcher.finish())
+        .await
+        .is_err()
+    {
+        tracing::debug!("stopped with notifications in flight");
+    }
+}
+
+struct NotifyDispatcher {
+    tracker: Arc<Tracker>,
+    metrics: WorkerMetrics,
+    public_url: String,
+    targets: Vec<Arc<NotifyTarget>>,
+    command: Option<CommandNotifier>,
+    on_problem: Box<dyn Fn(&str) + Send + Sync>,
+    changes: Receiver<RunChange>,
+    /// Whether the journal may have events that `changes` will not bring.
+    is_behind: bool,
+    path: PathBuf,
+    ledger: NotifyLedger,
+    is_unsaved: bool,
+    /// A journal or ledger that keeps failing is reported once.
+    last_problem: Option<String>,
+    /// Targets that the ledger did not know. They are spared what the journal already holds.
+    newcomers: BTreeSet<String>,
+    blocked_since: BTreeMap<RunId, Timestamp>,
+    /// Targets with a message in flight.
+    busy: BTreeSet<String>,
+    in_flight: FuturesUnordered<BoxFuture<'static, SendAttempt>>,
+}
+
+struct SendAttempt {
+    target: Arc<NotifyTarget>,
+    message: Notification,
+    result: Result<(), SendError>,
+}
+
+impl NotifyDispatcher {
+    fn load(&mut self) {
+        match NotifyLedger::load(&self.path) {
+            Ok(ledger) => self.ledger = ledger,
+            Err(error) => (self.on_problem)(&format!(
+                "can't read {}: {error}; notifications start over, and may be repeated",
+                self.path.display()
+            )),
+        }
+        let mut known = std::mem::take(&mut self.ledger.outboxes);
+        let names = self.targets.iter().map(|target| target.name.as_str());
+        for name in names.chain(self.command.as_ref().map(|_| COMMAND)) {
+            let outbox = known.remove(name);
+            if outbox.is_none() {
+                self.newcomers.insert(name.to_owned());
+            }
+            self.ledger
+                .outboxes
+                .insert(name.to_owned(), outbox.unwrap_or_default());
+        }
+    }
+
+    /// Queues what is new, saves, and only then sends.
+    fn advance(&mut self) {
+        let read = self.queue_events();
+        self.queue_conditions();
+        // Saving while behind would pass the journal's past off as news for the newcomers.
+        let problem = read
+            .and_then(|()| self.save())
+            .err()
+            .map(|failure| failure.message);
+        if let Some(problem) = problem.as_ref().filter(|_| problem != self.last_problem) {
+            (self.on_problem)(&format!("notifications may be late or repeated: {problem}"));
+        }
+        self.last_problem = problem;
+        self.send_due();
+        let outcomes = self.command.as_mut().map(CommandNotifier::outcomes);
+        self.count_commands(outcomes.unwrap_or_default());
+        for (name, outbox) in &self.ledger.outboxes {
+            self.metrics
+                .set_outbox(name, outbox.pending(), outbox.is_disabled());
+        }
+    }
+
+    async fn finish(&mut self) {
+        self.advance();
+        while let Some(attempt) = self.in_flight.next().await {
+            self.settle(attempt);
+            self.advance();
+        }
+        if let Some(command) = &mut self.command {
+            let outcomes = command.finish().await;
+            self.count_commands(outcomes);
+        }
+    }
+
+    fn queue_events(&mut self) -> Result<(), Failure> {
+        loop {
+            if self.is_behind {
+                self.catch_up()?;
+            }
+            match self.changes.try_recv() {
+                Ok(RunChange {
+                    record: Some(record),
+                    ..
+                }) => {
+                    // If this fails, the journal has the record for the next try.
+                    self.on_record(&record)
+                        .inspect_err(|_| self.is_behind = true)?;
+                }
+                Ok(RunChange { record: None, .. }) => {}
+                Err(TryRecvError::Lagged(_)) => self.is_behind = true,
+                Err(TryRecvError::Empty | TryRecvError::Closed) => return Ok(()),
+            }
+        }
+    }
+
+    fn catch_up(&mut self) -> Result<(), Failure> {
+        let mut last = 0;
+        for record in self.tracker.runner().view()?.records() {
+            let record = record?;
+            if self.is_news(&record) && self.is_ahead_of_tracker(&record)? {
+                // `changes` will bring it, and all after it.
+                break;
+            }
+            last = record.global;
+            self.on_record(&record)?;
+        }
+        // A journal that was restored from a backup is shorter than the ledger remembers.
+        self.ledger.through = last;
+        self.newcomers.clear();
+        self.is_behind = false;
+        Ok(())
+    }
+
+    fn is_news(&self, record: &Record) -> bool {
+        let has_listener = self.newcomers.len() < self.ledger.outboxes.len();
+        record.global > self.ledger.through && is_announced(&record.event) && has_listener
+    }
+
+    fn is_ahead_of_tracker(&self, record: &Record) -> Result<bool, Failure> {
+        Ok(self.tracker.run(record.run)?.state().next_seq <= record.seq)
+    }
+
+    fn on_record(&mut self, record: &Record) -> Result<(), Failure> {
+        if self.is_news(record) {
+            self.announce(record)?;
+        }
+        self.ledger.through = self.ledger.through.max(record.global);
+        Ok(())
+    }
+
+    fn announce(&mut self, record: &Record) -> Result<(), Failure> {
+        let run = self.tracker.run(record.run)?;
+        if let Some(command) = self
+            .command
+            .as_mut()
+            .filter(|_| !self.newcomers.contains(COMMAND))
+        {
+            command.poll(&run.watched, run.now());
+        }
+        let Some(need) = announcement(&run, record) else {
+            return Ok(());
+        };
+        let message = Notification::new(&self.tracker, &run, &need, &self.public_url);
+        for target in self.targets.clone() {
+            if target.wants(&run, need.notice.event) && !self.newcomers.contains(&target.name) {
+                self.queue(&target, &message, None);
+            }
+        }
+        Ok(())
+    }
+
+    fn queue_conditions(&mut self) {
+        let open = self.tracker.open();
+        let blocked = open.iter().filter(|run| run.obstacle.is_some()).map(|run| {
+            let id = run.state().run;
+            (
+                id,
+                self.blocked_since
+                    .get(&id)
+                    .copied()
+                    .unwrap_or_else(|| run.now()),
+            )
+        });
+        self.blocked_since = blocked.collect();
+        let mut by_run = BTreeMap::new();
+        for run in &open {
+            let id = run.state().run;
+            let attention = Attention::of(run, self.blocked_since.get(&id).copied());
+            self.queue_needs(run, &attention);
+            by_run.insert(id.to_string(), attention);
+        }
+        let holds = |key: &str| {
+            let attention = key.split_once('/').and_then(|(run, _)| by_run.get(run));
+            attention.is_some_and(|attention| attention.holds(key))
+        };
+        for (name, outbox) in &mut self.ledger.outboxes {
+            if let Some(withdrawn) = outbox.withdraw(holds) {
+                self.metrics
+                    .count_sent(name, SendOutcome::Withdrawn, withdrawn);
+                self.is_unsaved = true;
+            }
+        }
+    }
+
+    fn queue_needs(&mut self, run: &TrackedRun, attention: &Attention<'_>) {
+        if let Some(command) = &mut self.command {
+            command.poll(&run.watched, run.now());
+        }
+        for target in self.targets.clone() {
+            for need in &attention.needs {
+                let outbox = self.ledger.outboxes.get_mut(&target.name);
+                let outbox = outbox.filter(|outbox| !outbox.is_disabled());
+                let Some(outbox) = outbox.filter(|outbox| !outbox.knows(&need.key)) else {
+                    continue;
+                };
+                if target.wants(run, need.notice.event) {
+                    outbox.remember(&need.key);
+                    let message = Notification::new(&self.tracker, run, need, &self.public_url);
+                    self.queue(&target, &message, Some(need.key.clone()));
+                }
+            }
+        }
+    }
+
+    fn queue(&mut self, target: &NotifyTarget, message: &Notification, condition: Option<String>) {
+        let name = &target.name;
+        let outbox = self.ledger.outboxes.get_mut(name);
+        let Some(outbox) = outbox.filter(|outbox| !outbox.is_disabled()) else {
+            return self.metrics.count_sent(name, SendOutcome::Dropped, 1);
+        };
+        self.is_unsaved = true;
+        if let Some(oldest) = outbox.push(message.clone(), condition, SystemClock.now()) {
+            self.report(
+                name,
+                &oldest,
+                SendOutcome::Dropped,
+                "too many messages are waiting",
+            );
+        }
+    }
+
+    fn save(&mut self) -> Result<(), Failure> {
+        if self.is_unsaved {
+            let saved = self.ledger.save(&self.path);
+            saved.map_err(|error| Failure::io("writing", &self.path, &error))?;
+            self.is_unsaved = false;
+        }
+        Ok(())
+    }
+
+    fn send_due(&mut self) {
+        let now = SystemClock.now();
+        for target in &self.targets {
+            let due = self
+                .ledger
+                .outboxes
+                .get(&target.name)
+                .and_then(|outbox| outbox.due(now));
+            if let Some(message) = due
+                && self.busy.insert(target.name.clone())
+            {
+                let target = target.clone();
+                let message = message.clone();
+                self.in_flight.push(Box::pin(async move {
+                    let result = target.send(&message).await;
+                    SendAttempt {
+                        target,
+                        message,
+                        result,
+                    }
+                }));
+            }
+        }
+    }
+
+    fn settle(&mut self, attempt: SendAttempt) {
+        let SendAttempt {
+            target,
+            message,
+            result,
+        } = attempt;
+        self.busy.remove(&target.name);
+        let Some(outbox) = self.ledger.outboxes.get_mut(&target.name) else {
+            return;
+        };
+        let now = SystemClock.now();
+        self.is_unsaved = true;
+        match result {
+            Ok(()) => {
+                outbox.on_delivered(&message.id, now.plus(target.pace()));
+                self.metrics
+                    .count_sent(&target.name, SendOutcome::Delivered, 1);
+            }
+            Err(error) => {
+                let (outcome, cause) = outbox.on_error(&message.id, error, now);
+                self.report(&target.name, &message, outcome, &cause);
+            }
+        }
+    }
+
+    fn report(&self, target: &str, message: &Notification, outcome: SendOutcome, cause: &str) {
+        self.metrics.count_sent(target, outcome, 1);
+        let event = message.notice.event.as_str();
+        let run = message.notice.short_run();
+        (self.on_problem)(&format!(
+            "can't notify {target} ({event}, run {run}): {cause}"
+        ));
+    }
+
+    fn count_commands(&self, outcomes: Vec<Result<(), String>>) {
+        for outcome in outcomes {
+            let outcome = outcome.inspect_err(|line| (self.on_problem)(line));
+            let outcome = outcome.map_or(SendOutcome::Dropped, |()| SendOutcome::Delivered);
+            self.metrics.count_sent(COMMAND, outcome, 1);
+        }
+    }
+}

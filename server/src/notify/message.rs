@@ -1,0 +1,182 @@
+//! The messages that `serve` sends. Their ids are digests of facts in the journal, so a repeated
+//! message has the same id in every process.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::view::RunStatus;
+use windlass_engine::{Event, Record, Timestamp};
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::format;
+use windlass_runner::report::schedule::RunSchedule;
+
+use super::notice::{
+    Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs, safe_line,
+};
+use crate::tracker::{TrackedRun, Tracker};
+
+/// An obstacle this old is not a restart of the API server or the handover of a lease.
+const LASTING_OBSTACLE: Duration = Duration::from_secs(5 * 60);
+
+/// Enough time to decide between overrunning the window and pausing.
+const WINDOW_WARNING: Duration = Duration::from_secs(30 * 60);
+
+/// What a target receives; a public contract.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Notification {
+    pub(super) id: String,
+    /// Its `cluster` is the context's name, if one is known.
+    #[serde(flatten)]
+    pub(super) notice: Notice,
+    pub(super) cluster_id: String,
+    pub(super) status: RunStatus,
+    /// The first sentence of `windlass explain`.
+    pub(super) explanation: String,
+    pub(super) link: String,
+    /// When it was noticed.
+    pub(super) time: String,
+}
+
+impl Notification {
+    pub(super) fn new(tracker: &Tracker, run: &TrackedRun, need: &Need, public_url: &str) -> Self {
+        let digest = blake3::hash(need.key.as_bytes()).to_hex();
+        Self {
+            id: format!("msg_{}", &digest[..32]),
+            notice: Notice {
+                cluster: safe_line(&run.cluster),
+                ..need.notice.clone()
+            },
+            cluster_id: need.notice.cluster.clone(),
+            status: RunStatus::of(run.state()),
+            explanation: safe_line(&explain(&tracker.details(run), None).headline),
+            link: format!(
+                "{}/runs/{}",
+                public_url.trim_end_matches('/'),
+                need.notice.run
+            ),
+            time: format::rfc3339(run.now()),
+        }
+    }
+
+    pub(super) fn variables(&self) -> Vec<(&'static str, &str)> {
+        let mut variables = self.notice.variables();
+        variables.extend([
+            ("ID", self.id.as_str()),
+            ("STATUS", self.status.as_str()),
+            ("EXPLANATION", &self.explanation),
+            ("LINK", &self.link),
+        ]);
+        variables
+    }
+}
+
+/// What an open run needs now.
+pub(super) struct Attention<'a> {
+    run: &'a TrackedRun,
+    pub(super) needs: Vec<Need>,
+    /// Keys of conditions that can flap or be unknown after a restart, and must not be sent again.
+    lasting: Vec<String>,
+}
+
+impl<'a> Attention<'a> {
+    /// `blocked_since` is when the run's obstacle was first seen, on the run's clock.
+    pub(super) fn of(run: &'a TrackedRun, blocked_since: Option<Timestamp>) -> Self {
+        let mut attention = Self {
+            run,
+            needs: needs(&run.watched, run.now()),
+            lasting: Vec::new(),
+        };
+        for need in &mut attention.needs {
+            if need.notice.event == NotifyEvent::Parked {
+                // A run that parks again gets a new message.
+                let at = run.watched.view.parked_at.unwrap_or_default();
+                need.key = format!("{}/{}", need.key, at.as_micros());
+            }
+        }
+        attention.add_obstacle(blocked_since);
+        attention.add_window();
+        attention
+    }
+
+    /// Whether the condition behind a key is not over yet.
+    pub(super) fn holds(&self, key: &str) -> bool {
+        self.needs.iter().any(|need| need.key == key)
+            || self.lasting.iter().any(|lasting| lasting == key)
+            || is_of_open_step(&self.run.watched, key)
+    }
+
+    /// One outage lasts until a worker resumes the run, or the run gets a step further.
+    fn add_obstacle(&mut self, since: Option<Timestamp>) {
+        let view = &self.run.watched.view;
+        let run = view.state.run;
+        let key = format!("{run}/blocked/{}/{}", view.resumes.len(), view.steps.len());
+        let lasts = since.is_some_and(|since| self.run.now().since(since) >= LASTING_OBSTACLE);
+        match &self.run.obstacle {
+            Some(obstacle) if lasts && !view.state.is_suspended() => {
+                self.add(
+                    key,
+                    NotifyEvent::Blocked,
+                    &format!("can't continue: {obstacle}"),
+                );
+            }
+            Some(_) | None => self.lasting.push(key),
+        }
+    }
+
+    fn add_window(&mut self) {
+        let now = self.run.now();
+        let schedule = RunSchedule::of(&self.run.watched.view);
+        let Some(calendar) = schedule.calendar() else {
+            return;
+        };
+        let window = calendar.windows_from(now).next();
+        let Some(window) = window.filter(|window| window.begins <= now) else {
+            return;
+        };
+        let key = format!(
+            "{}/window/{}",
+            self.run.state().run,
+            window.ends.as_micros()
+        );
+        // A run that waits for a later window has stopped as planned.
+        if window.ends.since(now) > WINDOW_WARNING || schedule.awaited_step().is_some() {
+            return self.lasting.push(key);
+        }
+        let text = format!(
+            "the maintenance window ends at {} with work left and {} in place",
+            calendar.local_text(window.ends),
+            format::count(self.run.state().held.len(), "temporary change")
+        );
+        self.add(key, NotifyEvent::WindowEnding, &text);
+    }
+
+    fn add(&mut self, key: String, event: NotifyEvent, text: &str) {
+        let state = self.run.state();
+        let notice = Notice::new(event, state, text, explain_command(state));
+        self.needs.push(Need { key, notice });
+    }
+}
+
+/// Whether an event is announced even if it happened while the server was down.
+pub(super) const fn is_announced(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::RunAdopted { .. }
+            | Event::RunCompleted { .. }
+            | Event::RunFailed { .. }
+            | Event::RunCancelled { .. }
+    )
+}
+
+/// The notice for a record that [`is_announced`]. `run` has applied the record.
+pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Need> {
+    let Event::RunAdopted { from, host, by, .. } = &record.event else {
+        return needs(&run.watched, run.now()).pop();
+    };
+    let state = run.state();
+    let text = format!("{by} took the run over on {host}, from {from}");
+    Some(Need {
+        key: format!("{}/taken-over/{}", record.run, record.seq),
+        notice: Notice::new(NotifyEvent::TakenOver, state, &text, explain_command(state)),
+    })
+}

@@ -1,0 +1,197 @@
+//! What a run has to tell a person, derived from its state.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::shell::quote;
+use windlass_engine::secrets::scrub;
+use windlass_engine::view::RunStatus;
+use windlass_engine::{CommandId, OpenRun, RunEnd, Timestamp};
+use windlass_runner::report::printable::visible;
+use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::report::{format, logbook};
+
+/// Messages are read on a phone.
+const LONGEST_TEXT: usize = 300;
+
+/// What a notification is about.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NotifyEvent {
+    Gate,
+    Parked,
+    Stuck,
+    /// The worker can't drive the run: its cluster is unreachable, or taken.
+    Blocked,
+    WindowEnding,
+    Ended,
+    TakenOver,
+}
+
+impl NotifyEvent {
+    pub const ALL: [Self; 7] = [
+        Self::Gate,
+        Self::Parked,
+        Self::Stuck,
+        Self::Blocked,
+        Self::WindowEnding,
+        Self::Ended,
+        Self::TakenOver,
+    ];
+
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Gate => "gate",
+            Self::Parked => "parked",
+            Self::Stuck => "stuck",
+            Self::Blocked => "blocked",
+            Self::WindowEnding => "window-ending",
+            Self::Ended => "ended",
+            Self::TakenOver => "taken-over",
+        }
+    }
+}
+
+/// A notification, passed to a command as JSON and as environment variables.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Notice {
+    pub(super) event: NotifyEvent,
+    pub(super) run: String,
+    pub(super) workflow: String,
+    pub(super) cluster: String,
+    /// The gate that waits for approval.
+    pub(super) gate: String,
+    /// A one-line summary.
+    pub(super) text: String,
+    /// The suggested command.
+    pub(super) next: String,
+}
+
+impl Notice {
+    pub(super) fn new(event: NotifyEvent, state: &OpenRun, text: &str, next: String) -> Self {
+        Self {
+            event,
+            run: state.run.to_string(),
+            workflow: state.workflow.clone(),
+            cluster: state.cluster.clone().unwrap_or_default(),
+            gate: String::new(),
+            text: safe_line(text),
+            next,
+        }
+    }
+
+    pub(super) fn short_run(&self) -> &str {
+        let start = self.run.len().saturating_sub(8);
+        self.run.get(start..).unwrap_or(&self.run)
+    }
+
+    pub(super) fn variables(&self) -> Vec<(&'static str, &str)> {
+        vec![
+            ("EVENT", self.event.as_str()),
+            ("RUN", self.short_run()),
+            ("WORKFLOW", &self.workflow),
+            ("CLUSTER", &self.cluster),
+            ("GATE", &self.gate),
+            ("TEXT", &self.text),
+            ("NEXT", &self.next),
+        ]
+    }
+}
+
+/// A notice and its deduplication key, which starts with the run's id.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Need {
+    pub(super) key: String,
+    pub(super) notice: Notice,
+}
+
+/// One short line without secrets: notifications may reach people who can't read the journal.
+pub(super) fn safe_line(text: &str) -> String {
+    // Redact first: a secret that is cut in half is no longer recognised.
+    visible(&format::one_line(&scrub(text), LONGEST_TEXT))
+}
+
+pub(super) fn explain_command(state: &OpenRun) -> String {
+    format!("windlass explain {:#}", state.run)
+}
+
+/// Notices for anything that needs attention now, and for the run's end.
+pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
+    let state = &watched.view.state;
+    let run = state.run;
+    if let Some(end) = &state.ended {
+        return vec![ended(state, end)];
+    }
+    let mut needs = Vec::new();
+    if let Some(why) = &state.parked {
+        let text = format!("parked: {}", logbook::park_reason(why));
+        needs.push(Need {
+            key: format!("{run}/parked"),
+            notice: Notice::new(NotifyEvent::Parked, state, &text, explain_command(state)),
+        });
+    }
+    for gate in watched.view.open_gates() {
+        let opened = gate.opened_at.unwrap_or_default().as_micros();
+        let text = format!("gate {} needs approval: {}", gate.name, gate.text);
+        let next = format!(
+            "windlass approve {run:#} {} --reason '…'",
+            quote(&gate.name)
+        );
+        needs.push(Need {
+            key: format!("{run}/gate/{}/{opened}", gate.name),
+            notice: Notice {
+                gate: gate.name.clone(),
+                ..Notice::new(NotifyEvent::Gate, state, &text, next)
+            },
+        });
+    }
+    if let Some((step, why)) = watched.at(now).trouble() {
+        let subject = stuck_subject(&why);
+        needs.push(Need {
+            key: format!("{}{}", stuck_key(state, step.command), subject.trim()),
+            notice: Notice::new(NotifyEvent::Stuck, state, &why, explain_command(state)),
+        });
+    }
+    needs
+}
+
+/// Whether `key` reports a stuck step that is still open. A wait's reasons can flap, so such a step
+/// counts as notified until it ends.
+pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
+    let view = &watched.view;
+    view.current()
+        .any(|step| key.starts_with(&stuck_key(&view.state, step.command)))
+}
+
+fn ended(state: &OpenRun, end: &RunEnd) -> Need {
+    let took = format::duration(state.last_at.since(state.started_at));
+    let (why, next) = match end {
+        RunEnd::Completed(_) => (String::new(), String::new()),
+        RunEnd::Failed(error) | RunEnd::Cancelled(error) => (
+            format!(": {error}"),
+            format!("windlass history {:#}", state.run),
+        ),
+    };
+    let text = format!(
+        "{} {} after {took}{why}",
+        state.workflow,
+        RunStatus::of(state)
+    );
+    Need {
+        key: format!("{}/ended", state.run),
+        notice: Notice::new(NotifyEvent::Ended, state, &text, next),
+    }
+}
+
+fn stuck_key(state: &OpenRun, step: CommandId) -> String {
+    format!("{}/stuck/{}/", state.run, step.0)
+}
+
+/// The stable part of a reason. The text after the second colon varies over time.
+fn stuck_subject(why: &str) -> String {
+    why.split('(')
+        .next()
+        .unwrap_or(why)
+        .splitn(3, ':')
+        .take(2)
+        .collect::<Vec<_>>()
+        .join(":")
+}

@@ -1,0 +1,165 @@
+//! POSTs to a secret address, with the HTTP and TLS stack of probes. Redirects are not followed.
+
+use std::error::Error;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
+use http::uri::PathAndQuery;
+use http::{Request, StatusCode, Uri};
+use hyper_util::client::proxy::matcher::Matcher;
+use kube::client::Body;
+use kube::{Client, Config};
+use windlass_cluster::PlainHttp;
+use windlass_engine::secrets::REDACTED;
+
+const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
+
+/// The wait after a 429 that names none.
+const DEFAULT_THROTTLE: Duration = Duration::from_secs(30);
+
+/// Limits `Retry-After`, so that one wrong answer can't silence a target for the night.
+const LONGEST_THROTTLE: Duration = Duration::from_secs(60 * 60);
+const SHORTEST_THROTTLE: Duration = Duration::from_secs(1);
+
+/// Why a message was not delivered. No text in it contains the address.
+pub(super) enum SendError {
+    Failed(String),
+    /// The receiver wants no message for this long.
+    Throttled(StatusCode, Duration),
+    /// The receiver wants no more messages.
+    Gone,
+}
+
+/// A webhook's address. It is a credential, so it has neither `Debug` nor `Display`.
+pub struct WebhookAddress {
+    server: Uri,
+    path: PathAndQuery,
+    proxy: Option<Uri>,
+}
+
+impl WebhookAddress {
+    /// Checks an address and finds its proxy in the environment. The error quotes neither.
+    pub fn parse(text: &str, plain_http: &PlainHttp) -> Result<Self, String> {
+        let invalid = || "the url is not an https:// or http:// address".to_owned();
+        let url: Uri = text.parse().map_err(|_| invalid())?;
+        let (Some(scheme @ ("https" | "http")), Some(authority)) =
+            (url.scheme_str(), url.authority())
+        else {
+            return Err(invalid());
+        };
+        if authority.as_str().contains('@') {
+            return Err("the url has a user or password, which is not supported".to_owned());
+        }
+        plain_http.check(text).map_err(|_| {
+            "the url is not encrypted; use https://, or name its host with --allow-http".to_owned()
+        })?;
+        let query = url
+            .query()
+            .map(|query| format!("?{query}"))
+            .unwrap_or_default();
+        Ok(Self {
+            server: format!("{scheme}://{authority}")
+                .parse()
+                .map_err(|_| invalid())?,
+            path: format!("{}{query}", url.path())
+                .parse()
+                .map_err(|_| invalid())?,
+            proxy: proxy_for(&url)?,
+        })
+    }
+
+    pub(super) async fn post(
+        &self,
+        media: &str,
+        headers: Vec<(&str, String)>,
+        body: String,
+        limit: Duration,
+    ) -> Result<(), SendError> {
+        let mut request = Request::post(self.path.as_str())
+            .header(CONTENT_TYPE, media)
+            .header(USER_AGENT, AGENT);
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        let request = request.body(Body::from(body.into_bytes()));
+        let request = request.map_err(|error| self.failure(&error))?;
+        let silence = || SendError::Failed(format!("no answer within {} s", limit.as_secs()));
+        let answer = tokio::time::timeout(limit, self.exchange(request)).await;
+        answer.map_err(|_| silence())?
+    }
+
+    /// Never reads the answer's body, which may echo the address.
+    async fn exchange(&self, request: Request<Body>) -> Result<(), SendError> {
+        let mut config = Config::new(self.server.clone());
+        config.proxy_url.clone_from(&self.proxy);
+        config.default_retry = false;
+        // Reading the system's certificates blocks.
+        let client =
+            tokio::task::spawn_blocking(move || Client::try_from(config).map_err(Box::new))
+                .await
+                .map_err(|error| self.failure(&error))?
+                .map_err(|error| self.failure(&error))?;
+        let answer = client
+            .send(request)
+            .await
+            .map_err(|error| self.failure(&error))?;
+        let status = answer.status();
+        let wait = answer.headers().get(RETRY_AFTER);
+        let wait = wait.and_then(|value| retry_after(value.to_str().ok()?));
+        Err(match (status, wait) {
+            _ if status.is_success() => return Ok(()),
+            _ if status.is_redirection() => SendError::Failed(format!(
+                "it answered {status}, and redirects are not followed"
+            )),
+            (StatusCode::GONE, _) => SendError::Gone,
+            (_, Some(wait)) => SendError::Throttled(status, wait),
+            (StatusCode::TOO_MANY_REQUESTS, None) => SendError::Throttled(status, DEFAULT_THROTTLE),
+            (_, None) => SendError::Failed(format!("it answered {status}")),
+        })
+    }
+
+    fn failure(&self, error: &(dyn Error + 'static)) -> SendError {
+        let causes = std::iter::successors(Some(error), |&error| error.source());
+        let cause = causes.last().unwrap_or(error).to_string();
+        // A certificate error names the host.
+        SendError::Failed(match self.server.host() {
+            Some(host) => cause.replace(host, REDACTED),
+            None => cause,
+        })
+    }
+}
+
+/// Reads a number of seconds or an HTTP date.
+fn retry_after(text: &str) -> Option<Duration> {
+    let wait = if let Ok(seconds) = text.trim().parse() {
+        Duration::from_secs(seconds)
+    } else {
+        let until = DateTime::parse_from_rfc2822(text).ok()?;
+        (until.to_utc() - Utc::now()).to_std().unwrap_or_default()
+    };
+    Some(wait.clamp(SHORTEST_THROTTLE, LONGEST_THROTTLE))
+}
+
+/// The environment's proxy, chosen as for an API server: never for this machine.
+fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
+    let variable = |name: &str| {
+        let set = |name: String| std::env::var(name).ok().filter(|value| !value.is_empty());
+        set(name.to_uppercase()).or_else(|| set(name.to_owned()))
+    };
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let name = format!("{}_proxy", url.scheme_str().unwrap_or_default());
+    let Some(mut proxy) = variable(&name).filter(|_| !is_local) else {
+        return Ok(None);
+    };
+    if !proxy.contains("://") {
+        proxy.insert_str(0, "http://");
+    }
+    let address = proxy.replacen("socks5h://", "socks5://", 1).parse();
+    let address = address.map_err(|_| format!("{} is not an address", name.to_uppercase()))?;
+    let exempt = variable("no_proxy").unwrap_or_default();
+    let matcher = Matcher::builder().all(proxy).no(exempt).build();
+    Ok(matcher.intercept(url).map(|_| address))
+}

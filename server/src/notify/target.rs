@@ -1,0 +1,149 @@
+//! Where notifications go, and in which format.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::command;
+use super::message::Notification;
+use super::notice::NotifyEvent;
+use super::post::{SendError, WebhookAddress};
+use super::sign::WebhookKeys;
+use crate::tracker::TrackedRun;
+
+/// The default timeout of one attempt; sending a message takes seconds.
+pub const SEND_LIMIT: Duration = Duration::from_secs(15);
+
+/// Slack takes one message a second for each channel.
+const CHAT_PACE: Duration = Duration::from_secs(1);
+
+pub struct NotifyTargets {
+    pub targets: Vec<NotifyTarget>,
+    /// The `--notify` command.
+    pub command: Option<String>,
+    /// Gets one line for each failure.
+    pub on_problem: Box<dyn Fn(&str) + Send + Sync>,
+}
+
+pub struct NotifyTarget {
+    pub name: String,
+    pub destination: Destination,
+    pub events: Vec<NotifyEvent>,
+    /// Context names or cluster ids; empty for all.
+    pub clusters: Vec<String>,
+    pub timeout: Duration,
+}
+
+pub enum Destination {
+    /// CloudEvents in structured mode, with the headers of Standard Webhooks.
+    Webhook {
+        address: WebhookAddress,
+        keys: Option<WebhookKeys>,
+    },
+    Slack(WebhookAddress),
+    /// A command line for the shell.
+    Command(String),
+}
+
+impl NotifyTarget {
+    pub(super) fn wants(&self, run: &TrackedRun, event: NotifyEvent) -> bool {
+        let is_its =
+            |name: &String| *name == run.cluster || Some(name) == run.state().cluster.as_ref();
+        self.events.contains(&event)
+            && (self.clusters.is_empty() || self.clusters.iter().any(is_its))
+    }
+
+    /// The least time between two messages.
+    pub(super) fn pace(&self) -> Duration {
+        match self.destination {
+            Destination::Slack(_) => CHAT_PACE,
+            Destination::Webhook { .. } | Destination::Command(_) => Duration::ZERO,
+        }
+    }
+
+    pub(super) async fn send(&self, message: &Notification) -> Result<(), SendError> {
+        match &self.destination {
+            Destination::Webhook { address, keys } => {
+                let body = cloud_event(message).to_string();
+                let now = chrono::Utc::now().timestamp();
+                let mut headers = vec![
+                    ("webhook-id", message.id.clone()),
+                    ("webhook-timestamp", now.to_string()),
+                ];
+                if let Some(keys) = keys {
+                    headers.push(("webhook-signature", keys.sign(&message.id, now, &body)));
+                }
+                address
+                    .post("application/cloudevents+json", headers, body, self.timeout)
+                    .await
+            }
+            Destination::Slack(address) => {
+                let body = json!({ "text": chat_text(message) }).to_string();
+                address
+                    .post("application/json", Vec::new(), body, self.timeout)
+                    .await
+            }
+            Destination::Command(line) => {
+                let ended = command::run(line, message.variables(), message, self.timeout).await;
+                ended.map_err(|cause| SendError::Failed(format!("the command {cause}")))
+            }
+        }
+    }
+}
+
+/// An event's CloudEvents type, and its title in a chat.
+const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
+    match event {
+        NotifyEvent::Gate => ("windlass.gate.opened", "Approval needed"),
+        NotifyEvent::Parked => ("windlass.run.parked", "Run parked"),
+        NotifyEvent::Stuck => ("windlass.run.stuck", "Run stuck"),
+        NotifyEvent::Blocked => ("windlass.run.blocked", "Cluster unreachable or taken"),
+        NotifyEvent::WindowEnding => ("windlass.window.ending", "Window ends soon"),
+        NotifyEvent::Ended => ("windlass.run.ended", "Run ended"),
+        NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
+    }
+}
+
+fn cloud_event(message: &Notification) -> Value {
+    let (kind, _) = type_and_title(message.notice.event);
+    json!({
+        "specversion": "1.0",
+        "id": message.id,
+        "source": format!("/windlass/runs/{}", message.notice.run),
+        "type": kind,
+        "time": message.time,
+        "datacontenttype": "application/json",
+        "data": message,
+    })
+}
+
+/// Text from a run goes into code spans and blocks, where no chat makes links or mentions of it.
+fn chat_text(message: &Notification) -> String {
+    let code = |text: &str| chat_escaped(&text.replace('`', "'"));
+    let notice = &message.notice;
+    let (_, title) = type_and_title(notice.event);
+    let subject = format!(
+        "{} {} {}",
+        notice.cluster,
+        notice.workflow,
+        notice.short_run()
+    );
+    let lines = [&message.explanation, &notice.text, &notice.next];
+    let lines: Vec<_> = lines
+        .iter()
+        .filter(|line| !line.is_empty())
+        .map(|line| code(line))
+        .collect();
+    format!(
+        "*{title}*: `{}`\n```\n{}\n```\n{}",
+        code(subject.trim()),
+        lines.join("\n"),
+        chat_escaped(&message.link)
+    )
+}
+
+fn chat_escaped(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+}

@@ -1,0 +1,79 @@
+# Prometheus alert rules for `windlass serve`. See docs/monitoring.md.
+groups:
+  - name: windlass
+    rules:
+      - alert: WindlassNeedsAPerson
+        expr: time() - windlass_gate_opened_timestamp_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: gate {{ $labels.gate }} waits for approval"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
+      - alert: WindlassParked
+        expr: windlass_run_info{state="parked"}
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.workflow }} is parked"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
+      - alert: WindlassStepTooLong
+        expr: >-
+          time() - windlass_step_started_timestamp_seconds > 1.5 * windlass_step_expected_seconds
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $labels.activity }} takes far longer than planned"
+          description: "Run `windlass explain {{ $labels.run }}`."
+
+      # A run that waits for a later window has stopped as planned.
+      - alert: WindlassWindowEndsSoon
+        expr: >-
+          windlass_window_end_timestamp_seconds - time() < 1800
+          and on (run) windlass_held_changes > 0
+          unless on (run) windlass_run_info{state="waiting_for_window"}
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the window ends with temporary changes in place"
+          description: "Run `windlass status {{ $labels.run }}`."
+
+      - alert: WindlassDeadlineNear
+        expr: windlass_deadline_timestamp_seconds - time() < 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a deadline is less than two days away"
+          description: "Run `windlass status {{ $labels.run }}`."
+
+      # A cluster whose runs are all parked or paused has no series. The delay outlasts a takeover.
+      - alert: WindlassNobodyDrives
+        expr: max by (cluster) (windlass_cluster_claimed) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }} is unreachable or taken, so its runs can't continue"
+          description: "Run `windlass list`, then `windlass explain RUN`."
+
+      - alert: WindlassMirrorBehind
+        expr: windlass_mirror_behind_events > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the mirror lags behind the journal"
+          description: "Run `windlass status RUN` for the cause."
+
+      - alert: WindlassNotificationsFailing
+        expr: >-
+          max without (outcome) (increase(windlass_notifications_total{outcome="dropped"}[1h])) > 0
+          or windlass_notifications_pending > 0
+          or windlass_notification_target_disabled == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Notifications don't reach {{ $labels.target }}"
+          description: "The log of `windlass serve` has the cause."
+
+      - alert: WindlassGone
+        expr: absent(windlass_build_info)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "`windlass serve` is down or not scraped"
+          description: "Its runs stand still until it is started again."

@@ -55,7 +55,7 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         // The `config` command reports the error itself.
         Err(_) if matches!(cli.command, CliCommand::Config(_)) => Config::default(),
         // A calendar mistake must not block an approval in the middle of the night.
-        Err(failure) if !cli.command.plans() => {
+        Err(failure) if !cli.command.needs_config() => {
             ui.info(&format!("ignoring the config file: {}", failure.message));
             Config::default()
         }

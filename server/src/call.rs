@@ -4,6 +4,9 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Response, StatusCode};
 
+pub(crate) const JSON: &str = "application/json";
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+
 pub(crate) struct HttpCall {
     pub(crate) method: Method,
     /// The decoded segments of the path; empty for `/`.
@@ -12,6 +15,8 @@ pub(crate) struct HttpCall {
     pub(crate) body: Bytes,
     /// Who is logged in, as the history records it.
     pub(crate) user: String,
+    /// `false` for a read-only login.
+    pub(crate) may_steer: bool,
 }
 
 impl HttpCall {
@@ -33,6 +38,12 @@ impl Params {
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
         Some(value.trim()).filter(|value| !value.is_empty())
+    }
+}
+
+impl FromIterator<(String, String)> for Params {
+    fn from_iter<I: IntoIterator<Item = (String, String)>>(fields: I) -> Self {
+        Self(fields.into_iter().collect())
     }
 }
 

@@ -1,12 +1,20 @@
 //! What `windlass serve` adds to a worker: the page, the HTTP API, metrics and notifications.
 //!
-//! All four read one `Tracker`, which follows the worker's updates on the server's own thread. So no
-//! page, scrape or message can delay a step.
+//! All four read one `Tracker`, which follows the worker's updates on the server's own thread. So
+//! no page, scrape or message can delay a step.
 
+mod api;
 mod call;
+mod http;
 mod metrics;
 pub mod notify;
+mod redact;
+mod server;
+mod steer;
 mod tracker;
 
+pub use crate::http::{DEFAULT_ADDRESS, HttpOptions, ProxyOptions, TlsFiles};
 pub use metrics::WorkerMetrics;
 pub use notify::NotifyTargets;
+pub use server::{BoundServer, RunningServer, ServedWorker};
+pub use tracker::LogSink;

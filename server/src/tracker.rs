@@ -1,20 +1,26 @@
-//! The runs of the journal, kept current from the worker's updates.
+//! The runs of the journal, kept current from the worker's updates. Secrets are redacted here, once
+//! for all readers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::sync::broadcast;
-use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::broadcast::error::{RecvError, TryRecvError};
+use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::time::MissedTickBehavior;
+use windlass_engine::control::text_digest;
 use windlass_engine::journal::LockOwner;
+use windlass_engine::secrets::scrub_json;
 use windlass_engine::view::RunView;
 use windlass_engine::{
-    Clock, OpenRun, Progress, Record, Registry, RunId, Timestamp, Update, WorkerHandle,
+    Clock, Event, OpenRun, Progress, Record, Registry, RunId, Timestamp, Update, WorkerHandle,
 };
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
+
+use crate::redact::RunRedactor;
 
 /// How many log lines of all runs are kept for the first screen.
 const RECENT: usize = 10;
@@ -25,6 +31,15 @@ const BACKLOG: usize = 1024;
 /// How often the worker is asked which runs it can't drive.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+/// A worker that has been silent for this long is stuck, most likely on its disk.
+const LONGEST_SILENCE: Duration = Duration::from_secs(30);
+
+/// How many calls of [`Tracker::refresh`] may queue.
+const REFRESHES: usize = 64;
+
+/// Writes a line of the server's log.
+pub type LogSink = Box<dyn Fn(&str) + Send + Sync>;
+
 pub(crate) struct Tracker {
     runner: Runner,
     worker: WorkerHandle,
@@ -32,14 +47,32 @@ pub(crate) struct Tracker {
     registry: Registry,
     runs: Mutex<TrackedRuns>,
     changes: broadcast::Sender<RunChange>,
+    refreshes: mpsc::Sender<oneshot::Sender<()>>,
+    log: LogSink,
+}
+
+/// What [`Tracker::follow`] reads.
+pub(crate) struct TrackerInbox {
+    updates: broadcast::Receiver<Update>,
+    refreshes: mpsc::Receiver<oneshot::Sender<()>>,
 }
 
 #[derive(Default)]
 struct TrackedRuns {
-    open: BTreeMap<RunId, (Arc<TrackedRun>, Logbook)>,
+    open: BTreeMap<RunId, FollowedRun>,
     /// Their steps are read from the journal on demand.
     ended: BTreeMap<RunId, OpenRun>,
     recent: VecDeque<RecentLine>,
+    /// When the worker last answered; `None` while the journal is first read.
+    answered_at: Option<Instant>,
+}
+
+struct FollowedRun {
+    tracked: Arc<TrackedRun>,
+    logbook: Logbook,
+    redactor: RunRedactor,
+    /// Whether a secret was found that earlier events may contain too.
+    has_new_secret: bool,
 }
 
 /// A run with all its steps.
@@ -50,6 +83,10 @@ pub(crate) struct TrackedRun {
     pub(crate) cluster: String,
     /// Why the worker can't drive it although it could continue: the cluster is away, or taken.
     pub(crate) obstacle: Option<String>,
+    /// Whether the worker leaves it alone, as it does while the run is parked or paused.
+    is_set_aside: bool,
+    /// The digest of each gate's text as it was recorded, before redaction.
+    pub(crate) gate_digests: BTreeMap<String, String>,
     clock: Arc<dyn Clock>,
 }
 
@@ -81,15 +118,24 @@ impl TrackedRun {
     pub(crate) fn now(&self) -> Timestamp {
         self.clock.now()
     }
+
+    /// Seconds on that clock for each real one.
+    pub(crate) fn speed(&self) -> f64 {
+        self.clock.speed()
+    }
 }
 
 impl Tracker {
-    /// Reads the journal. Subscribe to the worker first, and pass that to [`follow`](Self::follow).
-    pub(crate) fn load(
+    /// Reads the journal. [`follow`](Self::follow) keeps it current.
+    pub(crate) async fn load(
         runner: Runner,
         worker: WorkerHandle,
         owner: LockOwner,
-    ) -> Result<Self, Failure> {
+        log: LogSink,
+    ) -> Result<(Self, TrackerInbox), Failure> {
+        // Subscribe first, so that no event falls between the journal and the updates.
+        let updates = worker.watch();
+        let (sender, refreshes) = mpsc::channel(REFRESHES);
         let tracker = Self {
             runner,
             worker,
@@ -97,39 +143,78 @@ impl Tracker {
             registry: offline_registry(),
             runs: Mutex::default(),
             changes: broadcast::Sender::new(BACKLOG),
+            refreshes: sender,
+            log,
         };
         tracker.catch_up()?;
-        Ok(tracker)
+        tracker.redact_again()?;
+        tracker.ask_for_progress().await;
+        tracker.on_obstacles(&tracker.worker.undriven().await.unwrap_or_default());
+        tracker.lock().answered_at = Some(Instant::now());
+        Ok((tracker, TrackerInbox { updates, refreshes }))
     }
 
     /// Applies updates until the worker has stopped.
-    pub(crate) async fn follow(
-        &self,
-        mut updates: broadcast::Receiver<Update>,
-    ) -> Result<(), Failure> {
+    pub(crate) async fn follow(&self, mut inbox: TrackerInbox) -> Result<(), Failure> {
         let mut ticks = tokio::time::interval(ASK_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            tokio::select! {
-                biased;
-                update = updates.recv() => match update {
-                    Ok(Update::Recorded(record)) => self.on_record(record),
-                    Ok(Update::Progress(progress)) => self.on_progress(&progress),
-                    Ok(Update::Status { run, text }) => {
-                        self.change(run, |tracked| tracked.watched.status = Some(text));
+            let waiting = tokio::select! {
+                update = inbox.updates.recv() => match update {
+                    Err(RecvError::Closed) => break,
+                    update => {
+                        self.on_update(update.ok()).await?;
+                        continue;
                     }
-                    Err(RecvError::Lagged(_)) => self.catch_up()?,
-                    Err(RecvError::Closed) => return Ok(()),
                 },
-                _ = ticks.tick() => if !self.ask_for_obstacles().await {
-                    // The last events of a worker that stops are not announced.
-                    return self.catch_up();
-                },
+                _ = ticks.tick() => None,
+                waiting = inbox.refreshes.recv() => waiting,
+            };
+            let Ok(undriven) = self.worker.undriven().await else {
+                break;
+            };
+            for _ in 0..inbox.updates.len() {
+                match inbox.updates.try_recv() {
+                    Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+                    update => self.on_update(update.ok()).await?,
+                }
+            }
+            self.on_obstacles(&undriven);
+            self.redact_again()?;
+            self.lock().answered_at = Some(Instant::now());
+            if let Some(waiting) = waiting {
+                // Its client may have hung up.
+                let _ = waiting.send(());
             }
         }
+        // The last events of a worker that stops are not announced.
+        self.catch_up()
+    }
+
+    /// Returns once everything that the worker has recorded so far is applied, or it has stopped.
+    pub(crate) async fn refresh(&self) {
+        let (waiting, done) = oneshot::channel();
+        if self.refreshes.send(waiting).await.is_ok() {
+            // Dropped unanswered if the worker stops.
+            let _ = done.await;
+        }
+    }
+
+    pub(crate) fn is_worker_responsive(&self) -> bool {
+        let answered_at = self.lock().answered_at;
+        !self.refreshes.is_closed() && answered_at.is_some_and(|at| at.elapsed() < LONGEST_SILENCE)
+    }
+
+    pub(crate) fn log(&self, line: &str) {
+        (self.log)(line);
     }
 
     pub(crate) fn runner(&self) -> &Runner {
         &self.runner
+    }
+
+    pub(crate) fn owner(&self) -> &LockOwner {
+        &self.owner
     }
 
     pub(crate) fn worker(&self) -> &WorkerHandle {
@@ -144,10 +229,10 @@ impl Tracker {
     /// The open runs, oldest first.
     pub(crate) fn open(&self) -> Vec<Arc<TrackedRun>> {
         let runs = self.lock();
-        runs.open.values().map(|(run, _)| run.clone()).collect()
+        runs.open.values().map(|run| run.tracked.clone()).collect()
     }
 
-    /// The ended runs, oldest first.
+    /// The ended runs, oldest first, without the temporary changes that a later run took over.
     pub(crate) fn ended(&self) -> Vec<OpenRun> {
         self.lock().ended.values().cloned().collect()
     }
@@ -159,31 +244,28 @@ impl Tracker {
 
     /// An open run from memory, or an ended one from the journal.
     pub(crate) fn run(&self, run: RunId) -> Result<Arc<TrackedRun>, Failure> {
-        if let Some((tracked, _)) = self.lock().open.get(&run) {
-            return Ok(tracked.clone());
+        if let Some(followed) = self.lock().open.get(&run) {
+            return Ok(followed.tracked.clone());
         }
-        let records = self.records(run)?;
-        let mut tracked = records
-            .first()
-            .and_then(|first| self.begin(first))
-            .ok_or_else(|| no_such_run(&format!("{run:#}")))?;
-        for record in &records {
-            tracked.watched.apply(record);
-        }
-        Ok(Arc::new(tracked))
+        Ok(Arc::new(self.fold(run, &self.records(run)?)?))
     }
 
     /// A run's history, from the journal.
     pub(crate) fn records(&self, run: RunId) -> Result<Vec<Record>, Failure> {
-        let records = self.runner.view()?.records_of(run);
-        Ok(records.collect::<Result<_, _>>()?)
+        let mut records: Vec<Record> = self
+            .runner
+            .view()?
+            .records_of(run)
+            .collect::<Result<_, _>>()?;
+        RunRedactor::default().history(&mut records);
+        Ok(records)
     }
 
     /// What `status` and `explain` are made from.
     pub(crate) fn details<'a>(&'a self, run: &'a TrackedRun) -> RunDetails<'a> {
         RunDetails {
             view: &run.watched.view,
-            worker: Some(&self.owner),
+            worker: (!run.is_set_aside).then_some(&self.owner),
             obstacle: run.obstacle.as_deref(),
             progress: &run.watched.progress,
             planned: &run.watched.planned,
@@ -193,11 +275,59 @@ impl Tracker {
         }
     }
 
+    /// `None` stands for updates that were lost.
+    async fn on_update(&self, update: Option<Update>) -> Result<(), Failure> {
+        match update {
+            Some(Update::Recorded(record)) => {
+                if !self.on_record(record) {
+                    self.catch_up()?;
+                }
+            }
+            Some(Update::Progress(progress)) => self.on_progress(progress),
+            Some(Update::Status { run, mut text }) => self.change(run, |tracked, redactor| {
+                redactor.text(&mut text);
+                tracked.watched.status = Some(text);
+            }),
+            None => {
+                self.catch_up()?;
+                self.ask_for_progress().await;
+            }
+        }
+        Ok(())
+    }
+
     fn catch_up(&self) -> Result<(), Failure> {
         for record in self.runner.view()?.records() {
             self.on_record(Arc::new(record?));
         }
         Ok(())
+    }
+
+    /// Folds each run with a new secret again, as far as it has been announced.
+    fn redact_again(&self) -> Result<(), Failure> {
+        let TrackedRuns { open, recent, .. } = &mut *self.lock();
+        for (run, followed) in open.iter_mut().filter(|(_, run)| run.has_new_secret) {
+            let mut records = self.records(*run)?;
+            records.retain(|record| record.seq < followed.tracked.state().next_seq);
+            let WatchedRun { view, planned, .. } = self.fold(*run, &records)?.watched;
+            let watched = &mut Arc::make_mut(&mut followed.tracked).watched;
+            watched.view = view;
+            watched.planned = planned;
+            for line in recent.iter_mut().filter(|line| line.run == *run) {
+                followed.redactor.text(&mut line.text);
+            }
+            followed.has_new_secret = false;
+        }
+        Ok(())
+    }
+
+    fn fold(&self, run: RunId, records: &[Record]) -> Result<TrackedRun, Failure> {
+        let first = records.first().and_then(|first| self.begin(first));
+        let mut tracked = first.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
+        for record in records {
+            tracked.watched.apply(record);
+        }
+        Ok(tracked)
     }
 
     fn begin(&self, first: &Record) -> Option<TrackedRun> {
@@ -207,72 +337,135 @@ impl Tracker {
             cluster: self.runner.cluster_label(cluster),
             clock: self.runner.clock_of(cluster),
             obstacle: None,
+            is_set_aside: false,
+            gate_digests: BTreeMap::new(),
             watched: WatchedRun::new(view),
         })
     }
 
-    /// Ignores a record that is known already.
-    fn on_record(&self, record: Arc<Record>) {
-        let run = record.run;
-        let mut runs = self.lock();
-        let TrackedRuns {
-            open,
-            ended,
-            recent,
-        } = &mut *runs;
-        let is_first = !open.contains_key(&run) && !ended.contains_key(&run);
-        if is_first && let Some(tracked) = self.begin(&record) {
-            open.insert(run, (Arc::new(tracked), Logbook::plain()));
+    /// Ignores a record that is known already. Returns `false` if earlier ones are missing.
+    fn on_record(&self, raw: Arc<Record>) -> bool {
+        let run = raw.run;
+        let runs = &mut *self.lock();
+        let expected = runs
+            .open
+            .get(&run)
+            .map_or(1, |run| run.tracked.state().next_seq);
+        if runs.ended.contains_key(&run) || raw.seq < expected {
+            return true;
         }
-        let Some((tracked, logbook)) = open.get_mut(&run) else {
-            return;
+        if raw.seq > expected {
+            return false;
+        }
+        let Some((mut followed, record)) = self.advance(runs.open.remove(&run), raw) else {
+            return true;
         };
-        if !is_first && !Arc::make_mut(tracked).watched.apply(&record) {
-            return;
-        }
-        if let Some((tone, text)) = logbook.describe(&record) {
-            let cluster = tracked.cluster.clone();
-            recent.push_back(RecentLine {
+        if let Some((tone, text)) = followed.logbook.describe(&record) {
+            let cluster = followed.tracked.cluster.clone();
+            if runs.answered_at.is_some() && is_notable(&record.event, tone) {
+                let headline = text.lines().next().unwrap_or_default();
+                self.log(&format!("{cluster}: run {run:#}: {headline}"));
+            }
+            let at = record.at;
+            runs.recent.push_back(RecentLine {
                 run,
                 cluster,
-                at: record.at,
+                at,
                 tone,
                 text,
             });
-            recent.drain(..recent.len().saturating_sub(RECENT));
+            runs.recent
+                .drain(..runs.recent.len().saturating_sub(RECENT));
         }
-        if tracked.state().ended.is_some() {
-            ended.insert(run, tracked.state().clone());
-            open.remove(&run);
-        }
-        self.announce(run, record.seq, Some(record));
-    }
-
-    fn on_progress(&self, progress: &Progress) {
-        self.change(progress.run, |tracked| {
-            tracked.watched.on_progress(progress)
-        });
-    }
-
-    /// Returns `false` if the worker has stopped.
-    async fn ask_for_obstacles(&self) -> bool {
-        let Ok(undriven) = self.worker.undriven().await else {
-            return false;
-        };
-        for tracked in self.open() {
-            let run = tracked.state().run;
-            let obstacle = undriven.get(&run).cloned().flatten();
-            if obstacle != tracked.obstacle {
-                self.change(run, |tracked| tracked.obstacle = obstacle);
+        if let Event::ChangeHeld { key, .. } = &record.event {
+            let cluster = &followed.tracked.state().cluster;
+            for earlier in runs
+                .ended
+                .values_mut()
+                .filter(|run| run.cluster == *cluster)
+            {
+                earlier.held.remove(key);
             }
         }
+        if followed.tracked.state().ended.is_some() {
+            runs.ended.insert(run, followed.tracked.state().clone());
+        } else {
+            runs.open.insert(run, followed);
+        }
+        self.announce(run, record.seq, Some(record));
         true
     }
 
-    fn change(&self, run: RunId, change: impl FnOnce(&mut TrackedRun)) {
-        if let Some((tracked, _)) = self.lock().open.get_mut(&run) {
-            change(Arc::make_mut(tracked));
-            self.announce(run, tracked.state().next_seq - 1, None);
+    /// Redacts a run's next record and applies it.
+    fn advance(
+        &self,
+        known: Option<FollowedRun>,
+        raw: Arc<Record>,
+    ) -> Option<(FollowedRun, Arc<Record>)> {
+        let Some(mut followed) = known else {
+            let mut redactor = RunRedactor::default();
+            let redacted = redactor.record(&raw);
+            let has_new_secret = redacted.is_some();
+            let record = redacted.map_or(raw, Arc::new);
+            let followed = FollowedRun {
+                tracked: Arc::new(self.begin(&record)?),
+                logbook: Logbook::plain(),
+                redactor,
+                has_new_secret,
+            };
+            return Some((followed, record));
+        };
+        let tracked = Arc::make_mut(&mut followed.tracked);
+        if let Event::GateOpened { gate, text, .. } = &raw.event {
+            tracked.gate_digests.insert(gate.clone(), text_digest(text));
+        }
+        let redacted = followed.redactor.record(&raw);
+        followed.has_new_secret |= redacted.is_some();
+        let record = redacted.map_or(raw, Arc::new);
+        tracked.watched.apply(&record);
+        Some((followed, record))
+    }
+
+    fn on_progress(&self, mut progress: Progress) {
+        self.change(progress.run, |tracked, redactor| {
+            redactor.text(&mut progress.text);
+            progress.details = progress.details.map(scrub_json);
+            tracked.watched.on_progress(&progress);
+        });
+    }
+
+    async fn ask_for_progress(&self) {
+        // The next tick notices a worker that has stopped.
+        for progress in self.worker.progress().await.unwrap_or_default() {
+            self.on_progress(progress);
+        }
+    }
+
+    fn on_obstacles(&self, undriven: &BTreeMap<RunId, Option<String>>) {
+        for (run, followed) in &mut self.lock().open {
+            let mut obstacle = undriven.get(run).cloned().flatten();
+            if let Some(text) = &mut obstacle {
+                followed.redactor.text(text);
+            }
+            let is_set_aside = undriven.get(run) == Some(&None);
+            let known = &followed.tracked;
+            if obstacle != known.obstacle || is_set_aside != known.is_set_aside {
+                let tracked = Arc::make_mut(&mut followed.tracked);
+                // The obstacle may have been that the cluster's context was unknown.
+                let cluster = tracked.watched.view.state.cluster.as_deref();
+                tracked.cluster = self.runner.cluster_label(cluster);
+                tracked.clock = self.runner.clock_of(cluster);
+                tracked.obstacle = obstacle;
+                tracked.is_set_aside = is_set_aside;
+                self.announce(*run, followed.tracked.state().next_seq - 1, None);
+            }
+        }
+    }
+
+    fn change(&self, run: RunId, change: impl FnOnce(&mut TrackedRun, &mut RunRedactor)) {
+        if let Some(followed) = self.lock().open.get_mut(&run) {
+            change(Arc::make_mut(&mut followed.tracked), &mut followed.redactor);
+            self.announce(run, followed.tracked.state().next_seq - 1, None);
         }
     }
 
@@ -282,7 +475,12 @@ impl Tracker {
     }
 
     fn lock(&self) -> MutexGuard<'_, TrackedRuns> {
-        // A run is replaced whole or not at all.
+        // Only `follow` writes, and its panic ends the server.
         self.runs.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// What people did, what needs them, and how runs end.
+fn is_notable(event: &Event, tone: Tone) -> bool {
+    tone == Tone::Person || event.ends_run() || matches!(event, Event::RunParked { .. })
 }

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Prepare", &["preflight", "plan", "rbac"]),
     (
         "Start and resume",
-        &["start", "resume", "adopt", "adopt-procedure"],
+        &["start", "resume", "serve", "adopt", "adopt-procedure"],
     ),
     (
         "Inspect",
@@ -57,6 +57,10 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "resume",
         "windlass resume\nwindlass resume 708192a3 --now --reason 'agreed with the shop'",
+    ),
+    (
+        "serve",
+        "windlass serve\nwindlass serve --listen 0.0.0.0:8642 --tls-cert tls.crt --tls-key tls.key",
     ),
     ("adopt", "windlass adopt --from /mnt/share/windlass"),
     ("list", "windlass list --open"),
@@ -196,7 +200,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
 ];
 
 /// The commands that drive runs, and so send notifications.
-const DRIVING: [&str; 4] = ["start", "resume", "adopt", "adopt-procedure"];
+const DRIVING: [&str; 5] = ["start", "resume", "serve", "adopt", "adopt-procedure"];
 
 /// The whole command line, with its pages.
 pub(crate) fn command() -> Command {

@@ -1,6 +1,5 @@
 //! `windlass explain`
 
-use serde_json::json;
 use windlass_runner::LATEST;
 use windlass_runner::report::explain::explain;
 
@@ -30,16 +29,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             app.ui.data(&page)?;
             app.ui.repeat_headline(&page, &answer.headline)?;
         }
-        Format::Json | Format::Yaml => {
-            let evidence: Vec<&str> = answer
-                .evidence
-                .iter()
-                .flat_map(|item| item.lines())
-                .collect();
-            app.ui.value(
-                &json!({"why": answer.headline, "evidence": evidence, "options": answer.options}),
-            )?;
-        }
+        Format::Json | Format::Yaml => app.ui.value(&answer.object())?,
     }
     found.done()
 }

@@ -27,6 +27,7 @@ mod repair;
 mod replay;
 mod resume;
 mod retry;
+mod serve;
 mod set_timeout;
 mod sim;
 mod skip;
@@ -55,6 +56,8 @@ pub(crate) enum CliCommand {
     Start(start::Args),
     /// Continue open runs where they stopped
     Resume(resume::Args),
+    /// Drive all runs until stopped, with a web page and an API
+    Serve(serve::Args),
     /// Continue the runs of a lost machine from their mirror
     Adopt(adopt::Args),
     /// Continue a network migration that was started by hand
@@ -119,13 +122,14 @@ pub(crate) enum CliCommand {
 }
 
 impl CliCommand {
-    /// Whether the command makes a plan, which depends on config file defaults.
-    pub(crate) const fn plans(&self) -> bool {
+    /// Whether the command depends on the config file, for a plan's defaults or for notifications.
+    pub(crate) const fn needs_config(&self) -> bool {
         matches!(
             self,
             Self::Preflight(_)
                 | Self::Plan(_)
                 | Self::Start(_)
+                | Self::Serve(_)
                 | Self::AdoptProcedure(_)
                 | Self::Rehearse(_)
         )
@@ -138,6 +142,7 @@ impl CliCommand {
             Self::Preflight(args) => preflight::run(app, &args).await,
             Self::Start(args) => start::run(app, &args).await,
             Self::Resume(args) => resume::run(app, &args).await,
+            Self::Serve(args) => serve::run(app, &args).await,
             Self::Adopt(args) => adopt::run(app, &args).await,
             Self::AdoptProcedure(args) => adopt_procedure::run(app, &args).await,
             Self::List(args) => list::run(app, &args).await,

@@ -9,7 +9,7 @@ mod printed;
 mod prompt;
 mod remote;
 mod screen;
-mod signals;
+pub(crate) mod signals;
 mod view;
 
 pub(crate) use feed::{Feed, RequestSink};

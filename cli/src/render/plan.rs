@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 use windlass_activities::parse::in_natural_order;
-use windlass_engine::{Effect, RunId, Timestamp};
+use windlass_engine::{Effect, RunId};
 use windlass_runner::local_time;
 use windlass_runner::report::calendar;
 use windlass_runner::report::format::{self, PushLine as _};
@@ -148,33 +148,11 @@ fn draw_blockers(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
     }
 }
 
-/// The plan and outline as JSON, with times in both microseconds and RFC 3339.
+/// The plan and outline as JSON.
 pub(crate) fn value(plan: &Plan, outline: &Outline) -> Result<Value, serde_json::Error> {
-    let mut value = serde_json::to_value(plan)?;
-    add_times(&mut value);
+    let mut value = windlass_runner::report::plan::object(plan)?;
     value["outline"] = json!(outline);
     Ok(value)
-}
-
-/// The fields of a plan that are times in microseconds.
-const TIMES: [&str; 5] = ["expected_at", "begin_at", "latest_start", "begins", "ends"];
-
-fn add_times(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            for name in TIMES {
-                if let Some(micros) = fields.get(name).and_then(Value::as_i64) {
-                    fields.insert(
-                        format!("{name}_utc"),
-                        format::rfc3339(Timestamp::from_micros(micros)).into(),
-                    );
-                }
-            }
-            fields.values_mut().for_each(add_times);
-        }
-        Value::Array(values) => values.iter_mut().for_each(add_times),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }
 
 /// The resolved facts, one label per kind.
@@ -384,6 +362,7 @@ fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
 #[cfg(test)]
 mod tests {
     use windlass_activities::windows::{Calendar, Window};
+    use windlass_engine::Timestamp;
     use windlass_workflows::plan::{Canary, PlanSection};
 
     use super::*;

@@ -93,6 +93,7 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
     let run = id(2).to_string();
     let (words, reads): (&[&str], bool) = match command {
         "list" | "check" | "verify" | "resume" => (&[], true),
+        "serve" => (&["--listen", "127.0.0.1:0"], true),
         "repair" => (&["--yes"], true),
         "status" | "history" | "explain" | "export" | "cancel" | "unpause" => (&[&run], true),
         "approve" | "reject" => (&[&run, "release-pool-worker"], true),

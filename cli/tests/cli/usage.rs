@@ -12,6 +12,7 @@ fn the_help_is_a_contract() {
         "preflight",
         "start",
         "resume",
+        "serve",
         "adopt",
         "adopt-procedure",
         "list",

@@ -1,5 +1,6 @@
 //! Explains why a run is not progressing: the cause, the evidence, then the options.
 
+use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
@@ -23,6 +24,12 @@ pub struct Explanation {
 }
 
 impl Explanation {
+    /// The JSON form; a public contract.
+    pub fn object(&self) -> Value {
+        let evidence: Vec<&str> = self.evidence.iter().flat_map(|item| item.lines()).collect();
+        json!({"why": self.headline, "evidence": evidence, "options": self.options})
+    }
+
     /// The answer as text; no line is wider than a terminal.
     pub fn text(&self, width: Option<usize>) -> String {
         let width = width.unwrap_or(usize::MAX);

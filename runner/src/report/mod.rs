@@ -11,6 +11,7 @@ pub mod list;
 pub mod logbook;
 pub mod options;
 pub mod parked;
+pub mod plan;
 pub mod printable;
 pub mod replica;
 pub mod result;

@@ -1,0 +1,155 @@
+//! `windlass serve`
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustix::fs::{FileType, fstat};
+use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions, find_worker};
+use windlass_server::{
+    BoundServer, DEFAULT_ADDRESS, HttpOptions, NotifyTargets, ProxyOptions, RunningServer,
+    ServedWorker, TlsFiles, WorkerMetrics,
+};
+
+use crate::app::App;
+use crate::args::replica::ReplicaArgs;
+use crate::exit::{Exit, Outcome};
+use crate::live::signals::{ProcessSignal, Signals};
+
+/// Drive the open runs of all clusters, and each new one, until stopped. Serves a web page, an HTTP
+/// API and metrics, and sends notifications.
+///
+/// Prints the address to open. `windlass start` hands its run over to this process. Ctrl-C or
+/// SIGTERM leaves every run resumable.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The IP address and port to listen on; beyond loopback only with TLS
+    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
+    listen: SocketAddr,
+    /// The address that people use, for links and as an allowed host name [default: from --listen]
+    #[arg(long, value_name = "URL")]
+    url: Option<String>,
+    /// Who may log in: one `NAME TOKEN` or `NAME TOKEN read-only` per line [default: serve.token in
+    /// the journal directory, created if missing]
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Print the address without the token, to keep it out of a log
+    #[arg(long)]
+    hide_token: bool,
+    /// The server's certificate chain, in PEM format
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// The certificate's private key, in PEM format
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Also listen here for a proxy that logs people in: a loopback address, or the path of a Unix
+    /// socket
+    #[arg(long, value_name = "ADDRESS", requires = "proxy_header")]
+    proxy_listen: Option<String>,
+    /// The header in which the proxy names the user; trusted only on --proxy-listen
+    #[arg(long, value_name = "NAME", requires = "proxy_listen")]
+    proxy_header: Option<String>,
+    #[command(flatten)]
+    replica: ReplicaArgs,
+}
+
+impl Args {
+    fn http_options(&self) -> HttpOptions {
+        let tls = self.tls_cert.clone().zip(self.tls_key.clone());
+        let proxy = self.proxy_listen.clone().zip(self.proxy_header.clone());
+        HttpOptions {
+            listen: self.listen,
+            url: self.url.clone(),
+            token_file: self.token_file.clone(),
+            tls: tls.map(|(certificate, key)| TlsFiles { certificate, key }),
+            proxy: proxy.map(|(listen, header)| ProxyOptions { listen, header }),
+        }
+    }
+}
+
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let targets = app.notify_targets()?;
+    let bound = BoundServer::bind(&args.http_options(), &app.journal()?)?;
+    let mut signals = Signals::new()?;
+    let metrics = WorkerMetrics::default();
+    let observer = metrics.clone();
+    let options = ServeOptions {
+        replica: args.replica.options(),
+        metrics: Some(Arc::new(move |metric| observer.observe(metric))),
+    };
+    let mut worker = app.runner.serve(options).await?;
+    let mut server = match start_server(app, args, bound, &worker, metrics, targets).await {
+        Ok(server) => server,
+        Err(failure) => {
+            worker.handle().stop();
+            worker.finish().await?;
+            return Err(failure);
+        }
+    };
+    let is_requested = tokio::select! {
+        () = stop_signal(&mut signals) => true,
+        () = worker.stopped() => false,
+        () = server.stopped() => false,
+    };
+    app.ui.info("stopping");
+    worker.handle().stop();
+    tokio::select! {
+        (driving, serving) = async { tokio::join!(worker.finish(), server.finish()) } => {
+            driving.and(serving)?;
+        }
+        () = stop_signal(&mut signals) => {
+            return Err(failed("stopped at once; leases may still be held until they expire"));
+        }
+    }
+    if !is_requested {
+        return Err(failed("the worker stopped by itself"));
+    }
+    app.ui
+        .info("stopped; `windlass serve` or `windlass resume` continues the open runs");
+    Ok(Exit::Done)
+}
+
+async fn start_server(
+    app: &App,
+    args: &Args,
+    bound: BoundServer,
+    worker: &ActiveWorker,
+    metrics: WorkerMetrics,
+    targets: NotifyTargets,
+) -> Result<RunningServer, Failure> {
+    let owner = find_worker(&app.journal()?).await;
+    let summary = bound.summary();
+    let link = bound.link(!args.hide_token && !is_stdout_a_socket());
+    let ui = app.ui.clone();
+    let server = bound.start(ServedWorker {
+        runner: app.runner.clone(),
+        handle: worker.handle().clone(),
+        owner: owner.ok_or_else(|| failed("the worker does not answer on its socket"))?,
+        metrics,
+        targets,
+        log: Box::new(move |line| ui.info(line)),
+    })?;
+    for line in &summary {
+        app.ui.info(line);
+    }
+    app.ui.exact(&format!("{link}\n"))?;
+    Ok(server)
+}
+
+/// That is how systemd connects a service to the system log.
+fn is_stdout_a_socket() -> bool {
+    fstat(std::io::stdout())
+        .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Socket)
+}
+
+async fn stop_signal(signals: &mut Signals) {
+    while signals.next().await != ProcessSignal::Stop {}
+}
+
+fn failed(message: &str) -> Failure {
+    Failure::new(
+        FailureClass::Failed,
+        message,
+        "start `windlass serve` again; no progress was lost",
+    )
+}

@@ -1,0 +1,35 @@
+//! A plan as JSON.
+
+use serde_json::Value;
+use windlass_engine::Timestamp;
+use windlass_workflows::Plan;
+
+use crate::report::format;
+
+/// Times are given in both microseconds and RFC 3339.
+pub fn object(plan: &Plan) -> Result<Value, serde_json::Error> {
+    let mut value = serde_json::to_value(plan)?;
+    add_times(&mut value);
+    Ok(value)
+}
+
+/// The fields of a plan that are times in microseconds.
+const TIMES: [&str; 5] = ["expected_at", "begin_at", "latest_start", "begins", "ends"];
+
+fn add_times(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            for name in TIMES {
+                if let Some(micros) = fields.get(name).and_then(Value::as_i64) {
+                    fields.insert(
+                        format!("{name}_utc"),
+                        format::rfc3339(Timestamp::from_micros(micros)).into(),
+                    );
+                }
+            }
+            fields.values_mut().for_each(add_times);
+        }
+        Value::Array(values) => values.iter_mut().for_each(add_times),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}

@@ -1,0 +1,232 @@
+//! One function for each route.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use http::header::ALLOW;
+use http::{HeaderValue, Method, StatusCode};
+use serde::Serialize;
+use serde_json::Value;
+use windlass_engine::RunId;
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::history::Flattener;
+use windlass_runner::report::list::Item;
+use windlass_runner::report::plan;
+use windlass_runner::{Failure, FailureClass, ReplicaStatus, no_such_run, plan_in};
+
+use super::error::ApiError;
+use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
+use crate::steer::{self, Steering};
+use crate::tracker::Tracker;
+
+type ApiResult = Result<HttpReply, ApiError>;
+
+/// The header of a status that carries its [`steer::state_digest`].
+const STATE_DIGEST: &str = "windlass-state-digest";
+
+const ACTIONS: [(&str, &[&str]); 8] = [
+    ("approve", &["gate", "digest", "reason"]),
+    ("reject", &["gate", "digest", "reason"]),
+    ("pause", &["digest", "reason"]),
+    ("unpause", &["digest", "reason"]),
+    ("resume", &["digest", "reason"]),
+    ("retry", &["step", "digest", "reason"]),
+    ("cancel", &["digest", "reason"]),
+    ("note", &["text"]),
+];
+
+const SEE_DOCS: &str = "docs/api.md lists the routes and their fields";
+
+pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
+    let answer = route(tracker, call).await;
+    answer.unwrap_or_else(|error| error.json())
+}
+
+async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
+    let segments = call.segments();
+    let ["api", "v1", "runs", rest @ ..] = segments.as_slice() else {
+        return Err(no_route(call));
+    };
+    let resolve = |run: &str| tracker.runner().view()?.resolve(run);
+    if let [run, action] = rest
+        && let Some((_, fields)) = ACTIONS.iter().find(|(name, _)| name == action)
+    {
+        if call.method != Method::POST {
+            return Ok(only("POST"));
+        }
+        return act(tracker, call, resolve(run)?, action, fields).await;
+    }
+    match rest {
+        [] | [_] | [_, "history" | "explain" | "plan"] if call.method != Method::GET => {
+            Ok(only("GET"))
+        }
+        [] => list(tracker, &call.query),
+        [run] => status(tracker, resolve(run)?),
+        [run, "history"] => history(tracker, resolve(run)?, &call.query),
+        [run, "explain"] => explanation(tracker, resolve(run)?),
+        [run, "plan"] => recorded_plan(tracker, resolve(run)?),
+        _ => Err(no_route(call)),
+    }
+}
+
+fn list(tracker: &Tracker, query: &Params) -> ApiResult {
+    let only_open = parameter(query, "open", "true or false")?.unwrap_or(false);
+    let open = tracker.open();
+    let ended = if only_open {
+        Vec::new()
+    } else {
+        tracker.ended()
+    };
+    let mut runs: Vec<_> = open.iter().map(|run| run.state()).chain(&ended).collect();
+    runs.sort_by_key(|run| (run.started_at, run.run));
+    let items = runs.iter().map(|run| Item::of(run, Some(tracker.owner())));
+    json(&items.collect::<Vec<_>>())
+}
+
+fn status(tracker: &Tracker, run: RunId) -> ApiResult {
+    let run = tracker.run(run)?;
+    let replica = ReplicaStatus::read(&tracker.runner().view()?, run.state().cluster.as_deref())?;
+    let mut details = tracker.details(&run);
+    details.replica = replica.as_ref();
+    let mut reply = json(&details.object())?;
+    let digest = HeaderValue::try_from(steer::state_digest(&run)).expect("a digest is hex");
+    reply.headers_mut().insert(STATE_DIGEST, digest);
+    Ok(reply)
+}
+
+fn explanation(tracker: &Tracker, run: RunId) -> ApiResult {
+    let run = tracker.run(run)?;
+    let replica = ReplicaStatus::read(&tracker.runner().view()?, run.state().cluster.as_deref())?;
+    let mut details = tracker.details(&run);
+    details.replica = replica.as_ref();
+    json(&explain(&details, None).object())
+}
+
+fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
+    let after: u64 = parameter(query, "after", "the `seq` of an event")?.unwrap_or(0);
+    let records = tracker.records(run)?;
+    if records.is_empty() {
+        return Err(no_such_run(&format!("{run:#}")).into());
+    }
+    let mut flattener = Flattener::default();
+    let mut lines = String::new();
+    for record in &records {
+        // Skipped records are still needed to label later ones.
+        let object = flattener.object(record);
+        if record.seq > after {
+            lines.extend([&object.to_string(), "\n"]);
+        }
+    }
+    Ok(reply(StatusCode::OK, "application/x-ndjson", lines))
+}
+
+fn recorded_plan(tracker: &Tracker, run: RunId) -> ApiResult {
+    let records = tracker.records(run)?;
+    match records
+        .iter()
+        .rev()
+        .find_map(|record| plan_in(&record.event))
+    {
+        Some(found) => json(&plan::object(&found).map_err(|error| unwritable(&error))?),
+        None if records.is_empty() => Err(no_such_run(&format!("{run:#}")).into()),
+        None => Err(Failure::not_found(
+            format!("run {run:#} has no recorded plan"),
+            "its history shows what it did",
+        )
+        .into()),
+    }
+}
+
+async fn act(
+    tracker: &Tracker,
+    call: &HttpCall,
+    run: RunId,
+    action: &str,
+    known: &[&str],
+) -> ApiResult {
+    let fields = fields(&call.body, known)?;
+    let steering = Steering::from_form(action, &fields)?;
+    let reason = fields.get("reason");
+    steering.check_reason(reason)?;
+    match steer::send(
+        tracker,
+        run,
+        &call.user,
+        reason,
+        fields.get("digest"),
+        steering,
+    )
+    .await
+    {
+        Ok(()) => status(tracker, run),
+        // The request is well-formed, so the run's state is what refuses it.
+        Err(failure) if failure.kind == FailureClass::Usage => Err(ApiError::new(
+            StatusCode::CONFLICT,
+            &failure.message,
+            &failure.next,
+        )),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+/// Refuses unknown fields: a misspelt `digest` must not pass as none.
+fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
+    let next = format!("send a JSON object with the fields {}", known.join(", "));
+    let body = if body.is_empty() { b"{}" } else { body };
+    let object: BTreeMap<String, Value> = serde_json::from_slice(body).map_err(|error| {
+        Failure::usage(format!("the body is not a JSON object: {error}"), &next)
+    })?;
+    let field = |(name, value): (String, Value)| match value {
+        _ if !known.contains(&name.as_str()) => {
+            Err(Failure::usage(format!("there is no field {name}"), &next))
+        }
+        Value::Number(number) if name == "step" => Ok((name, number.to_string())),
+        // An unset shell variable must not switch the comparison off.
+        Value::String(text) if name != "digest" || !text.trim().is_empty() => Ok((name, text)),
+        Value::String(_) => Err(Failure::usage("the field digest is empty", &next)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
+            Err(Failure::usage(
+                format!("the field {name} is not a string"),
+                &next,
+            ))
+        }
+    };
+    object.into_iter().map(field).collect()
+}
+
+fn parameter<T: FromStr>(query: &Params, name: &str, form: &str) -> Result<Option<T>, Failure> {
+    let parse = |text: &str| {
+        let invalid =
+            |_| Failure::usage(format!("{name} can't be {text:?}"), format!("give {form}"));
+        text.parse().map_err(invalid)
+    };
+    query.get(name).map(parse).transpose()
+}
+
+fn json(value: &impl Serialize) -> ApiResult {
+    let text = serde_json::to_string(value).map_err(|error| unwritable(&error))?;
+    Ok(reply(StatusCode::OK, JSON, text + "\n"))
+}
+
+fn unwritable(error: &serde_json::Error) -> Failure {
+    let message = format!("the answer can't be written as JSON: {error}");
+    Failure::new(
+        FailureClass::Failed,
+        message,
+        "this is a bug in windlass, please report it",
+    )
+}
+
+fn only(method: &'static str) -> HttpReply {
+    let message = format!("this route takes only {method}");
+    let mut reply = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
+    reply
+        .headers_mut()
+        .insert(ALLOW, HeaderValue::from_static(method));
+    reply
+}
+
+fn no_route(call: &HttpCall) -> ApiError {
+    let message = format!("there is no route /{}", call.path.join("/"));
+    Failure::not_found(message, SEE_DOCS).into()
+}

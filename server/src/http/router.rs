@@ -1,0 +1,354 @@
+//! Takes a request through the guards, in order: host, origin, login, size. Then routes it.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, LOCATION, REFERER, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Either, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+
+use super::events::{self, EventBody};
+use super::listener::BoundListener;
+use super::login::{SessionCookie, Visitor};
+use super::origin::{Initiator, single};
+use super::site::Site;
+use crate::api::{self, ApiError};
+use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
+use crate::metrics;
+
+/// The longest reason or note that a journal takes, fully percent-encoded, and the other fields.
+const LARGEST_BODY: usize = 64 * 1024;
+
+const BODY_LIMIT: Duration = Duration::from_secs(10);
+
+/// Added to every response that does not have them.
+const HEADERS: [(&str, &str); 7] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+         connect-src 'self'; worker-src 'self'; form-action 'self'; base-uri 'none'; \
+         frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("x-frame-options", "DENY"),
+    // With `no-referrer`, browsers would send our own forms with `Origin: null`.
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+type ResponseBody = Either<Full<Bytes>, EventBody>;
+
+pub(super) async fn respond(
+    site: &Site,
+    listener: &BoundListener,
+    local: Option<IpAddr>,
+    request: Request<Incoming>,
+) -> Response<ResponseBody> {
+    let (head, body) = request.into_parts();
+    let answer = match Visit::new(site, listener, local, &head) {
+        Ok(visit) => visit.answer(body).await,
+        Err(error) => Err(error),
+    };
+    let mut response = answer.unwrap_or_else(|error| {
+        whole(if head.uri.path().starts_with("/api/") {
+            error.json()
+        } else {
+            error.text()
+        })
+    });
+    let is_unauthorized = response.status() == StatusCode::UNAUTHORIZED;
+    let headers = response.headers_mut();
+    if is_unauthorized {
+        headers.insert(
+            WWW_AUTHENTICATE,
+            HeaderValue::from_static("Bearer realm=\"windlass\""),
+        );
+    }
+    for (name, value) in HEADERS {
+        headers
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// A request for one of our hosts.
+struct Visit<'a> {
+    site: &'a Site,
+    listener: &'a BoundListener,
+    head: &'a Parts,
+    /// Without a body or a user until the guards have passed.
+    call: HttpCall,
+    initiator: Initiator,
+    cookie: SessionCookie,
+}
+
+impl<'a> Visit<'a> {
+    fn new(
+        site: &'a Site,
+        listener: &'a BoundListener,
+        local: Option<IpAddr>,
+        head: &'a Parts,
+    ) -> Result<Self, ApiError> {
+        let host = site.url.allowed_host(head, local).ok_or_else(|| {
+            forbidden(
+                "this server does not answer to that host name",
+                "use the address that `windlass serve` printed, or start it with --url",
+            )
+        })?;
+        let method = match head.method {
+            // hyper leaves out the body for HEAD.
+            Method::GET | Method::HEAD => Method::GET,
+            Method::POST => Method::POST,
+            _ => return Err(wrong_method("GET or POST")),
+        };
+        let segments = head
+            .uri
+            .path()
+            .split('/')
+            .filter(|segment| !segment.is_empty());
+        let call = HttpCall {
+            method,
+            path: segments.map(decode).collect(),
+            query: Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
+            body: Bytes::new(),
+            user: String::new(),
+            may_steer: false,
+        };
+        let is_secure = listener.tls.is_some() || site.url.is_https_for(&host);
+        Ok(Self {
+            site,
+            listener,
+            head,
+            call,
+            initiator: site.url.initiator(&head.headers, &host),
+            cookie: SessionCookie::new(&host, is_secure),
+        })
+    }
+
+    async fn answer(mut self, mut body: Incoming) -> Result<Response<ResponseBody>, ApiError> {
+        let is_post = self.call.method == Method::POST;
+        if is_post && self.initiator == Initiator::Foreign {
+            return Err(forbidden("this request comes from another site", OWN_PAGE));
+        }
+        if let Some(reply) = self.without_login(&mut body).await? {
+            return Ok(whole(reply));
+        }
+        let Some(visitor) = self.visitor() else {
+            return self.ask_for_login().map(whole);
+        };
+        if is_post {
+            self.check_change(&visitor)?;
+            self.call.body = read_body(&mut body).await?;
+        }
+        self.call.user = visitor.name;
+        self.call.may_steer = visitor.may_steer;
+        let tracker = &self.site.tracker;
+        Ok(match self.call.segments().as_slice() {
+            ["api", ..] => whole(api::respond(tracker, &self.call).await),
+            ["events" | "metrics" | "healthz" | "readyz"] if is_post => {
+                return Err(wrong_method("GET"));
+            }
+            ["events"] => events::respond(self.site)?.map(Either::Right),
+            ["metrics"] => {
+                let text = metrics::render(tracker, &self.site.metrics);
+                whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
+            }
+            ["login"] => whole(redirect(self.call.query.get("next"), None)),
+            _ => whole(reply(StatusCode::NOT_FOUND, TEXT, "not found\n")),
+        })
+    }
+
+    /// Answers the routes that are open to everyone.
+    async fn without_login(&self, body: &mut Incoming) -> Result<Option<HttpReply>, ApiError> {
+        let takes_tokens = self.listener.user_header.is_none();
+        let query = &self.call.query;
+        let answer = match (&self.call.method, self.call.segments().as_slice()) {
+            (&Method::GET, ["readyz"]) if !self.site.tracker.is_worker_responsive() => {
+                reply(StatusCode::SERVICE_UNAVAILABLE, TEXT, "not ready\n")
+            }
+            (&Method::GET, ["healthz" | "readyz"]) => reply(StatusCode::OK, TEXT, "ok\n"),
+            (&Method::GET, _) if takes_tokens && query.get("token").is_some() => {
+                self.log_in(query, Some(&without_token(&self.head.uri)))
+            }
+            (&Method::POST, ["login"]) if takes_tokens => {
+                let form = Params::parse(&read_body(body).await?);
+                self.log_in(&form, self.page_of_form().as_deref())
+            }
+            (&Method::POST, ["logout"]) => redirect(None, Some(self.cookie.log_out())),
+            _ => return Ok(None),
+        };
+        Ok(Some(answer))
+    }
+
+    fn visitor(&self) -> Option<Visitor> {
+        let headers = &self.head.headers;
+        let tokens = &self.site.tokens;
+        match &self.listener.user_header {
+            Some(header) => Visitor::of_proxy(headers, header),
+            None => {
+                Visitor::of_bearer(headers, tokens).or_else(|| self.cookie.visitor(headers, tokens))
+            }
+        }
+    }
+
+    fn check_change(&self, visitor: &Visitor) -> Result<(), ApiError> {
+        // A script behind the proxy has no token, but no foreign page can send JSON unasked.
+        let media = single(&self.head.headers, CONTENT_TYPE.as_str());
+        let is_script = self.listener.user_header.is_some()
+            && media.is_some_and(|media| media.split(';').next() == Some(JSON));
+        if visitor.is_ambient && self.initiator == Initiator::Unknown && !is_script {
+            return Err(forbidden(
+                "this request does not say which site it comes from",
+                OWN_PAGE,
+            ));
+        }
+        if !visitor.may_steer {
+            return Err(forbidden(
+                "this login is read-only",
+                "use a token that may change runs",
+            ));
+        }
+        Ok(())
+    }
+
+    fn log_in(&self, fields: &Params, next: Option<&str>) -> HttpReply {
+        let field = |name| fields.get(name).unwrap_or_default();
+        match self
+            .cookie
+            .log_in(&self.site.tokens, field("token"), field("name"))
+        {
+            Ok(cookie) => redirect(next, Some(cookie)),
+            Err(problem) => login_form(Some(&problem)),
+        }
+    }
+
+    fn ask_for_login(&self) -> Result<HttpReply, ApiError> {
+        let unauthorized =
+            |message, next| Err(ApiError::new(StatusCode::UNAUTHORIZED, message, next));
+        if self.listener.user_header.is_some() {
+            return unauthorized(
+                "the proxy did not name exactly one user",
+                "make it set the header that --proxy-header names",
+            );
+        }
+        match self.call.segments().as_slice() {
+            ["api", ..] | ["events" | "metrics"] => unauthorized(
+                "the token is missing or not valid",
+                "send it in the Authorization header, with the scheme Bearer",
+            ),
+            ["login"] => Ok(login_form(None)),
+            _ => {
+                let mut form = login_form(None);
+                // A link on another site arrives without the cookie. A second request has it.
+                if self.initiator == Initiator::Foreign {
+                    let target = self
+                        .head
+                        .uri
+                        .path_and_query()
+                        .map_or("/", |path| path.as_str());
+                    let next: String = form_urlencoded::byte_serialize(target.as_bytes()).collect();
+                    let refresh = HeaderValue::try_from(format!("0; url=/login?next={next}"));
+                    form.headers_mut()
+                        .insert(REFRESH, refresh.expect("it is percent-encoded"));
+                }
+                Ok(form)
+            }
+        }
+    }
+
+    /// The page that the user wanted when the login form appeared instead.
+    fn page_of_form(&self) -> Option<String> {
+        let page: Uri = single(&self.head.headers, REFERER.as_str())?.parse().ok()?;
+        if page.path() == "/login" {
+            let query = Params::parse(page.query()?.as_bytes());
+            return query.get("next").map(str::to_owned);
+        }
+        Some(without_token(&page))
+    }
+}
+
+const OWN_PAGE: &str = "use this server's own page, or send a token in the Authorization header";
+
+fn forbidden(message: &str, next: &str) -> ApiError {
+    ApiError::new(StatusCode::FORBIDDEN, message, next)
+}
+
+fn wrong_method(allowed: &str) -> ApiError {
+    let next = format!("use {allowed}");
+    ApiError::new(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "this method is not allowed",
+        &next,
+    )
+}
+
+fn whole(reply: HttpReply) -> Response<ResponseBody> {
+    reply.map(|body| Either::Left(Full::new(body)))
+}
+
+fn login_form(problem: Option<&str>) -> HttpReply {
+    let text = problem.unwrap_or("open the address that `windlass serve` printed");
+    reply(StatusCode::UNAUTHORIZED, TEXT, text.to_owned())
+}
+
+/// Leads to the first page instead of any target that could be another site.
+fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
+    let is_local = |target: &&str| {
+        target.starts_with('/')
+            && !target.starts_with("//")
+            && target
+                .bytes()
+                .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+    };
+    let target = HeaderValue::try_from(target.filter(is_local).unwrap_or("/"));
+    let mut reply = reply(StatusCode::SEE_OTHER, TEXT, "");
+    let headers = reply.headers_mut();
+    headers.insert(LOCATION, target.expect("it is visible ASCII"));
+    headers.extend(cookie.map(|cookie| (SET_COOKIE, cookie)));
+    reply
+}
+
+fn without_token(uri: &Uri) -> String {
+    let fields = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    let kept = fields.filter(|(name, _)| name != "token" && name != "name");
+    let query = form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(kept)
+        .finish();
+    let separator = if query.is_empty() { "" } else { "?" };
+    format!("{}{separator}{query}", uri.path())
+}
+
+/// Percent-decodes a path segment, in which the separators of a form are ordinary characters.
+fn decode(segment: &str) -> String {
+    let field = format!("={}", segment.replace('+', "%2B").replace('&', "%26"));
+    form_urlencoded::parse(field.as_bytes())
+        .map(|(_, value)| value)
+        .collect()
+}
+
+async fn read_body(body: &mut Incoming) -> Result<Bytes, ApiError> {
+    let collected = tokio::time::timeout(BODY_LIMIT, Limited::new(body, LARGEST_BODY).collect());
+    let (status, fault) = match collected.await {
+        Ok(Ok(body)) => return Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("has more than {LARGEST_BODY} bytes"),
+        ),
+        Ok(Err(error)) => (StatusCode::BAD_REQUEST, format!("can't be read: {error}")),
+        Err(_) => (
+            StatusCode::REQUEST_TIMEOUT,
+            format!("took more than {BODY_LIMIT:?}"),
+        ),
+    };
+    Err(ApiError::new(
+        status,
+        &format!("the request's body {fault}"),
+        "send a shorter one",
+    ))
+}

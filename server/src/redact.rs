@@ -1,0 +1,50 @@
+//! Hides in a run's records what `windlass export` would hide.
+
+use serde_json::Value;
+use windlass_engine::archive::Redactor;
+use windlass_engine::{Event, Record};
+
+/// Remembers the secrets of one run, to find them in its other events.
+#[derive(Default)]
+pub(crate) struct RunRedactor(Redactor);
+
+impl RunRedactor {
+    /// `None` if the record has no secret.
+    pub(crate) fn record(&mut self, record: &Record) -> Option<Record> {
+        let mut value = serde_json::to_value(&record.event).expect("an event is JSON");
+        if !self.0.redact(&mut value) {
+            return None;
+        }
+        // A secret that equals a keyword of the event is hidden only where it looks like one.
+        let event = as_event(&value).or_else(|| {
+            let mut value = serde_json::to_value(&record.event).ok()?;
+            Redactor::default().redact(&mut value);
+            as_event(&value)
+        })?;
+        Some(Record { event, ..*record })
+    }
+
+    /// Two passes, because a secret that a later event gives away may be in an earlier one.
+    pub(crate) fn history(&mut self, records: &mut [Record]) {
+        let secrets = records.iter().filter_map(|record| self.record(record));
+        if secrets.count() == 0 {
+            return;
+        }
+        for record in records {
+            if let Some(redacted) = self.record(record) {
+                *record = redacted;
+            }
+        }
+    }
+
+    pub(crate) fn text(&mut self, text: &mut String) {
+        if let Some(redacted) = self.0.redact_text(text) {
+            *text = redacted;
+        }
+    }
+}
+
+/// By way of text, since an event holds raw JSON.
+fn as_event(value: &Value) -> Option<Event> {
+    serde_json::from_str(&value.to_string()).ok()
+}

@@ -1,0 +1,177 @@
+//! The server's life: bound before anything is driven, then run on a thread of its own.
+
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures::future::{FutureExt as _, try_join_all};
+use secrecy::ExposeSecret as _;
+use tokio::sync::{oneshot, watch};
+use tokio::task::LocalSet;
+use windlass_engine::WorkerHandle;
+use windlass_engine::journal::LockOwner;
+use windlass_runner::{Failure, FailureClass, Runner};
+
+use crate::http::{AccessTokens, BoundListener, HttpOptions, PublicUrl, Site, accept};
+use crate::metrics::WorkerMetrics;
+use crate::notify::{self, NotifyTargets};
+use crate::tracker::{LogSink, Tracker};
+
+/// A server whose options are valid and whose sockets are bound.
+pub struct BoundServer {
+    main: BoundListener,
+    proxy: Option<BoundListener>,
+    tokens: AccessTokens,
+    url: PublicUrl,
+}
+
+/// The worker that a server shows, and where the server reports.
+pub struct ServedWorker {
+    pub runner: Runner,
+    pub handle: WorkerHandle,
+    pub owner: LockOwner,
+    pub metrics: WorkerMetrics,
+    pub targets: NotifyTargets,
+    pub log: LogSink,
+}
+
+/// Runs until its worker has stopped.
+#[must_use = "`finish` waits for the last notifications"]
+pub struct RunningServer {
+    done: oneshot::Receiver<Result<(), Failure>>,
+    outcome: Option<Result<(), Failure>>,
+}
+
+impl BoundServer {
+    /// Changes nothing in the journal directory, which need not exist.
+    pub fn bind(options: &HttpOptions, journal: &Path) -> Result<Self, Failure> {
+        let url = options.url.as_deref().map(PublicUrl::parse).transpose()?;
+        let tokens = match &options.token_file {
+            Some(path) => AccessTokens::read(path)?,
+            None => AccessTokens::of_journal(journal)?,
+        };
+        let (main, address) = BoundListener::main(options)?;
+        Ok(Self {
+            main,
+            proxy: options
+                .proxy
+                .as_ref()
+                .map(BoundListener::for_proxy)
+                .transpose()?,
+            tokens,
+            url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
+        })
+    }
+
+    /// Lines for the log, without a secret.
+    pub fn summary(&self) -> Vec<String> {
+        let proxy = self.proxy.iter();
+        let mut lines = vec![format!("listening on {}", self.main.address())];
+        lines.extend(proxy.map(|proxy| format!("listening for the proxy on {}", proxy.address())));
+        lines.push(format!(
+            "log in with a token from {}",
+            self.tokens.path().display()
+        ));
+        lines
+    }
+
+    /// The address of the first page. Only the journal's own token is ever included.
+    pub fn link(&self, with_token: bool) -> String {
+        let token = self.tokens.shared().filter(|_| with_token);
+        let query = token.map(|token| {
+            let encoded = form_urlencoded::byte_serialize(token.expose_secret().as_bytes());
+            format!("?token={}", encoded.collect::<String>())
+        });
+        format!("{}/{}", self.url.as_str(), query.unwrap_or_default())
+    }
+
+    pub fn start(self, worker: ServedWorker) -> Result<RunningServer, Failure> {
+        self.tokens.save()?;
+        let (report, done) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("server".to_owned());
+        thread
+            .spawn(move || {
+                // The command may have been told not to wait.
+                let _ = report.send(self.run_to_end(worker));
+            })
+            .map_err(|error| cannot_start(&error))?;
+        Ok(RunningServer {
+            done,
+            outcome: None,
+        })
+    }
+
+    fn run_to_end(self, worker: ServedWorker) -> Result<(), Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| cannot_start(&error))?;
+        let outcome = LocalSet::new().block_on(&runtime, self.run(worker));
+        // A name lookup that hangs must not block the exit.
+        runtime.shutdown_background();
+        outcome
+    }
+
+    async fn run(self, worker: ServedWorker) -> Result<(), Failure> {
+        let (tracker, inbox) =
+            Tracker::load(worker.runner, worker.handle, worker.owner, worker.log).await?;
+        let tracker = Arc::new(tracker);
+        let (running, stopping) = watch::channel(());
+        let url = self.url.as_str().to_owned();
+        let metrics = worker.metrics;
+        let site = Site::new(
+            tracker.clone(),
+            metrics.clone(),
+            self.tokens,
+            self.url,
+            stopping,
+        );
+        let site = Rc::new(site);
+        let notifying = notify::run(
+            tracker.clone(),
+            worker.targets,
+            metrics,
+            url,
+            site.stopping(),
+        );
+        let listeners = std::iter::once(self.main).chain(self.proxy);
+        let serving = try_join_all(listeners.map(|listener| accept(site.clone(), listener)));
+        let following = async {
+            let outcome = tracker.follow(inbox).await;
+            drop(running);
+            outcome
+        };
+        tokio::try_join!(notifying.map(Ok), following, serving).map(drop)
+    }
+}
+
+impl RunningServer {
+    /// Waits until the server has ended. Cancel safe.
+    pub async fn stopped(&mut self) {
+        if self.outcome.is_none() {
+            self.outcome = Some((&mut self.done).await.unwrap_or_else(|_| Err(crashed())));
+        }
+    }
+
+    /// Stop the worker first.
+    pub async fn finish(mut self) -> Result<(), Failure> {
+        self.stopped().await;
+        self.outcome.unwrap_or(Ok(()))
+    }
+}
+
+fn cannot_start(error: &std::io::Error) -> Failure {
+    Failure::new(
+        FailureClass::Failed,
+        format!("can't start the server: {error}"),
+        "raise the limits on open files and processes (ulimit -n, ulimit -u), then retry",
+    )
+}
+
+fn crashed() -> Failure {
+    Failure::new(
+        FailureClass::Failed,
+        "the server crashed",
+        "start it again; no progress was lost. This is a bug in windlass, please report it",
+    )
+}

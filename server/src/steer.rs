@@ -1,0 +1,201 @@
+//! A person's request to a run, bound to what that person saw.
+
+use windlass_engine::control::{Action, Refusal, text_digest};
+use windlass_engine::view::GateView;
+use windlass_engine::{OpenCommand, RunId};
+use windlass_runner::{Failure, FailureClass, user_request};
+
+use crate::call::Params;
+use crate::tracker::{TrackedRun, Tracker};
+
+#[derive(Clone, Debug)]
+pub(crate) enum Steering {
+    /// `digest` is that of the text shown.
+    Approve {
+        gate: String,
+        digest: String,
+    },
+    Reject {
+        gate: String,
+        digest: String,
+    },
+    Pause,
+    Unpause,
+    /// Continues a parked run.
+    Resume,
+    Retry {
+        step: String,
+    },
+    Cancel,
+    Note {
+        text: String,
+    },
+}
+
+impl Steering {
+    pub(crate) fn from_form(action: &str, form: &Params) -> Result<Self, Failure> {
+        let field = |name: &str| {
+            let value = form.get(name).map(str::to_owned);
+            value.ok_or_else(|| missing(action, name))
+        };
+        Ok(match action {
+            "approve" => Self::Approve {
+                gate: field("gate")?,
+                digest: field("digest")?.to_ascii_lowercase(),
+            },
+            "reject" => Self::Reject {
+                gate: field("gate")?,
+                digest: field("digest")?.to_ascii_lowercase(),
+            },
+            "pause" => Self::Pause,
+            "unpause" => Self::Unpause,
+            "resume" => Self::Resume,
+            "retry" => Self::Retry {
+                step: field("step")?,
+            },
+            "cancel" => Self::Cancel,
+            "note" => Self::Note {
+                text: field("text")?,
+            },
+            _ => {
+                return Err(Failure::not_found(
+                    format!("there is no action {action}"),
+                    "use approve, reject, pause, unpause, resume, retry, cancel or note",
+                ));
+            }
+        })
+    }
+
+    /// A reason is required where the command line requires it.
+    pub(crate) fn check_reason(&self, reason: Option<&str>) -> Result<(), Failure> {
+        match (self, reason) {
+            (Self::Pause, None) => Err(missing("pause", "reason")),
+            (Self::Retry { .. }, None) => Err(missing("retry", "reason")),
+            _ => Ok(()),
+        }
+    }
+
+    fn action(self, run: &TrackedRun, seen: Option<&str>) -> Result<Action, Failure> {
+        let if_unchanged = |action| match seen {
+            Some(seen) if seen != state_digest(run) => Err(changed(run)),
+            Some(_) | None => Ok(action),
+        };
+        match self {
+            Self::Approve { gate, digest } => Ok(Action::Approve {
+                seen: Some(recorded_digest(run, &gate, digest)?),
+                gate,
+                in_advance: false,
+                plan: None,
+            }),
+            Self::Reject { gate, digest } => {
+                recorded_digest(run, &gate, digest)?;
+                Ok(Action::Reject { gate })
+            }
+            Self::Pause => if_unchanged(Action::Pause),
+            Self::Unpause => if_unchanged(Action::Unpause),
+            Self::Resume => if_unchanged(Action::Unpark),
+            Self::Retry { step } => if_unchanged(Action::Retry { step }),
+            Self::Cancel => if_unchanged(Action::Cancel),
+            Self::Note { text } => Ok(Action::Note { text }),
+        }
+    }
+}
+
+/// Returns once the request is on disk and the tracker shows it.
+///
+/// `seen` is the [`state_digest`] that the user saw. A decision at a gate is bound to the gate's
+/// text instead, and a note to nothing.
+pub(crate) async fn send(
+    tracker: &Tracker,
+    run: RunId,
+    user: &str,
+    reason: Option<&str>,
+    seen: Option<&str>,
+    steering: Steering,
+) -> Result<(), Failure> {
+    steering.check_reason(reason)?;
+    tracker.refresh().await;
+    let action = {
+        let current = tracker.run(run)?;
+        if current.state().ended.is_some() {
+            return Err(Refusal::RunEnded { run }.into());
+        }
+        steering.action(&current, seen)?
+    };
+    let mut request = user_request(run, reason.map(str::to_owned), action);
+    user.clone_into(&mut request.by);
+    tracker.worker().send(request).await.map_err(|gone| {
+        let next = "retry when `windlass serve` is running again";
+        Failure::new(FailureClass::Unavailable, gone.to_string(), next)
+    })??;
+    tracker.refresh().await;
+    Ok(())
+}
+
+/// Identifies what a person sees when deciding on a run. Times, attempts and progress don't count.
+pub(crate) fn state_digest(run: &TrackedRun) -> String {
+    let state = run.state();
+    // A step's number fixes its input and its text. Timers come and go by themselves.
+    let steps: Vec<u32> = state
+        .open
+        .iter()
+        .filter(|(_, open)| !matches!(open, OpenCommand::Timer { .. }))
+        .map(|(command, _)| command.0)
+        .collect();
+    let seen = serde_json::json!([
+        state.run,
+        steps,
+        state.parked,
+        state
+            .paused
+            .as_ref()
+            .map(|pause| [&pause.by, &pause.reason]),
+        state.cancelling,
+        state.ended.is_some(),
+        state.held.keys().collect::<Vec<_>>(),
+    ]);
+    text_digest(&seen.to_string())
+}
+
+/// The digest that the worker knows, if `shown` identifies the open gate's text. The two differ
+/// where a secret was redacted.
+fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String, Failure> {
+    let state = run.state();
+    let mut open = run.watched.view.open_gates();
+    let asked = open.find(|open| open.name == gate).map(GateView::digest);
+    let refusal = match (asked, run.gate_digests.get(gate)) {
+        (Some(asked), Some(recorded)) if shown == asked || shown == *recorded => {
+            return Ok(recorded.clone());
+        }
+        (Some(asked), _) => Refusal::OtherText {
+            run: state.run,
+            gate: gate.to_owned(),
+            seen: shown,
+            asked,
+        },
+        (None, _) => Refusal::GateNotOpen {
+            run: state.run,
+            gate: gate.to_owned(),
+            open: state.open_gates().map(str::to_owned).collect(),
+        },
+    };
+    Err(Failure {
+        next: READ_AGAIN.to_owned(),
+        ..refusal.into()
+    })
+}
+
+const READ_AGAIN: &str = "read the run's current state, then decide again";
+
+fn changed(run: &TrackedRun) -> Failure {
+    let run = run.state().run;
+    let message = format!("run {run:#} has changed since it was shown; nothing was recorded");
+    Failure::usage(message, READ_AGAIN)
+}
+
+fn missing(action: &str, field: &str) -> Failure {
+    Failure::usage(
+        format!("{action} needs a {field}"),
+        format!("fill in the field `{field}`, then send it again"),
+    )
+}

@@ -38,7 +38,9 @@ impl DriveOutcome {
         }
         let exit = conclude(app, &runs, self.ending);
         let last = failures.pop();
-        failures.iter().for_each(|failure| app.ui.fail(failure));
+        for failure in &failures {
+            app.ui.fail(failure);
+        }
         last.map_or(Ok(exit), Err)
     }
 

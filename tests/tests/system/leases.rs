@@ -175,7 +175,7 @@ fn notes(sim: &Sim) -> Vec<String> {
         .collect()
 }
 
-fn lease_of(sim: &Sim) -> Value {
+pub fn lease_of(sim: &Sim) -> Value {
     sim.store()
         .get(&LEASES, Some("windlass"), "windlass")
         .map(|lease| (*lease).clone())
@@ -183,7 +183,7 @@ fn lease_of(sim: &Sim) -> Value {
 }
 
 /// Another holder takes the lease, by any means.
-fn seize(sim: &windlass_sim::Store, holder: &str) {
+pub fn seize(sim: &windlass_sim::Store, holder: &str) {
     let edit = |lease: &mut Value| {
         lease["spec"]["holderIdentity"] = json!(holder);
         lease["spec"]["leaseTransitions"] =

@@ -29,6 +29,7 @@ mod kill;
 mod kubectl;
 mod kuryr;
 mod leases;
+mod many_clusters;
 mod mirrors;
 mod network_away;
 mod network_cancel;

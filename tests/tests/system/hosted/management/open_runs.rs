@@ -46,7 +46,7 @@ impl ManagementJournal {
             let starter = self.runner.starter(&self.access).await?;
             let prepared = starter.planner().plan(input, true).await?;
             let (run, session) = starter.start(&prepared, StartOptions::default()).await?;
-            session.close().await.map(|()| run)
+            session.into_session().unwrap().close().await.map(|()| run)
         };
         started.await.map_err(|failure| failure.message)
     }

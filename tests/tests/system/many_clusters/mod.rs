@@ -1,0 +1,217 @@
+//! One worker, many clusters: each has its own connection and lease, and none waits for another.
+
+mod estate;
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use windlass_engine::RunId;
+use windlass_engine::control::Action;
+use windlass_runner::{
+    FailureClass, GatePolicy, IN_CLUSTER, ReplicaOptions, ReplicaStatus, ResumeOptions, Resumed,
+    ServeOptions, StartOptions,
+};
+
+use self::estate::{Estate, MINUTE, send, stop};
+use crate::leases::seize;
+
+/// What each cluster received, and how long its run took from the server's start.
+async fn serve_twenty(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)> {
+    let estate = Estate::of(20);
+    let runs = estate.start_all().await;
+    let cut_off = |cluster: usize, cut: bool| {
+        estate.sims[cluster].service().cut_off(cut && with_outages);
+    };
+    // Every cluster is the same age in both variants, however long the starts took.
+    let clock = estate.sims[0].clock();
+    clock.sleep_until(clock.epoch() + 12 * 60 * MINUTE).await;
+    let began = clock.now().into();
+
+    cut_off(0, true);
+    let worker = estate.serve().await;
+    sleep(60 * MINUTE).await;
+    let undriven = worker.handle().undriven().await.unwrap();
+    let expect = Vec::from_iter(with_outages.then_some(runs[0]));
+    assert_eq!(
+        Vec::from_iter(undriven.keys().copied()),
+        expect,
+        "{undriven:?}"
+    );
+    assert!(undriven.values().all(Option::is_some));
+    cut_off(0, false);
+    cut_off(1, true);
+    sleep(60 * MINUTE).await;
+    cut_off(1, false);
+    // An outage of more than half an hour parks a run that is under way.
+    assert_eq!(estate.state(runs[1]).parked.is_some(), with_outages);
+    if with_outages {
+        send(&worker, runs[1], Action::Unpark).await;
+    }
+    estate.await_ends(&runs).await;
+
+    let outcome = |(cluster, run): (usize, &RunId)| {
+        estate.assert_updated(cluster, *run);
+        (
+            estate.changes(cluster),
+            estate.state(*run).last_at.since(began),
+        )
+    };
+    let outcomes = runs.iter().enumerate().map(outcome).collect();
+    stop(worker).await;
+    assert!((0..20).all(|cluster| !estate.is_leased(cluster)));
+    outcomes
+}
+
+/// One cluster is away when the server starts, another in the middle of its update.
+#[test]
+fn an_unreachable_cluster_changes_nothing_for_the_others() {
+    let serve = |with_outages| {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_all().start_paused(true).build().unwrap();
+        runtime.block_on(serve_twenty(with_outages))
+    };
+    let calm = serve(false);
+    let disturbed = serve(true);
+    assert!(disturbed[0].1 >= calm[0].1 + 50 * MINUTE);
+    for (cluster, (calm, disturbed)) in calm.iter().zip(&disturbed).enumerate().skip(2) {
+        assert_eq!(calm.0, disturbed.0, "cluster {cluster}");
+        assert!(
+            calm.1.abs_diff(disturbed.1) < MINUTE,
+            "cluster {cluster}: {calm:?} {disturbed:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn runs_that_are_handed_over_survive_restarts_of_the_server() {
+    let estate = Estate::of(3);
+    let mut worker = estate.serve().await;
+    let runs = estate.start_all().await;
+    for _ in 0..6 {
+        sleep(37 * MINUTE).await;
+        stop(worker).await;
+        assert!((0..3).all(|cluster| !estate.is_leased(cluster)));
+        worker = estate.serve().await;
+    }
+    estate.await_ends(&runs).await;
+    for (cluster, run) in runs.iter().enumerate() {
+        estate.assert_updated(cluster, *run);
+    }
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_lease_stops_only_its_own_cluster() {
+    let estate = Estate::of(2);
+    let runs = estate.start_all().await;
+    let worker = estate.serve().await;
+    sleep(10 * MINUTE).await;
+    let before = estate.changes(0);
+    for _ in 0..2000 {
+        seize(estate.sims[0].store(), "another worker");
+        sleep(Duration::from_secs(15)).await;
+    }
+    estate.assert_updated(1, runs[1]);
+    assert_eq!(estate.changes(0), before);
+    let undriven = worker.handle().undriven().await.unwrap();
+    assert!(
+        undriven[&runs[0]].as_ref().unwrap().contains("bo@laptop-2"),
+        "{undriven:?}"
+    );
+
+    // The other worker dies, and the server takes the cluster back.
+    estate.await_ends(&runs).await;
+    estate.assert_updated(0, runs[0]);
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_run_needs_no_lease() {
+    let estate = Estate::of(1);
+    let run = estate.start(0).await;
+    let worker = estate.serve().await;
+    let before = estate.changes(0);
+    send(&worker, run, Action::Pause).await;
+    sleep(10 * MINUTE).await;
+    assert!(!estate.is_leased(0));
+    assert_eq!(estate.changes(0), before);
+    send(&worker, run, Action::Unpause).await;
+    sleep(MINUTE).await;
+    assert!(estate.is_leased(0));
+    estate.await_ends(&[run]).await;
+    estate.assert_updated(0, run);
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_two_plans_for_one_cluster_only_the_first_starts() {
+    let estate = Estate::of(1);
+    let worker = estate.serve().await;
+    let (late, prepared) = estate.plan(0).await;
+    let first = estate.start(0).await;
+    let refusal = late
+        .start(&prepared, StartOptions::default())
+        .await
+        .err()
+        .unwrap();
+    assert_eq!(refusal.kind, FailureClass::Busy);
+    assert!(refusal.message.contains(&format!("{first:#}")), "{refusal}");
+    assert_eq!(estate.runner.view().unwrap().runs().runs.len(), 1);
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn resume_finishes_the_clusters_that_it_can_reach() {
+    let estate = Estate::of(3);
+    let runs = estate.start_all().await;
+    estate.sims[0].service().cut_off(true);
+    let resumed = estate
+        .runner
+        .resume(&estate.access(0), &ResumeOptions::default())
+        .await;
+    let Ok(Resumed::Ready(session)) = resumed else {
+        panic!("the runs should be ready to continue");
+    };
+    let driven = session
+        .drive(GatePolicy::Stop)
+        .unwrap()
+        .finish_each()
+        .await
+        .unwrap();
+    let failed = driven
+        .iter()
+        .filter_map(|run| Some((run.state.run, run.failure.as_ref()?.kind)));
+    assert_eq!(
+        Vec::from_iter(failed),
+        [(runs[0], FailureClass::Unavailable)]
+    );
+    estate.assert_updated(1, runs[1]);
+    estate.assert_updated(2, runs[2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_cluster_keeps_its_own_required_mirror() {
+    let estate = Estate::of(3);
+    let runs = estate.start_all().await;
+    let options = ServeOptions {
+        replica: ReplicaOptions {
+            target: Some(IN_CLUSTER.to_owned()),
+            required: true,
+        },
+        ..ServeOptions::default()
+    };
+    let worker = estate.runner.serve(options).await.unwrap();
+    estate.await_ends(&runs).await;
+    stop(worker).await;
+    let journal = estate.runner.view().unwrap();
+    for (cluster, run) in runs.iter().enumerate() {
+        estate.assert_updated(cluster, *run);
+        let id = estate.sims[cluster].cluster_id();
+        let mirror = ReplicaStatus::read(&journal, Some(id)).unwrap().unwrap();
+        assert_eq!(
+            (mirror.required, mirror.behind, mirror.state.runs),
+            (true, 0, 1),
+            "{id}"
+        );
+    }
+}

@@ -281,7 +281,7 @@ pub fn is_shown(step: &StepView) -> bool {
 }
 
 /// Whether a step only watches deadlines, which holds nothing up.
-fn is_watch(step: &StepView) -> bool {
+pub fn is_watch(step: &StepView) -> bool {
     match &step.kind {
         StepKind::Activity { name, .. } => name == ReadDeadlines::NAME.as_str(),
         StepKind::Timer { .. } => step.summary.contains("deadline"),

@@ -2,7 +2,7 @@
 
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
-use windlass_workflows::PlannedStep;
+use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::plan_in;
 use crate::report::cause::Situation;
@@ -15,6 +15,8 @@ pub struct WatchedRun {
     pub status: Option<String>,
     pub progress: Vec<Progress>,
     pub planned: Vec<PlannedStep>,
+    /// The planned steps that wait for a window.
+    pub placements: Vec<PlacedStep>,
 }
 
 impl WatchedRun {
@@ -24,6 +26,7 @@ impl WatchedRun {
             status: None,
             progress: Vec::new(),
             planned: Vec::new(),
+            placements: Vec::new(),
         }
     }
 
@@ -35,6 +38,7 @@ impl WatchedRun {
         self.view.apply(record);
         if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
+            self.placements = plan.placements;
         }
         let Self { view, progress, .. } = self;
         // A failed or interrupted attempt is no longer waiting.

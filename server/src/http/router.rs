@@ -17,7 +17,7 @@ use super::origin::{Initiator, single};
 use super::site::Site;
 use crate::api::{self, ApiError};
 use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
-use crate::metrics;
+use crate::{metrics, page};
 
 /// The longest reason or note that a journal takes, fully percent-encoded, and the other fields.
 const LARGEST_BODY: usize = 64 * 1024;
@@ -160,7 +160,7 @@ impl<'a> Visit<'a> {
                 whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
             }
             ["login"] => whole(redirect(self.call.query.get("next"), None)),
-            _ => whole(reply(StatusCode::NOT_FOUND, TEXT, "not found\n")),
+            _ => whole(page::respond(tracker, &self.call).await),
         })
     }
 
@@ -173,6 +173,15 @@ impl<'a> Visit<'a> {
                 reply(StatusCode::SERVICE_UNAVAILABLE, TEXT, "not ready\n")
             }
             (&Method::GET, ["healthz" | "readyz"]) => reply(StatusCode::OK, TEXT, "ok\n"),
+            (&Method::GET, ["assets", _]) => {
+                let asset = page::respond(&self.site.tracker, &self.call).await;
+                // An error page may show more than a stranger should see.
+                if asset.status() == StatusCode::OK {
+                    asset
+                } else {
+                    reply(StatusCode::NOT_FOUND, TEXT, "not found\n")
+                }
+            }
             (&Method::GET, _) if takes_tokens && query.get("token").is_some() => {
                 self.log_in(query, Some(&without_token(&self.head.uri)))
             }
@@ -293,8 +302,9 @@ fn whole(reply: HttpReply) -> Response<ResponseBody> {
 }
 
 fn login_form(problem: Option<&str>) -> HttpReply {
-    let text = problem.unwrap_or("open the address that `windlass serve` printed");
-    reply(StatusCode::UNAUTHORIZED, TEXT, text.to_owned())
+    let mut form = page::login(problem);
+    *form.status_mut() = StatusCode::UNAUTHORIZED;
+    form
 }
 
 /// Leads to the first page instead of any target that could be another site.

@@ -1,0 +1,71 @@
+//! The card of a run that needs a person: why, and what that person can do.
+
+use maud::{Markup, html};
+use windlass_runner::report::explain::explain;
+
+use super::controls::RunForms;
+use super::forecast::Forecast;
+use super::glance::StateLabel;
+use super::text;
+use super::times::ClusterTime;
+use super::widgets;
+use crate::tracker::{TrackedRun, Tracker};
+
+/// A longer text is read and answered on the run's own page.
+const LONGEST_GATE_TEXT: usize = 4000;
+
+const EVIDENCE_LINES: usize = 4;
+const EVIDENCE_WIDTH: usize = 400;
+const COMMANDS: usize = 2;
+
+pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Markup {
+    let id = run.state().run;
+    let time = ClusterTime::of(run);
+    let state = StateLabel::of(run);
+    let forms = RunForms {
+        run,
+        time: &time,
+        from_tonight: true,
+        may_steer,
+        refused: None,
+    };
+    let view = &run.watched.view;
+    let at_gate = view.open_gates().next().is_some();
+    html! {
+        article id={ "need-" (id) } class={ "card need " (state.colour) } {
+            header { (widgets::identity(&run.cluster, run.state())) (state) }
+            @if !at_gate || run.state().parked.is_some() {
+                (trouble(tracker, &forms))
+            } @else if let Some(obstacle) = &run.obstacle {
+                p.obstacle { (text::line(obstacle, EVIDENCE_WIDTH)) }
+            }
+            @for gate in view.open_gates() {
+                @if gate.text.len() <= LONGEST_GATE_TEXT {
+                    (forms.gate(gate))
+                } @else {
+                    p { a href={ "/runs/" (id) } { "Read the long text of this gate" } }
+                }
+            }
+            @if let Some(outlook) = Forecast::of(&run.watched, time.now).window() {
+                (widgets::countdowns(&time, &outlook))
+            }
+        }
+    }
+}
+
+fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
+    let run = forms.run;
+    let explanation = explain(&tracker.details(run), None);
+    let helps = |option: &&String| !option.starts_with("windlass history ");
+    let options = explanation.options.iter().filter(helps).take(COMMANDS);
+    html! {
+        p.headline { (text::line(&explanation.headline, EVIDENCE_WIDTH)) }
+        ul.evidence {
+            @for line in explanation.evidence.iter().take(EVIDENCE_LINES) {
+                li { (text::line(line, EVIDENCE_WIDTH)) }
+            }
+        }
+        (widgets::commands(options))
+        div.controls id={ "controls-" (run.state().run) } { (forms.remedies(&explanation.options)) }
+    }
+}

@@ -1,0 +1,219 @@
+//! The forms that steer a run. Each carries the digest of what was shown with it.
+//!
+//! A reason is typed into a text area, where Enter starts a new line. So no single key submits.
+
+use maud::{Markup, html};
+use windlass_cluster::shell::quote;
+use windlass_engine::view::GateView;
+use windlass_engine::{CommandId, RunId};
+
+use super::text;
+use super::times::ClusterTime;
+use crate::call::Params;
+use crate::steer::state_digest;
+use crate::tracker::TrackedRun;
+
+/// A form that is shown again, with what was typed into it.
+pub(super) struct RefusedForm<'a> {
+    pub(super) action: &'a str,
+    pub(super) form: &'a Params,
+}
+
+pub(super) struct RunForms<'a> {
+    pub(super) run: &'a TrackedRun,
+    pub(super) time: &'a ClusterTime,
+    /// Whether to return to the first screen afterwards.
+    pub(super) from_tonight: bool,
+    /// `false` for a read-only login, which gets no forms.
+    pub(super) may_steer: bool,
+    pub(super) refused: Option<&'a RefusedForm<'a>>,
+}
+
+/// A button that opens a form.
+struct ControlSpec {
+    action: &'static str,
+    label: &'static str,
+    effect: &'static str,
+    submit: &'static str,
+    needs_text: bool,
+}
+
+const PAUSE: ControlSpec = ControlSpec {
+    action: "pause",
+    label: "Pause",
+    effect: "No new step starts. Running ones finish, and a rollout goes on.",
+    submit: "Pause run",
+    needs_text: true,
+};
+const UNPAUSE: ControlSpec = ControlSpec {
+    action: "unpause",
+    label: "Unpause",
+    effect: "New steps can start again.",
+    submit: "Unpause run",
+    needs_text: false,
+};
+const RESUME: ControlSpec = ControlSpec {
+    action: "resume",
+    label: "Resume",
+    effect: "The run continues from the step that parked it. Fix the cause first.",
+    submit: "Resume run",
+    needs_text: false,
+};
+const RETRY: ControlSpec = ControlSpec {
+    action: "retry",
+    label: "Retry",
+    effect: "",
+    submit: "Retry step",
+    needs_text: true,
+};
+const NOTE: ControlSpec = ControlSpec {
+    action: "note",
+    label: "Note",
+    effect: "Adds a line to the logbook, and changes nothing else.",
+    submit: "Add note",
+    needs_text: true,
+};
+const CANCEL: ControlSpec = ControlSpec {
+    action: "cancel",
+    label: "Cancel",
+    effect: "Ends the run and reverts what it safely can. A rollout goes on. This can't be undone.",
+    submit: "Cancel run",
+    needs_text: false,
+};
+
+impl RunForms<'_> {
+    /// A gate's whole text, and the form to answer it.
+    pub(super) fn gate(&self, gate: &GateView) -> Markup {
+        let run = self.id();
+        let digest = gate.digest();
+        let key = &blake3::hash(gate.name.as_bytes()).to_hex()[..12];
+        let typed = self
+            .refused
+            .filter(|refused| refused.form.get("gate") == Some(&gate.name))
+            .and_then(|refused| refused.form.get("reason"));
+        let name = quote(&gate.name);
+        let command = format!("windlass approve {run:#} {name} --digest {digest} --reason '…'");
+        html! {
+            form.gate id={ "gate-" (run) "-" (key) } method="post"
+                action={ "/runs/" (run) "/approve" } data-guard="gate" data-digest=(digest) {
+                p.muted {
+                    "Gate " b { (text::shown(&gate.name)) }
+                    @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
+                }
+                blockquote { (text::verbatim(&gate.text)) }
+                (stale_notice("This gate has changed or was answered since it was shown."))
+                input type="hidden" name="gate" value=(gate.name);
+                (self.hidden_fields(Some(&digest)))
+                @if self.may_steer { div.answer {
+                    (text_field("Reason", "reason", typed, false))
+                    button.primary { "Approve" }
+                    details.control.danger {
+                        summary { "Reject" }
+                        div.panel {
+                            p { "Rejecting ends the run, unless the text above says otherwise. \
+                                 For “not tonight”, leave the gate open." }
+                            button.danger formaction={ "/runs/" (run) "/reject" } {
+                                "Confirm rejection"
+                            }
+                        }
+                    }
+                } }
+                code.command { (text::verbatim(&command)) }
+            }
+        }
+    }
+
+    /// The controls that get a halted or failing run going. `options` are those of `explain`.
+    pub(super) fn remedies(&self, options: &[String]) -> Markup {
+        let state = self.run.state();
+        let steps = self.run.watched.at(self.time.now).steps();
+        // `explain` offers a retry only where the engine would accept it.
+        let retries = steps.iter().filter_map(|step| {
+            let command = format!("windlass retry {:#} {} ", state.run, step.command.0);
+            let option = options.iter().find(|option| option.starts_with(&command))?;
+            let (_, effect) = option.split_once("    ")?;
+            let effect = format!("Step {} ({}): {effect}.", step.command, step.summary);
+            Some((step.command, effect))
+        });
+        html! {
+            @if state.paused.is_some() { (self.control(&UNPAUSE, None)) }
+            @for retry in retries { (self.control(&RETRY, Some(retry))) }
+            @if state.parked.is_some() { (self.control(&RESUME, None)) }
+        }
+    }
+
+    /// Every control of an open run.
+    pub(super) fn all(&self, options: &[String]) -> Markup {
+        let state = self.run.state();
+        html! {
+            (self.remedies(options))
+            @if state.paused.is_none() { (self.control(&PAUSE, None)) }
+            (self.control(&NOTE, None))
+            @if !state.cancelling { (self.control(&CANCEL, None)) }
+        }
+    }
+
+    fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Markup {
+        if !self.may_steer {
+            return Markup::default();
+        }
+        let run = self.id();
+        let is_note = spec.action == NOTE.action;
+        let is_final = spec.action == CANCEL.action;
+        let (label, field) = if is_note {
+            ("Text", "text")
+        } else {
+            ("Reason", "reason")
+        };
+        let digest = (!is_note).then(|| state_digest(self.run));
+        let refused = self.refused.filter(|refused| refused.action == spec.action);
+        let typed = refused.and_then(|refused| refused.form.get(field));
+        let (number, effect) = step.map(|(command, effect)| (command.0, effect)).unzip();
+        let id = format!("{}-{run}-{}", spec.action, number.unwrap_or_default());
+        html! {
+            details.control.danger[is_final] id=(id) name="control" open[refused.is_some()] {
+                summary { (spec.label) }
+                form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
+                    data-guard="state" data-digest=[&digest] {
+                    p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
+                    (stale_notice("The run has moved on since you started typing."))
+                    @if let Some(number) = number { input type="hidden" name="step" value=(number); }
+                    (self.hidden_fields(digest.as_deref()))
+                    (text_field(label, field, typed, spec.needs_text))
+                    button.primary[!is_final].danger[is_final] { (spec.submit) }
+                }
+            }
+        }
+    }
+
+    fn hidden_fields(&self, digest: Option<&str>) -> Markup {
+        html! {
+            @if let Some(digest) = digest { input type="hidden" name="digest" value=(digest); }
+            @if self.from_tonight { input type="hidden" name="back" value="tonight"; }
+        }
+    }
+
+    fn id(&self) -> RunId {
+        self.run.state().run
+    }
+}
+
+fn text_field(label: &str, name: &str, typed: Option<&str>, required: bool) -> Markup {
+    html! {
+        label.grow {
+            span { (label) }
+            textarea name=(name) rows="1" maxlength="2000" required[required] {
+                (typed.unwrap_or_default())
+            }
+        }
+    }
+}
+
+/// The script shows this instead of replacing a form.
+fn stale_notice(text: &str) -> Markup {
+    html! {
+        p.stale role="alert" hidden {
+            (text) " " button type="button" data-release { "Show the current state" }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! A run's state in a word or two, as every list and heading shows it.
+
+use maud::{Markup, Render, html};
+use windlass_engine::RunStatus;
+use windlass_engine::view::StepState;
+use windlass_runner::report::cause::Situation;
+use windlass_runner::report::schedule::RunSchedule;
+
+use crate::tracker::TrackedRun;
+
+#[derive(Clone, Copy)]
+pub(super) struct StateLabel {
+    word: &'static str,
+    /// The stylesheet's class for its colour.
+    pub(super) colour: &'static str,
+}
+
+impl StateLabel {
+    pub(super) fn of(run: &TrackedRun) -> Self {
+        Self::in_situation(&run.watched.at(run.now()), run.obstacle.is_some())
+    }
+
+    pub(super) fn in_situation(situation: &Situation<'_>, has_obstacle: bool) -> Self {
+        let view = situation.view;
+        let state = &view.state;
+        let is_retry_due = |state: StepState| matches!(state, StepState::RetryDue { .. });
+        let (word, colour) = if state.ended.is_some() || state.parked.is_some() {
+            return Self::of_status(view.status());
+        } else if state.paused.is_some() {
+            ("paused", "grey")
+        } else if view.open_gates().next().is_some() {
+            ("waiting for approval", "amber")
+        } else if has_obstacle {
+            ("blocked", "red")
+        } else if state.cancelling {
+            ("cancelling", "grey")
+        } else if let Some((_, why)) = situation.trouble() {
+            if why.starts_with("stuck") {
+                ("stuck", "red")
+            } else {
+                ("overdue", "amber")
+            }
+        } else if view.current().any(|step| is_retry_due(step.state)) {
+            ("retrying", "amber")
+        } else if RunSchedule::of(view).awaited_step().is_some() {
+            ("waiting for window", "violet")
+        } else {
+            return Self::of_status(view.status());
+        };
+        Self { word, colour }
+    }
+
+    pub(super) fn of_status(status: RunStatus) -> Self {
+        let colour = match status {
+            RunStatus::Running => "blue",
+            RunStatus::Waiting => "violet",
+            RunStatus::Parked | RunStatus::Failed => "red",
+            RunStatus::Completed => "green",
+            RunStatus::Cancelled => "grey",
+        };
+        Self {
+            word: status.as_str(),
+            colour,
+        }
+    }
+}
+
+impl Render for StateLabel {
+    fn render(&self) -> Markup {
+        html! { span class={ "state " (self.colour) } { (self.word) } }
+    }
+}
+
+/// Whether the run waits for approval, is parked or stuck, or can't be driven.
+pub(super) fn needs_person(run: &TrackedRun) -> bool {
+    let is_blocked = run.obstacle.is_some() && run.state().paused.is_none();
+    is_blocked || run.watched.at(run.now()).needs_person().is_some()
+}

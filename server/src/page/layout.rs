@@ -1,0 +1,144 @@
+//! What surrounds every page, and the pages that show no run.
+
+use http::StatusCode;
+use maud::{DOCTYPE, Markup, html};
+use windlass_engine::RunId;
+use windlass_runner::Failure;
+
+use super::assets::{self, VERSION};
+use super::glance::needs_person;
+use super::text;
+use crate::call::{HttpCall, HttpReply, reply};
+use crate::tracker::Tracker;
+
+const HTML: &str = "text/html; charset=utf-8";
+
+const KEYS: [(&str, &str); 6] = [
+    ("/", "Search"),
+    ("j", "Next item"),
+    ("k", "Previous item"),
+    ("Enter", "Open the item"),
+    ("Esc", "Close, or go up"),
+    ("?", "Show these keys"),
+];
+
+pub(super) struct PageContent {
+    title: String,
+    /// The only run whose changes matter to this page.
+    pub(super) run: Option<RunId>,
+    /// The answer to a form. Live updates leave it alone.
+    pub(super) notice: Markup,
+    body: Markup,
+}
+
+impl PageContent {
+    pub(super) fn new(title: impl Into<String>, body: Markup) -> Self {
+        Self {
+            title: title.into(),
+            run: None,
+            notice: Markup::default(),
+            body,
+        }
+    }
+}
+
+pub(super) fn page(
+    tracker: &Tracker,
+    call: &HttpCall,
+    status: StatusCode,
+    content: &PageContent,
+) -> HttpReply {
+    let open = tracker.open();
+    let waiting = open.iter().filter(|run| needs_person(run)).count();
+    let (title, icon) = match waiting {
+        0 => (content.title.clone(), "icon.svg"),
+        _ => (format!("({waiting}) {}", content.title), "icon-alert.svg"),
+    };
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head { (head(&title, icon)) script defer src=(assets::address("page.js")) {} }
+            body data-run=[content.run] data-version=(*VERSION) {
+                (top_bar(call, waiting))
+                div #away role="alert" hidden {}
+                (content.notice)
+                main #main { (content.body) }
+                div #keys popover {
+                    h2 { "Keys" }
+                    dl { @for (key, effect) in KEYS { dt { kbd { (key) } } dd { (effect) } } }
+                    p.muted { "No single key approves, rejects or cancels anything." }
+                }
+            }
+        }
+    };
+    reply(status, HTML, document.into_string())
+}
+
+fn head(title: &str, icon: &str) -> Markup {
+    html! {
+        meta charset="utf-8";
+        meta name="viewport" content="width=device-width, initial-scale=1";
+        title { (title) " · windlass" }
+        link #icon rel="icon" href=(assets::address(icon));
+        link rel="stylesheet" href=(assets::address("page.css"));
+    }
+}
+
+fn top_bar(call: &HttpCall, waiting: usize) -> Markup {
+    let current = |path: &[&str]| (call.segments() == path).then_some("page");
+    html! {
+        header.top {
+            a.brand href="/" { img src=(assets::address("icon.svg")) alt=""; span { "windlass" } }
+            nav #nav aria-label="Pages" {
+                a href="/" aria-current=[current(&[])] {
+                    "Tonight"
+                    @if waiting > 0 { " " span.badge title="Runs that need a person" { (waiting) } }
+                }
+                a href="/runs" aria-current=[current(&["runs"])] { "Runs" }
+            }
+            span #pulse hidden { "Live" }
+            button #help.quiet type="button" popovertarget="keys" hidden { "Keys" }
+            form method="post" action="/logout" {
+                span.user { (text::verbatim(&call.user)) }
+                button.quiet { "Log out" }
+            }
+        }
+    }
+}
+
+pub(super) fn failure(failure: &Failure) -> PageContent {
+    let body = html! {
+        section.empty {
+            h1 { (text::shown(&failure.message)) }
+            p { (text::shown(&failure.next)) }
+            p { a href="/runs" { "Show all runs" } }
+        }
+    };
+    PageContent::new("Error", body)
+}
+
+pub(crate) fn login(problem: Option<&str>) -> HttpReply {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head { (head("Log in", "icon.svg")) }
+            body {
+                main.login {
+                    p.brand { img src=(assets::address("icon.svg")) alt=""; "windlass" }
+                    form.card method="post" action="/login" {
+                        h1 { "Log in" }
+                        @if let Some(problem) = problem {
+                            p.refusal role="alert" { (text::verbatim(problem)) }
+                        }
+                        label { "Token" input name="token" type="password" required autofocus; }
+                        p.muted { "It is in the address that " code { "windlass serve" } " prints." }
+                        label { "Name" input name="name" autocomplete="username"; }
+                        p.muted { "Optional. The logbook records it with your decisions." }
+                        button.primary { "Log in" }
+                    }
+                }
+            }
+        }
+    };
+    reply(StatusCode::UNAUTHORIZED, HTML, document.into_string())
+}

@@ -1,0 +1,139 @@
+//! The tab "Logbook": the lines of `windlass history`, newest first.
+
+use maud::{Markup, html};
+use windlass_engine::{Effect, Event, Record};
+use windlass_runner::Failure;
+use windlass_runner::report::format;
+use windlass_runner::report::logbook::{Logbook, Tone};
+
+use super::text;
+use super::times::{clock, day};
+use super::widgets;
+use crate::call::Params;
+
+const PER_PAGE: usize = 200;
+
+const FILTERS: [&str; 3] = ["q", "kind", "step"];
+
+const KINDS: [(&str, &str); 3] = [
+    ("problems", "problems"),
+    ("people", "people and gates"),
+    ("changes", "changes to the cluster"),
+];
+
+struct LogbookLine<'a> {
+    record: &'a Record,
+    tone: Tone,
+    text: String,
+}
+
+pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure> {
+    let mut lines = matching(records, query)?;
+    lines.reverse();
+    // An event's number keeps a page in place while the run goes on.
+    let until = widgets::number(query, "until")?.unwrap_or(usize::MAX);
+    let seq = |line: &LogbookLine<'_>| usize::try_from(line.record.seq).unwrap_or(usize::MAX);
+    let first = lines.partition_point(|line| seq(line) > until);
+    let shown = &lines[first..lines.len().min(first + PER_PAGE)];
+    let link = |index: usize| {
+        let line = lines.get(index)?;
+        Some(widgets::address_with(query, &FILTERS, "until", seq(line)))
+    };
+    let top = || widgets::address_with(query, &FILTERS, "page", 1);
+    let newer = first.checked_sub(PER_PAGE).filter(|index| *index > 0);
+    let newer = (first > 0).then(|| newer.and_then(link).unwrap_or_else(top));
+    let links = [("Newer", newer), ("Older", link(first + PER_PAGE))];
+    let summary = format!("{} of {}", shown.len(), format::count(lines.len(), "line"));
+    Ok(html! {
+        form #filters.filters role="search" {
+            (widgets::search_field(query))
+            (widgets::select("Show", "kind", query, &KINDS))
+            @if query.get("step").is_some() {
+                label { span { "Step" } input name="step" size="4" value=[query.get("step")]; }
+            }
+            button { "Filter" }
+        }
+        @if shown.is_empty() {
+            section.card.empty { h2 { "No line matches" } p { a href="logbook" { "Show all" } } }
+        } @else {
+            (list(shown, true))
+            (widgets::pager(&summary, links))
+        }
+    })
+}
+
+/// Every line, oldest first and without links.
+pub(super) fn whole(records: &[Record]) -> Markup {
+    list(&describe(records), false)
+}
+
+/// The stylesheet's class for a tone.
+pub(super) fn colour(tone: Tone) -> &'static str {
+    match tone {
+        Tone::Plain => "plain",
+        Tone::Dim => "grey",
+        Tone::Good => "green",
+        Tone::Bad => "red",
+        Tone::Person => "amber",
+    }
+}
+
+fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
+    let mut logbook = Logbook::plain();
+    let line = |record| {
+        let (tone, text) = logbook.describe(record)?;
+        Some(LogbookLine { record, tone, text })
+    };
+    records.iter().filter_map(line).collect()
+}
+
+fn matching<'a>(records: &'a [Record], query: &Params) -> Result<Vec<LogbookLine<'a>>, Failure> {
+    let kind = widgets::choice(query, "kind", &KINDS)?;
+    let step = widgets::number(query, "step")?.map(|step| format!("#{step} "));
+    let words = query.get("q").map(str::to_lowercase);
+    let mut lines = describe(records);
+    lines.retain(|line| {
+        let has_words = |words: &String| {
+            let text = text::shown(&line.text).to_lowercase();
+            words.split_whitespace().all(|word| text.contains(word))
+        };
+        kind.is_none_or(|kind| is_of_kind(line, kind))
+            && step.as_ref().is_none_or(|step| line.text.contains(step))
+            && words.as_ref().is_none_or(has_words)
+    });
+    Ok(lines)
+}
+
+fn is_of_kind(line: &LogbookLine<'_>, kind: &str) -> bool {
+    let event = &line.record.event;
+    match kind {
+        "problems" => line.tone == Tone::Bad,
+        "people" => line.tone == Tone::Person,
+        _ => {
+            matches!(
+                event,
+                Event::ChangeHeld { .. } | Event::ChangeGivenBack { .. }
+            ) || matches!(event, Event::ActivityScheduled { class, .. } if *class != Effect::Observe)
+        }
+    }
+}
+
+fn list(lines: &[LogbookLine<'_>], linked: bool) -> Markup {
+    let days: Vec<String> = lines.iter().map(|line| day(line.record.at)).collect();
+    html! {
+        ol #log.card.log {
+            @for (index, line) in lines.iter().enumerate() {
+                @let Record { seq, at, .. } = line.record;
+                @if index == 0 || days[index] != days[index - 1] { li.day { (days[index]) } }
+                li id={ "event-" (seq) } class=(colour(line.tone)) {
+                    @if linked {
+                        a href={ "json?from=" (seq) "#events" } data-nav { (clock(*at)) }
+                    } @else {
+                        (clock(*at))
+                    }
+                    p { (text::shown(&line.text)) }
+                }
+            }
+        }
+    }
+}

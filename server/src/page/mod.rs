@@ -1,0 +1,25 @@
+//! The page: HTML from the server, which one small script keeps current.
+
+mod assets;
+mod attention;
+mod controls;
+mod export;
+mod forecast;
+mod glance;
+mod layout;
+mod logbook;
+mod now;
+mod plan;
+mod raw;
+mod routes;
+mod run;
+mod runs;
+mod text;
+mod timeline;
+mod times;
+mod tonight;
+mod widgets;
+
+pub use export::html_export;
+pub(crate) use layout::login;
+pub(crate) use routes::respond;

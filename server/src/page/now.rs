@@ -1,0 +1,171 @@
+//! The tab "Now": what `status` and `explain` say, and the open gates.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use windlass_engine::RunEnd;
+use windlass_runner::report::cause::rough;
+use windlass_runner::report::explain::Explanation;
+use windlass_runner::report::result::{follow_up, result};
+use windlass_runner::report::run_details::RunDetails;
+use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::status::decided;
+
+use super::controls::RunForms;
+use super::forecast::{ExpectedStep, Forecast};
+use super::glance::StateLabel;
+use super::text;
+use super::times::{ClusterTime, moment};
+use super::widgets;
+use crate::tracker::TrackedRun;
+
+const NEXT_STEPS: usize = 5;
+
+/// How many lines of evidence, changes or decisions are listed.
+const LISTED: usize = 100;
+
+pub(super) fn tab(
+    forms: &RunForms<'_>,
+    details: &RunDetails<'_>,
+    explanation: &Explanation,
+) -> Markup {
+    let RunForms { run, time, .. } = forms;
+    let forecast = Forecast::of(&run.watched, time.now);
+    let expected = forecast.steps();
+    let is_open = run.state().ended.is_none();
+    let colour = StateLabel::of(run).colour;
+    html! {
+        div #columns.columns {
+            div #primary {
+                article #situation class={ "card need " (colour) } {
+                    p.headline { (text::shown(&explanation.headline)) }
+                    @if is_open {
+                        (evidence(run, details, explanation))
+                        @for gate in details.view.open_gates() { (forms.gate(gate)) }
+                        (widgets::progress(run, &forecast))
+                        @if let Some(outlook) = forecast.window() {
+                            (widgets::countdowns(time, &outlook))
+                        }
+                    } @else {
+                        (outcome(run))
+                    }
+                }
+                @if !expected.is_empty() { (next_steps(run, &expected)) }
+                section #options {
+                    h2 { "In a terminal" }
+                    div.card { (widgets::commands(explanation.options.iter())) }
+                }
+            }
+            aside #aside { (side_notes(run, time)) (facts(run, time, details)) }
+        }
+    }
+}
+
+fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
+    // At a gate `explain` repeats its text, and otherwise ends with the decisions so far.
+    let lines = if run.state().is_suspended() {
+        explanation.evidence.clone()
+    } else {
+        details.evidence(usize::MAX)
+    };
+    let obstacle = run.obstacle.as_ref();
+    let obstacle = obstacle.filter(|obstacle| !explanation.headline.contains(*obstacle));
+    let lines: Vec<String> = lines
+        .iter()
+        .take(LISTED)
+        .map(|line| text::shown(line))
+        .collect();
+    html! {
+        @if let Some(obstacle) = obstacle { p.obstacle { (text::shown(obstacle)) } }
+        @if !lines.is_empty() { pre.evidence { (lines.join("\n")) } }
+    }
+}
+
+fn outcome(run: &TrackedRun) -> Markup {
+    let state = run.state();
+    let result = match &state.ended {
+        Some(RunEnd::Completed(output)) => result(output),
+        Some(RunEnd::Failed(_) | RunEnd::Cancelled(_)) | None => None,
+    };
+    html! {
+        p.muted {
+            @if let Some(result) = result { (text::shown(&result)) " · " }
+            (run.watched.view.steps_done()) " steps in "
+            (rough(state.last_at.since(state.started_at)))
+        }
+        @for line in follow_up(state).iter().take(LISTED) { p { (text::shown(line)) } }
+    }
+}
+
+fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
+    let median = |step: &ExpectedStep<'_>| Duration::from_secs(step.planned.p50_seconds);
+    html! {
+        section #next {
+            h2 { "Next" }
+            ol.card.rows {
+                @for step in expected.iter().take(NEXT_STEPS) {
+                    li.next {
+                        small { (moment(step.at)) }
+                        span { (text::shown(&step.planned.summary)) }
+                        @if median(step).as_secs() >= 60 { small { "about " (rough(median(step))) } }
+                    }
+                }
+            }
+            @if let Some(last) = expected.last() {
+                p.more {
+                    "Expected to end " (moment(last.at.plus(median(last))))
+                    ", if nothing waits for a person. "
+                    a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
+                }
+            }
+        }
+    }
+}
+
+fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
+    let view = &run.watched.view;
+    let deadlines = RunSchedule::of(view).deadlines(time.now, true);
+    let gates = view.gates.iter().rev();
+    let decisions: Vec<String> = gates
+        .filter_map(|gate| Some(decided(gate, gate.decision.as_ref()?)))
+        .take(LISTED)
+        .collect();
+    html! {
+        @if !view.state.held.is_empty() {
+            section #reverts {
+                h2 { @if view.state.ended.is_some() { "Not reverted" } @else { "Still to revert" } }
+                (widgets::temporary_changes(&view.state, LISTED))
+            }
+        }
+        @for (title, lines) in [("Deadlines", deadlines), ("Decisions", decisions)] {
+            @if !lines.is_empty() {
+                section {
+                    h2 { (title) }
+                    ul.changes { @for line in lines { li { (text::shown(&line)) } } }
+                }
+            }
+        }
+    }
+}
+
+fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Markup {
+    let state = run.state();
+    let worker = details.worker.filter(|_| state.ended.is_none());
+    html! {
+        section #facts {
+            h2 { "Details" }
+            dl.facts {
+                dt { "Run" } dd { code { (state.run) } }
+                @if let Some(cluster) = &state.cluster {
+                    dt { "Cluster" } dd { code { (text::shown(cluster)) } }
+                }
+                dt { "Workflow" }
+                dd { "revision " (state.revision) ", windlass " (text::shown(&details.view.build)) }
+                @if let Some(worker) = worker {
+                    dt { "Open for" } dd { (time.age(state.started_at)) }
+                    dt { "Worker" } dd { "pid " (worker.pid) " on " (text::shown(&worker.host)) }
+                }
+            }
+        }
+    }
+}

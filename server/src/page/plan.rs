@@ -1,0 +1,129 @@
+//! The tab "Plan": what was approved when the run started.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use windlass_engine::{Effect, Record};
+use windlass_runner::report::cause::rough;
+use windlass_runner::report::format;
+use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::{Failure, plan_in};
+use windlass_workflows::{Plan, PlannedStep};
+
+use super::forecast::Forecast;
+use super::text;
+use super::times::{ClusterTime, moment};
+use super::widgets;
+use crate::call::Params;
+
+const PER_PAGE: usize = 200;
+
+pub(super) fn tab(
+    time: &ClusterTime,
+    run: &WatchedRun,
+    records: &[Record],
+    query: &Params,
+) -> Result<Markup, Failure> {
+    let Some(plan) = records
+        .iter()
+        .rev()
+        .find_map(|record| plan_in(&record.event))
+    else {
+        return Ok(html! {
+            section.card.empty {
+                h2 { "This run has no plan" }
+                p { "The " a href="timeline" { "timeline" } " shows the steps it has taken." }
+            }
+        });
+    };
+    let reached = Forecast::of(run, time.now).reached();
+    let is_open = run.view.state.ended.is_none();
+    let pages = plan.steps.len().div_ceil(PER_PAGE).max(1);
+    let page = widgets::number(query, "page")?.unwrap_or(1).clamp(1, pages);
+    let links = [
+        ("Earlier", (page > 1).then(|| format!("?page={}", page - 1))),
+        (
+            "Later",
+            (page < pages).then(|| format!("?page={}", page + 1)),
+        ),
+    ];
+    let steps = (1..).zip(&plan.steps).skip((page - 1) * PER_PAGE);
+    Ok(html! {
+        div #columns.columns {
+            section #primary {
+                h2 { "Steps" }
+                ol.card.rows {
+                    @for (number, planned) in steps.take(PER_PAGE) {
+                        (step(number, planned, is_open && number == reached))
+                    }
+                }
+                (widgets::pager(&format::count(plan.steps.len(), "step"), links))
+            }
+            aside #aside { (notes(&plan)) }
+        }
+    })
+}
+
+fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
+    let length = |seconds: u64| rough(Duration::from_secs(seconds));
+    html! {
+        li.planned.current[is_current] id={ "planned-" (number) } {
+            small { (number) }
+            div {
+                p {
+                    span { (text::shown(&step.summary)) }
+                    @if is_current { " " span.state.blue { "now" } }
+                    @if step.class != Effect::Observe {
+                        " " span.tag.red[step.class == Effect::Irreversible] {
+                            (format::effect(step.class))
+                        }
+                    }
+                    @if step.gate.is_some() { " " span.tag.amber { "needs approval" } }
+                }
+                @if !step.requests.is_empty() {
+                    details {
+                        summary data-nav { (format::count(step.requests.len(), "request")) }
+                        pre { (text::shown(&step.requests.join("\n"))) }
+                    }
+                }
+            }
+            small {
+                @if step.p50_seconds >= 60 {
+                    b { (length(step.p50_seconds)) } ", P90 " (length(step.p90_seconds)) br;
+                }
+                @if let Some(at) = step.expected_at.filter(|_| step.p50_seconds >= 60) { (moment(at)) }
+            }
+        }
+    }
+}
+
+fn notes(plan: &Plan) -> Markup {
+    let windows = plan.calendar.iter();
+    let windows: Vec<String> = windows
+        .map(|calendar| format!("{} ({})", calendar.summary(), calendar.zone))
+        .collect();
+    let pools = plan.nodes.iter();
+    let nodes: Vec<String> = pools
+        .map(|(pool, nodes)| format!("{pool}: {}", nodes.join(", ")))
+        .collect();
+    let sections = [
+        ("Warnings", &plan.warnings),
+        ("Resolved", &plan.facts),
+        ("Windows", &windows),
+        ("Nodes", &nodes),
+        ("Temporary changes", &plan.restores),
+        ("On the worker's machine", &plan.local),
+        ("Estimates", &plan.reckoned_from),
+    ];
+    html! {
+        section { h2 { "Plan digest" } code { (text::shown(&plan.digest)) } }
+        @for (title, lines) in sections {
+            @if !lines.is_empty() {
+                section {
+                    h2 { (title) }
+                    ul.changes { @for line in lines { li { (text::shown(line)) } } }
+                }
+            }
+        }
+    }
+}

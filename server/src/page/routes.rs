@@ -1,0 +1,139 @@
+//! Finds the page for an address, and passes forms on to the worker.
+
+use http::header::LOCATION;
+use http::{HeaderValue, Method, StatusCode};
+use maud::html;
+use windlass_engine::RunId;
+use windlass_runner::{Failure, FailureClass};
+
+use super::controls::RefusedForm;
+use super::layout::{self, PageContent};
+use super::run::{self, RunTab};
+use super::text;
+use super::{assets, runs, tonight};
+use crate::call::{HttpCall, HttpReply, Params, reply};
+use crate::steer::{self, Steering};
+use crate::tracker::Tracker;
+
+/// What each form has achieved once the worker has accepted it.
+const CONFIRMATIONS: [(&str, &str); 8] = [
+    ("approve", "Your approval is recorded."),
+    ("reject", "Your rejection is recorded."),
+    ("pause", "No new step will start."),
+    ("unpause", "New steps can start again."),
+    ("resume", "The run continues."),
+    ("retry", "The step is tried again."),
+    ("cancel", "Your cancellation is recorded."),
+    ("note", "Your note is in the logbook."),
+];
+
+pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
+    let answer = match (call.method == Method::POST, call.segments().as_slice()) {
+        (false, ["assets", name]) => Ok(assets::asset(name)),
+        (false, _) => show(tracker, call),
+        (true, ["runs", run, action]) => submit(tracker, call, run, action).await,
+        (true, _) => Err(no_such_page()),
+    };
+    answer.unwrap_or_else(|failure| {
+        let content = layout::failure(&failure);
+        layout::page(tracker, call, status_of(&failure), &content)
+    })
+}
+
+fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
+    let of_run = |run: &str, tab: RunTab| {
+        let current = tracker.run(resolve(tracker, run)?)?;
+        run::content(tracker, &current, tab, call, None)
+    };
+    let mut content = match call.segments().as_slice() {
+        [] => tonight::content(tracker, call.may_steer),
+        ["runs"] => runs::content(tracker, &call.query)?,
+        ["runs", run] => of_run(run, RunTab::Now)?,
+        ["runs", run, tab] => of_run(run, RunTab::named(tab).ok_or_else(no_such_page)?)?,
+        _ => return Err(no_such_page()),
+    };
+    let done = call.query.get("done");
+    if let Some((_, text)) = CONFIRMATIONS.iter().find(|(name, _)| Some(*name) == done) {
+        content.notice = html! { p.toast role="status" { (text) } };
+    }
+    Ok(layout::page(tracker, call, StatusCode::OK, &content))
+}
+
+async fn submit(
+    tracker: &Tracker,
+    call: &HttpCall,
+    run: &str,
+    action: &str,
+) -> Result<HttpReply, Failure> {
+    let run = resolve(tracker, run)?;
+    let form = Params::parse(&call.body);
+    let reason = form.get("reason");
+    let steering = Steering::from_form(action, &form)
+        .and_then(|steering| steering.check_reason(reason).map(|()| steering));
+    let is_complete = steering.is_ok();
+    let seen = form.get("digest");
+    let sent = async { steer::send(tracker, run, &call.user, reason, seen, steering?).await };
+    match sent.await {
+        Ok(()) if form.get("back") == Some("tonight") => redirect(&format!("/?done={action}")),
+        Ok(()) => redirect(&format!("/runs/{run}?done={action}")),
+        Err(failure) => {
+            let refused = RefusedForm {
+                action,
+                form: &form,
+            };
+            let content = refusal(tracker, call, run, &refused, &failure)?;
+            let status = if is_complete && failure.kind == FailureClass::Usage {
+                StatusCode::CONFLICT
+            } else {
+                status_of(&failure)
+            };
+            Ok(layout::page(tracker, call, status, &content))
+        }
+    }
+}
+
+/// The run as it is now, below the reason why the form was refused.
+fn refusal(
+    tracker: &Tracker,
+    call: &HttpCall,
+    run: RunId,
+    refused: &RefusedForm<'_>,
+    failure: &Failure,
+) -> Result<PageContent, Failure> {
+    let current = tracker.run(run)?;
+    let mut content = run::content(tracker, &current, RunTab::Now, call, Some(refused))?;
+    content.notice = html! {
+        div.refusal role="alert" data-address={ "/runs/" (run) } {
+            strong { "Refused: " (text::shown(&failure.message)) }
+            p { "The run is shown below as it is now. Next: " (text::shown(&failure.next)) "." }
+        }
+    };
+    Ok(content)
+}
+
+/// Accepts what the command line accepts: a whole id, or a unique part of one.
+fn resolve(tracker: &Tracker, run: &str) -> Result<RunId, Failure> {
+    run.parse()
+        .or_else(|_| tracker.runner().view()?.resolve(run))
+}
+
+fn redirect(to: &str) -> Result<HttpReply, Failure> {
+    let location = HeaderValue::from_str(to).map_err(|_| no_such_page())?;
+    let mut answer = reply(StatusCode::SEE_OTHER, "text/plain; charset=utf-8", "");
+    answer.headers_mut().insert(LOCATION, location);
+    Ok(answer)
+}
+
+fn no_such_page() -> Failure {
+    Failure::not_found("there is no such page", "check the address")
+}
+
+fn status_of(failure: &Failure) -> StatusCode {
+    match failure.kind {
+        FailureClass::Usage => StatusCode::BAD_REQUEST,
+        FailureClass::NotFound => StatusCode::NOT_FOUND,
+        FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
+        FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        FailureClass::Failed | FailureClass::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}

@@ -1,0 +1,107 @@
+//! A run's page: its heading, its controls, and one of its tabs.
+
+use maud::{Markup, html};
+use windlass_runner::Failure;
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::list::subject;
+
+use super::controls::{RefusedForm, RunForms};
+use super::glance::{StateLabel, needs_person};
+use super::layout::PageContent;
+use super::text;
+use super::times::{ClusterTime, moment};
+use super::widgets::NAME_WIDTH;
+use super::{logbook, now, plan, raw, timeline};
+use crate::call::HttpCall;
+use crate::tracker::{TrackedRun, Tracker};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RunTab {
+    Now,
+    Timeline,
+    Logbook,
+    Plan,
+    Json,
+}
+
+/// Each tab with the end of its address, and its label.
+const TABS: [(RunTab, &str, &str); 5] = [
+    (RunTab::Now, "", "Now"),
+    (RunTab::Timeline, "/timeline", "Timeline"),
+    (RunTab::Logbook, "/logbook", "Logbook"),
+    (RunTab::Plan, "/plan", "Plan"),
+    (RunTab::Json, "/json", "JSON"),
+];
+
+impl RunTab {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        let mut tabs = TABS.into_iter();
+        let (tab, ..) = tabs.find(|(_, path, _)| path.trim_start_matches('/') == name)?;
+        Some(tab)
+    }
+}
+
+pub(super) fn content(
+    tracker: &Tracker,
+    run: &TrackedRun,
+    tab: RunTab,
+    call: &HttpCall,
+    refused: Option<&RefusedForm<'_>>,
+) -> Result<PageContent, Failure> {
+    let id = run.state().run;
+    let time = ClusterTime::of(run);
+    let details = tracker.details(run);
+    let explanation = explain(&details, None);
+    let forms = RunForms {
+        run,
+        time: &time,
+        from_tonight: false,
+        may_steer: call.may_steer,
+        refused,
+    };
+    let query = &call.query;
+    let inner = match tab {
+        RunTab::Now => now::tab(&forms, &details, &explanation),
+        RunTab::Timeline => timeline::tab(&time, &run.watched, &tracker.records(id)?, query)?,
+        RunTab::Logbook => logbook::tab(&tracker.records(id)?, query)?,
+        RunTab::Plan => plan::tab(&time, &run.watched, &tracker.records(id)?, query)?,
+        RunTab::Json => raw::tab(&details, &tracker.records(id)?, query)?,
+    };
+    let body = html! {
+        (heading(&forms, &explanation.options))
+        nav #tabs.tabs aria-label="Views of the run" {
+            @for (other, path, label) in TABS {
+                a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {
+                    (label)
+                }
+            }
+        }
+        @if tab != RunTab::Now && needs_person(run) {
+            a #call.call href={ "/runs/" (id) } { (text::line(&explanation.headline, 200)) }
+        }
+        div #tab { (inner) }
+    };
+    let title = format!("{} {}", run.cluster, run.state().workflow);
+    let mut content = PageContent::new(text::line(&title, NAME_WIDTH), body);
+    content.run = Some(id);
+    Ok(content)
+}
+
+fn heading(forms: &RunForms<'_>, options: &[String]) -> Markup {
+    let run = forms.run;
+    let state = run.state();
+    html! {
+        header #heading.heading {
+            div.title {
+                h1 { (text::line(&run.cluster, NAME_WIDTH)) }
+                (StateLabel::of(run))
+                p.muted {
+                    (text::line(&subject(state), NAME_WIDTH)) " · " (format!("{:#}", state.run))
+                    " · started " (moment(state.started_at))
+                    " by " (text::line(&run.watched.view.by, NAME_WIDTH))
+                }
+            }
+            @if state.ended.is_none() { div #controls.controls { (forms.all(options)) } }
+        }
+    }
+}

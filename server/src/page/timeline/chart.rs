@@ -1,0 +1,264 @@
+//! Draws the timeline. Bars are SVG, because the content security policy allows no inline style.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use windlass_engine::{Record, Timestamp};
+use windlass_runner::Failure;
+use windlass_runner::report::cause::rough;
+use windlass_runner::report::format;
+use windlass_runner::report::watched::WatchedRun;
+
+use super::rows::{self, RowKind, TimeSpan, TimelineRow};
+use super::scale::{GAP_WIDTH, TimeScale, length};
+use crate::call::Params;
+use crate::page::text;
+use crate::page::times::{ClusterTime, day, hour_and_minute};
+use crate::page::widgets;
+
+const PER_PAGE: usize = 150;
+const EXPECTED_ROWS: usize = 100;
+const FOLDED_LISTED: usize = 12;
+const RETRIES_DRAWN: usize = 20;
+const LABEL_WIDTH: usize = 300;
+
+/// An instant step still gets a mark of this width, in percent.
+const THINNEST: f64 = 0.5;
+
+/// Labels on the axis keep this distance, in percent.
+const LABEL_ROOM: f64 = 9.0;
+
+struct TimelineChart<'a> {
+    time: &'a ClusterTime,
+    scale: TimeScale,
+    /// `None` if the present is not on this page.
+    now: Option<Timestamp>,
+    /// An export has no links, and leaves nothing out.
+    is_export: bool,
+}
+
+/// The latest rows and those to come, or an earlier page.
+pub(in crate::page) fn tab(
+    time: &ClusterTime,
+    run: &WatchedRun,
+    records: &[Record],
+    query: &Params,
+) -> Result<Markup, Failure> {
+    let past = rows::past(run, records, run.view.ended_at.unwrap_or(time.now));
+    let until = widgets::number(query, "until")?.unwrap_or(usize::MAX);
+    let end = until.max(1).min(past.len());
+    let first = end.saturating_sub(PER_PAGE);
+    let is_latest = end == past.len();
+    let future = if is_latest {
+        rows::future(run, time.now)
+    } else {
+        Vec::new()
+    };
+    let expected = future.iter().take(EXPECTED_ROWS);
+    let shown: Vec<&TimelineRow> = past[first..end].iter().chain(expected).collect();
+    let chart = TimelineChart {
+        time,
+        scale: TimeScale::of(&shown),
+        now: (is_latest && run.view.ended_at.is_none()).then_some(time.now),
+        is_export: false,
+    };
+    let links = [
+        ("Earlier", (first > 0).then(|| format!("?until={first}"))),
+        (
+            "Later",
+            (!is_latest).then(|| format!("?until={}", end + PER_PAGE)),
+        ),
+    ];
+    let all = format::count(past.len() + future.len(), "row");
+    Ok(html! { (chart.draw(&shown)) (widgets::pager(&format!("{} of {all}", shown.len()), links)) })
+}
+
+/// Every row up to the run's last event.
+pub(in crate::page) fn whole(time: &ClusterTime, run: &WatchedRun, records: &[Record]) -> Markup {
+    let past = rows::past(run, records, time.now);
+    let shown: Vec<&TimelineRow> = past.iter().collect();
+    let chart = TimelineChart {
+        time,
+        scale: TimeScale::of(&shown),
+        now: None,
+        is_export: true,
+    };
+    chart.draw(&shown)
+}
+
+impl TimelineChart<'_> {
+    fn draw(&self, rows: &[&TimelineRow]) -> Markup {
+        let days: Vec<String> = rows.iter().map(|row| day(row.span.0)).collect();
+        let first_expected = rows.iter().position(|row| row.is_expected);
+        let ticks = self.ticks();
+        html! {
+            (legend())
+            div #timeline.card.timeline {
+                div.axis { (self.axis(&ticks)) }
+                (self.backdrop(&ticks))
+                ol {
+                    @for (index, row) in rows.iter().enumerate() {
+                        @if Some(index) == first_expected {
+                            li #expected.day { "Still to come · " (days[index]) }
+                        } @else if index == 0 || days[index] != days[index - 1] {
+                            li.day { (days[index]) }
+                        }
+                        (self.row(row))
+                    }
+                }
+            }
+        }
+    }
+
+    /// The ticks whose labels have room.
+    fn ticks(&self) -> Vec<Timestamp> {
+        let gaps = self.scale.gaps.iter().map(|gap| self.middle(gap));
+        let mut taken: Vec<f64> = gaps.chain(self.now.map(|now| self.scale.x(now))).collect();
+        let mut ticks = self.scale.ticks();
+        ticks.retain(|tick| {
+            let x = self.scale.x(*tick);
+            let is_free = |other: &f64| (x - other).abs() >= LABEL_ROOM;
+            let has_room = (4.0..96.0).contains(&x) && taken.iter().all(is_free);
+            taken.extend(has_room.then_some(x));
+            has_room
+        });
+        ticks
+    }
+
+    fn axis(&self, ticks: &[Timestamp]) -> Markup {
+        // In a narrower gap the length would overlap its neighbours. Its row has it, too.
+        let is_wide = |gap: &&TimeSpan| self.width(**gap) > GAP_WIDTH * 0.7;
+        html! {
+            svg aria-hidden="true" {
+                @for gap in self.scale.gaps.iter().filter(is_wide) {
+                    text.idle x=(percent(self.middle(gap))) y="27" { (gap_length(length(gap))) }
+                }
+                @for tick in ticks {
+                    text x=(percent(self.scale.x(*tick))) y="27" { (hour_and_minute(*tick)) }
+                }
+                @if let Some(now) = self.now {
+                    text.now x=(percent(self.scale.x(now))) y="14" { "now" }
+                }
+            }
+        }
+    }
+
+    fn backdrop(&self, ticks: &[Timestamp]) -> Markup {
+        let line = |class: &str, at: Timestamp| {
+            let x = percent(self.scale.x(at));
+            html! { line class=(class) x1=(x) x2=(x) y1="0" y2="100%" {} }
+        };
+        html! {
+            svg.backdrop aria-hidden="true" {
+                @for gap in &self.scale.gaps { (self.bar("idle", *gap)) }
+                @for tick in ticks { (line("tick", *tick)) }
+                @if let Some(now) = self.now { (line("now", now)) }
+            }
+        }
+    }
+
+    fn row(&self, row: &TimelineRow) -> Markup {
+        let (start, _) = row.span;
+        let (word, colour) = row.state;
+        let took = length(&row.span);
+        let class = if row.kind == RowKind::Wait {
+            "wait"
+        } else {
+            "real"
+        };
+        html! {
+            li.(colour).open[row.is_open].expected[row.is_expected] id=(row.id) {
+                time datetime=(start) { (hour_and_minute(start)) }
+                div.what {
+                    (self.label(row))
+                    @if !row.retries.is_empty() {
+                        span.tag.red { (format::count(row.retries.len(), "failed attempt")) }
+                    }
+                    @if !word.is_empty() { span.word { (word) } }
+                }
+                small {
+                    @if row.is_open && !self.is_export {
+                        (self.time.age(start))
+                    } @else if took.as_secs() > u64::from(row.is_expected) {
+                        @if row.is_expected { "~ " } (rough(took))
+                    }
+                }
+                svg aria-hidden="true" {
+                    @if let Some(planned) = row.planned {
+                        title { "planned: " (rough(planned)) }
+                        (self.bar("plan", (start, start.plus(planned))))
+                    }
+                    (self.bar(class, row.span))
+                    @for retry in row.retries.iter().rev().take(RETRIES_DRAWN) {
+                        (self.bar("retry", *retry))
+                    }
+                }
+            }
+        }
+    }
+
+    fn label(&self, row: &TimelineRow) -> Markup {
+        let label = text::line(&row.label, LABEL_WIDTH);
+        let listed = if self.is_export {
+            usize::MAX
+        } else {
+            FOLDED_LISTED
+        };
+        html! {
+            @if !row.folded.is_empty() {
+                details {
+                    summary data-nav { (row.folded.len() + 1) " quick reads" }
+                    p { (label) }
+                    @for more in row.folded.iter().take(listed) {
+                        p { (text::line(more, LABEL_WIDTH)) }
+                    }
+                    @if row.folded.len() > listed {
+                        p { "and " (row.folded.len() - listed) " more, listed in the logbook" }
+                    }
+                }
+            } @else if let Some(step) = row.step.filter(|_| !self.is_export) {
+                a.label href={ "logbook?step=" (step.0) } title=(label) data-nav { (label) }
+            } @else {
+                span.label title=(label) { (label) }
+            }
+        }
+    }
+
+    fn bar(&self, class: &str, span: TimeSpan) -> Markup {
+        let width = self.width(span).max(THINNEST);
+        let x = self.scale.x(span.0).min(100.0 - width);
+        html! { rect class=(class) x=(percent(x)) width=(percent(width)) height="100%" {} }
+    }
+
+    fn width(&self, (from, until): TimeSpan) -> f64 {
+        self.scale.x(until) - self.scale.x(from)
+    }
+
+    fn middle(&self, (from, until): &TimeSpan) -> f64 {
+        f64::midpoint(self.scale.x(*from), self.scale.x(*until))
+    }
+}
+
+fn legend() -> Markup {
+    let keys = [
+        ("plan", "planned"),
+        ("green", "done"),
+        ("blue", "running"),
+        ("red", "failed attempt"),
+        ("violet wait", "wait"),
+        ("amber wait", "gate"),
+        ("idle", "idle time, compressed"),
+    ];
+    html! { ul.legend { @for (class, word) in keys { li class=(class) { (word) } } } }
+}
+
+/// Short enough for a gap: minutes are left out of ten hours or more.
+fn gap_length(length: Duration) -> String {
+    let seconds = length.as_secs();
+    let unit = if seconds < 10 * 3600 { 60 } else { 3600 };
+    format::duration(Duration::from_secs(seconds - seconds % unit))
+}
+
+fn percent(x: f64) -> String {
+    format!("{x:.2}%")
+}

@@ -1,0 +1,7 @@
+//! The tab "Timeline": a bar for each step, past and expected, on one axis.
+
+mod chart;
+mod rows;
+mod scale;
+
+pub(super) use chart::{tab, whole};

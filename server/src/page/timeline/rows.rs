@@ -1,0 +1,250 @@
+//! Turns a run's steps, halts and plan into the rows of its timeline.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use windlass_engine::view::{StepKind, StepState, StepView};
+use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
+use windlass_runner::report::cause::{is_shown, is_watch};
+use windlass_runner::report::logbook::park_reason;
+use windlass_runner::report::watched::WatchedRun;
+
+use crate::page::forecast::{ExpectedStep, Forecast};
+
+/// A read that takes no longer is folded into its neighbours.
+const INSTANT: Duration = Duration::from_secs(5);
+
+pub(super) type TimeSpan = (Timestamp, Timestamp);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RowKind {
+    Work,
+    /// An instant read-only step, or several in a row.
+    Read,
+    /// A timer, a signal, a gate or a pause.
+    Wait,
+    /// No work is done, although a step is open.
+    Parked,
+}
+
+pub(super) struct TimelineRow {
+    /// Stays the same while the run goes on.
+    pub(super) id: String,
+    pub(super) kind: RowKind,
+    pub(super) label: String,
+    /// Its state, and the stylesheet's class for that.
+    pub(super) state: (&'static str, &'static str),
+    pub(super) span: TimeSpan,
+    pub(super) is_open: bool,
+    pub(super) is_expected: bool,
+    /// Its number in the logbook.
+    pub(super) step: Option<CommandId>,
+    /// The plan's median duration.
+    pub(super) planned: Option<Duration>,
+    /// From each failed attempt to the next one.
+    pub(super) retries: Vec<TimeSpan>,
+    /// The labels of the reads that follow this one.
+    pub(super) folded: Vec<String>,
+}
+
+impl TimelineRow {
+    fn new(id: String, kind: RowKind, label: String, span: TimeSpan) -> Self {
+        Self {
+            id,
+            kind,
+            label,
+            state: ("", "grey"),
+            span,
+            is_open: false,
+            is_expected: false,
+            step: None,
+            planned: None,
+            retries: Vec::new(),
+            folded: Vec::new(),
+        }
+    }
+}
+
+/// What has happened up to `now`, in order.
+pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
+    let planned = run.planned.iter().rev();
+    let medians: HashMap<&str, u64> = planned
+        .map(|step| (step.summary.as_str(), step.p50_seconds))
+        .collect();
+    let mut retries = retries(records, now);
+    let is_background = |step: &StepView| is_watch(step) && step.attempts == 0;
+    let steps = run.view.steps.iter();
+    let mut rows: Vec<TimelineRow> = steps
+        .filter(|step| is_shown(step) && !is_background(step))
+        .map(|step| TimelineRow {
+            planned: medians
+                .get(step.summary.as_str())
+                .map(|median| Duration::from_secs(*median))
+                .filter(|median| *median > INSTANT),
+            retries: retries.remove(&step.command.0).unwrap_or_default(),
+            ..of_step(step, run.view.state.parked.is_some(), now)
+        })
+        .collect();
+    rows.extend(halts(records, now));
+    rows.sort_by_key(|row| row.span.0);
+    fold(rows)
+}
+
+/// What the plan expects after `now`.
+pub(super) fn future(run: &WatchedRun, now: Timestamp) -> Vec<TimelineRow> {
+    let forecast = Forecast::of(run, now);
+    let mut rows = Vec::new();
+    for (number, step) in (forecast.reached()..).zip(forecast.steps()) {
+        if let Some((since, what)) = step.waits {
+            let label = format!("wait for the window to {what}");
+            let id = format!("window-{number}");
+            let mut row = TimelineRow::new(id, RowKind::Wait, label, (since, step.at));
+            row.state = ("", "violet");
+            rows.push(row);
+        }
+        rows.push(of_expected(number, &step, run));
+    }
+    for row in &mut rows {
+        row.is_expected = true;
+    }
+    fold(rows)
+}
+
+fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &WatchedRun) -> TimelineRow {
+    let planned = step.planned;
+    let median = Duration::from_secs(planned.p50_seconds);
+    let (kind, state) = match &planned.gate {
+        Some(gate) if median.is_zero() && run.view.state.approved.contains(gate) => {
+            (RowKind::Wait, ("approved in advance", "grey"))
+        }
+        Some(_) if median.is_zero() => (RowKind::Wait, ("will ask", "amber")),
+        _ if planned.class == Effect::Observe && median <= INSTANT => (RowKind::Read, ("", "grey")),
+        _ => (RowKind::Work, ("", "grey")),
+    };
+    let id = format!("expected-{number}");
+    let span = (step.at, step.at.plus(median));
+    TimelineRow {
+        state,
+        ..TimelineRow::new(id, kind, planned.summary.clone(), span)
+    }
+}
+
+fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
+    let span = (step.started_at, step.ended_at.unwrap_or(now));
+    let is_instant =
+        step.state == StepState::Done && step.attempts == 1 && span.1.since(span.0) <= INSTANT;
+    let kind = match step.kind {
+        StepKind::Activity { class, .. } if class == Effect::Observe && is_instant => RowKind::Read,
+        StepKind::Activity { .. } => RowKind::Work,
+        StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => RowKind::Wait,
+    };
+    let is_gate = matches!(step.kind, StepKind::Gate { .. });
+    let state = match step.state {
+        StepState::Waiting if is_gate => ("waiting for approval", "amber"),
+        StepState::Done if is_gate => ("approved", "amber"),
+        StepState::Failed if is_gate => ("rejected", "red"),
+        StepState::Done if kind == RowKind::Wait => ("waited", "violet"),
+        StepState::Done if kind == RowKind::Read => ("", "grey"),
+        StepState::Done => ("done", "green"),
+        StepState::Waiting => ("waiting", "violet"),
+        StepState::Running => ("running", "blue"),
+        StepState::RetryDue { .. } if is_parked => ("out of retries", "red"),
+        StepState::RetryDue { .. } => ("retry due", "red"),
+        StepState::InDoubt => ("outcome unknown", "red"),
+        StepState::Failed => ("failed", "red"),
+        StepState::Skipped => ("skipped", "grey"),
+        StepState::GivenUp => ("stopped", "grey"),
+    };
+    let id = format!("step-{}", step.command.0);
+    TimelineRow {
+        state,
+        is_open: step.ended_at.is_none(),
+        step: (!is_gate).then_some(step.command),
+        ..TimelineRow::new(id, kind, step.summary.clone(), span)
+    }
+}
+
+fn retries(records: &[Record], now: Timestamp) -> HashMap<u32, Vec<TimeSpan>> {
+    let mut retries: HashMap<u32, Vec<TimeSpan>> = HashMap::new();
+    for record in records {
+        if let Event::ActivityRetryScheduled {
+            command, due_at, ..
+        } = record.event
+        {
+            let span = (record.at, due_at.min(now));
+            retries.entry(command.0).or_default().push(span);
+        }
+    }
+    retries
+}
+
+/// The times during which the run was parked or paused.
+fn halts(records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
+    let mut rows: Vec<TimelineRow> = Vec::new();
+    let mut parked = None;
+    let mut paused = None;
+    for Record { seq, at, event, .. } in records {
+        let ended = [
+            parked.take_if(|_| unparks(event)),
+            paused.take_if(|_| matches!(event, Event::RunUnpaused { .. }) || event.ends_run()),
+        ];
+        for index in ended.into_iter().flatten() {
+            let row: &mut TimelineRow = &mut rows[index];
+            row.span.1 = *at;
+            row.is_open = false;
+        }
+        let (slot, kind, state, label) = if let Event::RunParked { why } = event {
+            (
+                &mut parked,
+                RowKind::Parked,
+                ("parked", "red"),
+                park_reason(why),
+            )
+        } else if let Event::RunPaused { by, reason } = event {
+            let label = format!("paused by {by}: {reason}");
+            (&mut paused, RowKind::Wait, ("paused", "grey"), label)
+        } else {
+            continue;
+        };
+        slot.get_or_insert_with(|| {
+            let mut row = TimelineRow::new(format!("halt-{seq}"), kind, label, (*at, now));
+            row.state = state;
+            row.is_open = true;
+            rows.push(row);
+            rows.len() - 1
+        });
+    }
+    rows
+}
+
+fn unparks(event: &Event) -> bool {
+    event.ends_run()
+        || matches!(
+            event,
+            Event::RunUnparked { .. }
+                | Event::RetryRequested { .. }
+                | Event::StepSkipped { .. }
+                | Event::StepMarkedDone { .. }
+                | Event::CancelRequested { .. }
+        )
+}
+
+/// Joins reads that follow each other at once.
+fn fold(rows: Vec<TimelineRow>) -> Vec<TimelineRow> {
+    let mut folded: Vec<TimelineRow> = Vec::new();
+    for row in rows {
+        let joins = |last: &&mut TimelineRow| {
+            last.kind == RowKind::Read
+                && row.kind == RowKind::Read
+                && row.span.0.since(last.span.1) <= INSTANT
+        };
+        match folded.last_mut().filter(joins) {
+            Some(last) => {
+                last.span.1 = last.span.1.max(row.span.1);
+                last.folded.push(row.label);
+            }
+            None => folded.push(row),
+        }
+    }
+    folded
+}

@@ -1,0 +1,63 @@
+//! Times in the server's zone, and ages on a cluster's clock.
+
+use maud::{Markup, html};
+use windlass_engine::Timestamp;
+use windlass_runner::local_time;
+use windlass_runner::report::cause::rough;
+
+use crate::tracker::TrackedRun;
+
+/// One reading of a cluster's clock.
+pub(super) struct ClusterTime {
+    pub(super) now: Timestamp,
+    /// That clock's seconds per real second, unless it is 1.
+    speed: Option<f64>,
+}
+
+impl ClusterTime {
+    pub(super) fn of(run: &TrackedRun) -> Self {
+        Self {
+            now: run.now(),
+            speed: Some(run.speed()).filter(|speed| (speed - 1.0).abs() > f64::EPSILON),
+        }
+    }
+
+    pub(super) fn at(now: Timestamp) -> Self {
+        Self { now, speed: None }
+    }
+
+    /// How long ago `at` was. The script counts on from it, without the viewer's clock.
+    pub(super) fn age(&self, at: Timestamp) -> Markup {
+        let age = self.now.since(at);
+        html! {
+            time datetime=(at) data-age=(age.as_secs()) data-speed=[self.speed] { (rough(age)) }
+        }
+    }
+
+    pub(super) fn countdown(&self, to: Timestamp) -> Markup {
+        let left = to.since(self.now);
+        html! {
+            time datetime=(to) data-left=(left.as_secs()) data-speed=[self.speed] { (rough(left)) }
+        }
+    }
+}
+
+/// `23:06:05`
+pub(super) fn clock(at: Timestamp) -> Markup {
+    html! { time datetime=(at) { (local_time::clock(at)) } }
+}
+
+/// `23:06`
+pub(super) fn hour_and_minute(at: Timestamp) -> String {
+    local_time::clock(at).chars().take(5).collect()
+}
+
+/// `2026-12-22 23:06 CET`
+pub(super) fn moment(at: Timestamp) -> Markup {
+    html! { time datetime=(at) { (local_time::moment(at)) } }
+}
+
+/// The day and its zone, as a heading above times of day.
+pub(super) fn day(at: Timestamp) -> String {
+    format!("{} {}", local_time::day(at), local_time::zone(at))
+}

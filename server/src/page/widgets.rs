@@ -1,0 +1,243 @@
+//! Pieces that several pages share.
+
+use maud::{Markup, html};
+use windlass_engine::view::{StepKind, StepView};
+use windlass_engine::{OpenRun, RunStatus, Timestamp};
+use windlass_runner::report::cause::{TimeRemaining, rough};
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::list::subject;
+use windlass_runner::report::{change, format};
+use windlass_runner::{Failure, local_time};
+use windlass_workflows::hosted::UNFINISHED;
+
+use super::forecast::{Forecast, WindowOutlook};
+use super::glance::StateLabel;
+use super::text;
+use super::times::{ClusterTime, moment};
+use crate::call::Params;
+use crate::tracker::{TrackedRun, Tracker};
+
+/// Long enough for a cluster's id and for the context names that `oc login` makes.
+pub(super) const NAME_WIDTH: usize = 80;
+
+/// What fits on one line of a wide screen.
+const LINE_WIDTH: usize = 140;
+
+/// The run's cluster as a link to the run, then its workflow and short id.
+pub(super) fn identity(cluster: &str, state: &OpenRun) -> Markup {
+    html! {
+        div.who {
+            a href={ "/runs/" (state.run) } data-nav { (text::line(cluster, NAME_WIDTH)) }
+            small { (text::line(&subject(state), NAME_WIDTH)) " · " (format!("{:#}", state.run)) }
+        }
+    }
+}
+
+/// The step that best says what the run is doing: a gate, else work, else a wait.
+pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
+    let rank = |step: &&StepView| match step.kind {
+        StepKind::Gate { .. } => 0,
+        StepKind::Activity { .. } => 1,
+        StepKind::Timer { .. } | StepKind::Signal { .. } => 2,
+    };
+    let steps = run.watched.at(run.now()).steps();
+    steps.into_iter().min_by_key(rank)
+}
+
+/// An open run on one line.
+pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
+    let time = ClusterTime::of(run);
+    let headline = explain(&tracker.details(run), None).headline;
+    let (done, all) = Forecast::of(&run.watched, time.now).work();
+    html! {
+        li.line id={ "run-" (run.state().run) } {
+            (identity(&run.cluster, run.state()))
+            (StateLabel::of(run))
+            p { (text::line(&headline, LINE_WIDTH)) }
+            @if all > 0 { progress value=(done) max=(all) aria-label="Progress" {} }
+        }
+    }
+}
+
+/// An ended run on one line.
+pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
+    let cluster = tracker.runner().cluster_label(state.cluster.as_deref());
+    html! {
+        li.line id={ "run-" (state.run) } {
+            (identity(&cluster, state))
+            (StateLabel::of_status(RunStatus::of(state)))
+            p {
+                (moment(state.last_at)) ", after " (rough(state.last_at.since(state.started_at)))
+                @if !state.held.is_empty() {
+                    "; " (format::count(state.held.len(), "change")) " not reverted"
+                }
+            }
+        }
+    }
+}
+
+/// Progress against the plan; nothing for a run without one.
+pub(super) fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
+    let (done, all) = forecast.work();
+    html! {
+        @if all > 0 {
+            div.progress {
+                progress value=(done) max=(all) aria-label="Progress" {}
+                small {
+                    "step " (forecast.reached()) " of " (run.watched.planned.len())
+                    @match run.watched.at(run.now()).time_remaining() {
+                        TimeRemaining::Left(left) => { " · about " (rough(left)) " of work left" }
+                        TimeRemaining::Overdue(late) => { " · overdue by " (rough(late)) }
+                        TimeRemaining::Unknown => {}
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Countdowns to the window's start, the latest safe start and the window's end.
+pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
+    let WindowOutlook {
+        calendar,
+        window,
+        latest_start,
+    } = outlook;
+    let countdown = |name: &str, at: Timestamp, hint: Option<String>| {
+        let is_near = at.since(time.now).as_secs() < 30 * 60;
+        html! {
+            div.near[is_near] title=[hint] {
+                dt { (name) }
+                dd { b { "in " (time.countdown(at)) } small { (text::shown(&calendar.local_text(at))) } }
+            }
+        }
+    };
+    html! {
+        dl.countdowns {
+            @if window.begins > time.now { (countdown("Window opens", window.begins, None)) }
+            @if let Some((step, at)) = latest_start {
+                (countdown("Latest safe start", *at, Some(format!("to {}", text::shown(step)))))
+            }
+            (countdown("Window ends", window.ends, None))
+        }
+    }
+}
+
+/// Up to `limit` of the run's temporary changes.
+pub(super) fn temporary_changes(state: &OpenRun, limit: usize) -> Markup {
+    html! {
+        ul.changes {
+            @for (key, held) in state.held.iter().take(limit) {
+                li {
+                    span title={ "since " (local_time::moment(held.since)) } {
+                        @if key.starts_with(UNFINISHED) { "unfinished: " }
+                        (text::line(&change::describe(held), 4 * LINE_WIDTH))
+                    }
+                    // An open run reverts it; a manual revert would interfere.
+                    @if state.ended.is_some() {
+                        @if let [_, how, typed] = change::with_revert_command(held).as_slice() {
+                            small { (text::shown(how.trim())) }
+                            code.command { (text::verbatim(typed.trim())) }
+                        }
+                    }
+                }
+            }
+            @if state.held.len() > limit { li.muted { "and " (state.held.len() - limit) " more" } }
+        }
+    }
+}
+
+/// The options of `explain`: commands to type with their effects, and advice.
+pub(super) fn commands<'a>(options: impl Iterator<Item = &'a String>) -> Markup {
+    html! {
+        ul.commands {
+            @for option in options {
+                li {
+                    @if let Some((command, effect)) = option.split_once("    ") {
+                        code.command { (text::verbatim(command)) }
+                        small { (text::shown(effect)) }
+                    } @else if option.starts_with("windlass ") {
+                        code.command { (text::verbatim(option)) }
+                    } @else {
+                        p { (text::shown(option)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// A whole number in the address.
+pub(super) fn number(query: &Params, name: &str) -> Result<Option<usize>, Failure> {
+    let wrong = |text: &str| {
+        let message = format!("{name}={text} in the address is not a whole number");
+        Failure::usage(message, "correct it, or leave it out")
+    };
+    let parse = |text: &str| text.parse().map_err(|_| wrong(text));
+    query.get(name).map(parse).transpose()
+}
+
+/// The value of a filter in the address, which must be one of its choices.
+pub(super) fn choice<'a>(
+    query: &'a Params,
+    name: &str,
+    choices: &[(&str, &str)],
+) -> Result<Option<&'a str>, Failure> {
+    match query.get(name) {
+        Some(value) if !choices.iter().any(|(known, _)| *known == value) => {
+            let known: Vec<&str> = choices.iter().map(|(known, _)| *known).collect();
+            Err(Failure::usage(
+                format!("{name}={value} in the address is not a known filter"),
+                format!("use one of: {}", known.join(", ")),
+            ))
+        }
+        value => Ok(value),
+    }
+}
+
+/// A list to choose a filter from. `choices` are values and their labels.
+pub(super) fn select(label: &str, name: &str, query: &Params, choices: &[(&str, &str)]) -> Markup {
+    html! {
+        label {
+            span { (label) }
+            select name=(name) {
+                option value="" { "all" }
+                @for (value, label) in choices {
+                    option value=(value) selected[query.get(name) == Some(value)] { (label) }
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn search_field(query: &Params) -> Markup {
+    html! {
+        label.grow {
+            span { "Search" }
+            input #search type="search" name="q" value=[query.get("q")];
+        }
+    }
+}
+
+/// A relative address that keeps the filters named in `kept`, and sets `name`.
+pub(super) fn address_with(query: &Params, kept: &[&str], name: &str, value: usize) -> String {
+    let kept = kept.iter().filter_map(|key| Some((key, query.get(key)?)));
+    let mut address = form_urlencoded::Serializer::new(String::new());
+    address.extend_pairs(kept);
+    format!(
+        "?{}",
+        address.append_pair(name, &value.to_string()).finish()
+    )
+}
+
+/// Links to the neighbouring pages of a list.
+pub(super) fn pager(summary: &str, links: [(&str, Option<String>); 2]) -> Markup {
+    html! {
+        nav.pager aria-label="More" {
+            span { (summary) }
+            @for (label, address) in links {
+                @if let Some(address) = address { a.button href=(address) { (label) } }
+            }
+        }
+    }
+}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
-use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
+use windlass_engine::archive::{self, Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, JournalView, no_such_run};
@@ -29,6 +29,9 @@ pub(crate) struct Args {
     run: String,
     /// The file to write [default: stdout]
     file: Option<PathBuf>,
+    /// Write the timeline and logbook to this file instead, as one printable page; not signed
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    html: Option<PathBuf>,
     /// Also redact this value everywhere; may be repeated
     #[arg(long, value_name = "TEXT")]
     redact: Vec<String>,
@@ -75,6 +78,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         run,
         key: key_of(&dir)?,
     };
+    if let Some(path) = &args.html {
+        return write_html(app, &source, redactor, path);
+    }
     let Some(path) = &args.file else {
         let exported = source
             .write(redactor, &mut Stdout(&app.ui))
@@ -86,6 +92,40 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         .write(redactor, &mut file)
         .map_err(|e| refused(e, Some(path)))?;
     publish(file, path)?;
+    report_written(app, &exported, path);
+    app.ui.info(&format!(
+        "`windlass verify {} --signer {}` checks it on any machine",
+        quote(path.display()),
+        source.key.public()
+    ));
+    conclude(exported)
+}
+
+/// Renders the events of a regular export, so that both kinds hide exactly the same secrets.
+fn write_html(
+    app: &App,
+    source: &ExportSource,
+    redactor: Option<Redactor>,
+    path: &Path,
+) -> Outcome {
+    let mut file = temp_file_beside(path)?;
+    let mut lines = Vec::new();
+    let exported = source
+        .write(redactor, &mut lines)
+        .map_err(|e| refused(e, Some(path)))?;
+    let mut records = Vec::new();
+    archive::read(&mut lines.as_slice(), &mut |record| records.push(record))
+        .map_err(|e| Failure::new(FailureClass::Failed, e.to_string(), "windlass verify"))?;
+    let page = windlass_server::html_export(&records)
+        .ok_or_else(|| no_such_run(&format!("{:#}", source.run)))?;
+    file.write_all(page.as_bytes())
+        .map_err(|e| Failure::io("writing", path, &e))?;
+    publish(file, path)?;
+    report_written(app, &exported, path);
+    conclude(exported)
+}
+
+fn report_written(app: &App, exported: &Exported, path: &Path) {
     let redacted = match exported.redacted {
         0 => String::new(),
         some => format!(", {some} of them redacted"),
@@ -96,12 +136,6 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         format::count(events, "event"),
         path.display()
     ));
-    app.ui.info(&format!(
-        "`windlass verify {} --signer {}` checks it on any machine",
-        quote(path.display()),
-        source.key.public()
-    ));
-    conclude(exported)
 }
 
 /// The journal's signing key. Never created in a newer version's journal, which must not change.

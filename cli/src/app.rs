@@ -8,9 +8,7 @@ use windlass_engine::Clock;
 use windlass_runner::{
     BlockingRun, ClusterAccess, ClusterEndpoint, Failure, KnownContext, Planner, Runner,
 };
-use windlass_server::NotifyTargets;
 
-use crate::args::config::Config;
 use crate::args::global::Global;
 use crate::live::notify::Channels;
 use crate::output::ui::Ui;
@@ -38,19 +36,6 @@ impl App {
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
         self.cluster_access().settings.clock
-    }
-
-    /// Where `serve` sends notifications. Reads the targets' addresses and keys.
-    pub(crate) fn notify_targets(&self) -> Result<NotifyTargets, Failure> {
-        let plain_http = PlainHttp(self.global.allow_http.clone());
-        let configured = Config::load()?.targets;
-        let targets = configured.iter().map(|target| target.resolve(&plain_http));
-        let ui = self.ui.clone();
-        Ok(NotifyTargets {
-            targets: targets.collect::<Result<_, _>>()?,
-            command: self.notify.command.clone(),
-            on_problem: Box::new(move |line| ui.notice(line)),
-        })
     }
 
     /// Connects for planning, and prints which run is open on the cluster.

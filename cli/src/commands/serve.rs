@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustix::fs::{FileType, fstat};
+use windlass_cluster::PlainHttp;
 use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions, find_worker};
 use windlass_server::{
     BoundServer, DEFAULT_ADDRESS, HttpOptions, NotifyTargets, ProxyOptions, RunningServer,
@@ -12,6 +13,7 @@ use windlass_server::{
 };
 
 use crate::app::App;
+use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::signals::{ProcessSignal, Signals};
@@ -68,7 +70,7 @@ impl Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let targets = app.notify_targets()?;
+    let targets = notify_targets(app)?;
     let bound = BoundServer::bind(&args.http_options(), &app.journal()?)?;
     let mut signals = Signals::new()?;
     let metrics = WorkerMetrics::default();
@@ -140,6 +142,17 @@ async fn start_server(
 fn is_stdout_a_socket() -> bool {
     fstat(std::io::stdout())
         .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Socket)
+}
+
+/// Reads the targets' addresses and keys.
+fn notify_targets(app: &App) -> Result<NotifyTargets, Failure> {
+    let plain_http = PlainHttp(app.global.allow_http.clone());
+    let configured = Config::load()?.targets;
+    let targets = configured.iter().map(|target| target.resolve(&plain_http));
+    Ok(NotifyTargets {
+        targets: targets.collect::<Result<_, _>>()?,
+        command: app.notify.command.clone(),
+    })
 }
 
 async fn stop_signal(signals: &mut Signals) {

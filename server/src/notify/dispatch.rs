@@ -46,7 +46,7 @@ pub(crate) async fn run(
     let dir = match tracker.runner().journal_dir() {
         Ok(dir) => dir.to_owned(),
         Err(failure) => {
-            (targets.on_problem)(&format!("can't send notifications: {}", failure.message));
+            tracker.log(&format!("can't send notifications: {}", failure.message));
             return stop.await;
         }
     };
@@ -60,7 +60,6 @@ pub(crate) async fn run(
         command: targets
             .command
             .map(|line| CommandNotifier::new(Some(line), Some(&dir))),
-        on_problem: targets.on_problem,
         path: dir.join(ledger::FILE),
         ledger: NotifyLedger::default(),
         is_unsaved: true,
@@ -96,7 +95,6 @@ struct NotifyDispatcher {
     public_url: String,
     targets: Vec<Arc<NotifyTarget>>,
     command: Option<CommandNotifier>,
-    on_problem: Box<dyn Fn(&str) + Send + Sync>,
     changes: Receiver<RunChange>,
     /// Whether the journal may have events that `changes` will not bring.
     is_behind: bool,
@@ -123,7 +121,7 @@ impl NotifyDispatcher {
     fn load(&mut self) {
         match NotifyLedger::load(&self.path) {
             Ok(ledger) => self.ledger = ledger,
-            Err(error) => (self.on_problem)(&format!(
+            Err(error) => self.tracker.log(&format!(
                 "can't read {}: {error}; notifications start over, and may be repeated",
                 self.path.display()
             )),
@@ -151,7 +149,8 @@ impl NotifyDispatcher {
             .err()
             .map(|failure| failure.message);
         if let Some(problem) = problem.as_ref().filter(|_| problem != self.last_problem) {
-            (self.on_problem)(&format!("notifications may be late or repeated: {problem}"));
+            self.tracker
+                .log(&format!("notifications may be late or repeated: {problem}"));
         }
         self.last_problem = problem;
         self.send_due();
@@ -385,14 +384,14 @@ impl NotifyDispatcher {
         self.metrics.count_sent(target, outcome, 1);
         let event = message.notice.event.as_str();
         let run = message.notice.short_run();
-        (self.on_problem)(&format!(
+        self.tracker.log(&format!(
             "can't notify {target} ({event}, run {run}): {cause}"
         ));
     }
 
     fn count_commands(&self, outcomes: Vec<Result<(), String>>) {
         for outcome in outcomes {
-            let outcome = outcome.inspect_err(|line| (self.on_problem)(line));
+            let outcome = outcome.inspect_err(|line| self.tracker.log(line));
             let outcome = outcome.map_or(SendOutcome::Dropped, |()| SendOutcome::Delivered);
             self.metrics.count_sent(COMMAND, outcome, 1);
         }

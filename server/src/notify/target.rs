@@ -21,8 +21,6 @@ pub struct NotifyTargets {
     pub targets: Vec<NotifyTarget>,
     /// The `--notify` command.
     pub command: Option<String>,
-    /// Gets one line for each failure.
-    pub on_problem: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 pub struct NotifyTarget {

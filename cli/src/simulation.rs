@@ -99,6 +99,14 @@ impl ShapeArgs {
         Ok(planned)
     }
 
+    /// Like `plan_served`, for one of several clusters. The next seed gives each its own id and
+    /// timing.
+    pub(crate) fn plan_sibling(&self, index: u16) -> Result<PlannedSim, Failure> {
+        let mut planned = self.plan_served()?;
+        planned.shape.seed = self.seed().wrapping_add(index.into());
+        Ok(planned)
+    }
+
     /// The requested cluster, with its initial and later faults. `suit` adapts it to a workflow,
     /// overriding the options.
     pub(crate) fn plan(&self, suit: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {

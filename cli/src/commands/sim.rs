@@ -13,6 +13,7 @@ use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::files::kubeconfig::MergedKubeconfig;
 use crate::simulation::{self, ShapeArgs};
 
 /// Serve a simulated cluster on loopback until it is interrupted.
@@ -24,6 +25,9 @@ pub(crate) struct Args {
     /// Directory for the kubeconfig and the audit log
     #[arg(long, value_name = "DIR", default_value = "windlass-sim")]
     dir: PathBuf,
+    /// Number of clusters; with several, the kubeconfig has the contexts sim-1, sim-2, …
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=MOST_CLUSTERS))]
+    clusters: u16,
     /// The port; 0 picks a free one
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     port: u16,
@@ -55,11 +59,17 @@ enum RaftMode {
 /// No client waits longer for a response.
 const LONGEST_LATENCY: Duration = Duration::from_secs(60);
 
+/// Each cluster has two listeners and an audit log, and many systems allow 1,024 open files.
+const MOST_CLUSTERS: i64 = 100;
+
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
     }
     let speed = simulation::checked_speed(args.speed)?;
+    if args.clusters > 1 {
+        return serve_several(app, args, speed).await;
+    }
     if args.frozen {
         return serve_frozen(app, args, SimClock::new(chrono::Utc::now(), speed)).await;
     }
@@ -87,7 +97,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         sim.cluster_id(),
         server.address()
     );
-    introduce(app, &server, &what)?;
+    introduce(app, server.kubeconfig(), &what)?;
     if let Some(clouds) = server.clouds() {
         app.ui.info(&format!(
             "      export OS_CLIENT_CONFIG_FILE={}",
@@ -100,6 +110,63 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         ));
     }
     until_stopped().await
+}
+
+/// Serves each cluster from a subdirectory, on one clock, with one kubeconfig for all.
+async fn serve_several(app: &App, args: &Args, speed: f64) -> Outcome {
+    refuse_unrepeatable(args)?;
+    let planned = (0..args.clusters).map(|index| args.shape.plan_sibling(index));
+    let planned = planned.collect::<Result<Vec<_>, _>>()?;
+    let _claim = claim(&args.dir)?;
+    let clock = SimClock::new(chrono::Utc::now(), speed);
+    let mut merged = MergedKubeconfig::default();
+    let mut running = Vec::new();
+    for (index, planned) in (0..).zip(planned) {
+        let context = format!("sim-{}", index + 1);
+        let dir = args.dir.join(&context);
+        let claim = claim(&dir)?;
+        let sim = planned.start(clock.clone())?;
+        sim.service().set_latency(args.latency.unwrap_or_default());
+        let port = if args.port == 0 { 0 } else { args.port + index };
+        let server = sim.serve(&dir, port).await;
+        let server = server.map_err(|e| Failure::io("serving from", &dir, &e))?;
+        merged.add(&context, server.kubeconfig())?;
+        app.ui.info(&format!(
+            "{context}: cluster {} listens at https://{}",
+            sim.cluster_id(),
+            server.address()
+        ));
+        running.push((claim, sim, server));
+    }
+    let kubeconfig = args.dir.join("kubeconfig");
+    merged.write(&kubeconfig)?;
+    let what = format!("{} clusters run at {speed} times real time", running.len());
+    introduce(app, &kubeconfig, &what)?;
+    until_stopped().await
+}
+
+fn refuse_unrepeatable(args: &Args) -> Result<(), Failure> {
+    let single = [
+        ("--frozen", args.frozen),
+        ("--from", args.shape.from.is_some()),
+        ("--raft real", args.raft == RaftMode::Real),
+    ];
+    if let Some((option, _)) = single.iter().find(|(_, is_given)| *is_given) {
+        return Err(Failure::usage(
+            format!("{option} serves one cluster, not {}", args.clusters),
+            format!("leave out {option} or --clusters"),
+        ));
+    }
+    if args.port.checked_add(args.clusters - 1).is_none() {
+        return Err(Failure::usage(
+            format!(
+                "{} clusters don't fit from port {} on",
+                args.clusters, args.port
+            ),
+            "use a lower port, or leave out --port",
+        ));
+    }
+    Ok(())
 }
 
 /// Locks the directory: a second cluster there would replace the only kubeconfig of the first.
@@ -145,7 +212,7 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
         cluster.len(),
         server.address()
     );
-    introduce(app, &server, &what)?;
+    introduce(app, server.kubeconfig(), &what)?;
     until_stopped().await
 }
 
@@ -155,10 +222,10 @@ fn load(path: &Path) -> Result<FrozenCluster, Failure> {
 
 /// Prints the kubeconfig path and the setup for another terminal, using a journal without real
 /// runs.
-fn introduce(app: &App, server: &SimServer, what: &str) -> Result<(), Failure> {
+fn introduce(app: &App, kubeconfig: &Path, what: &str) -> Result<(), Failure> {
     // The other terminal may be in another directory.
-    let kubeconfig = std::path::absolute(server.kubeconfig())
-        .map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
+    let kubeconfig =
+        std::path::absolute(kubeconfig).map_err(|e| Failure::io("using", kubeconfig, &e))?;
     let journal = kubeconfig.with_file_name("journal");
     let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;

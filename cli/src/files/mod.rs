@@ -1,5 +1,6 @@
 //! Files that the user names: plans, exports and text.
 
 pub(crate) mod archive_file;
+pub(crate) mod kubeconfig;
 pub(crate) mod plan_file;
 pub(crate) mod text_file;

@@ -1,6 +1,7 @@
 //! Shared test support: a simulated cluster fixture, and the proofs that every workflow must pass.
 
 mod binary;
+pub mod browser;
 mod bytes;
 mod cli_harness;
 pub mod clusters;
@@ -11,6 +12,7 @@ pub mod raft;
 pub mod readers;
 pub mod real;
 mod seeds;
+pub mod served;
 pub mod shim;
 pub mod sshd;
 mod test_cluster;

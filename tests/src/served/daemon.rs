@@ -1,0 +1,74 @@
+//! A child process that runs until it is dropped.
+
+use std::fs::{File, OpenOptions};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::wait::{poll, try_until};
+
+/// Its output goes to files, so that it never blocks on a pipe.
+pub(crate) struct Daemon {
+    child: Child,
+    stdout: PathBuf,
+    stderr: PathBuf,
+}
+
+impl Daemon {
+    /// Replaces `LOG.out`, and appends to `LOG.err`.
+    pub(crate) fn spawn(mut command: Command, log: &Path) -> Self {
+        let stdout = log.with_extension("out");
+        let stderr = log.with_extension("err");
+        let appended = OpenOptions::new().create(true).append(true).open(&stderr);
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(File::create(&stdout).expect("a file can be created"))
+            .stderr(appended.expect("a file can be created"))
+            .spawn()
+            .expect("the program starts");
+        Self {
+            child,
+            stdout,
+            stderr,
+        }
+    }
+
+    /// Waits for a whole line on stdout that contains `text`.
+    pub(crate) fn await_line(&mut self, text: &str) -> String {
+        try_until(&format!("a line with {text:?}"), || {
+            let printed = std::fs::read_to_string(&self.stdout).expect("stdout is text");
+            let mut lines = printed.split_inclusive('\n');
+            if let Some(line) = lines.find(|line| line.contains(text) && line.ends_with('\n')) {
+                return Ok(line.trim().to_owned());
+            }
+            if let Some(status) = self.child.try_wait().expect("a child has a status") {
+                panic!("the program ended with {status}:\n{printed}{}", self.log());
+            }
+            Err(self.log())
+        })
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    pub(crate) fn log(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(&self.stderr).unwrap_or_default()).into_owned()
+    }
+
+    pub(crate) fn terminate(mut self) -> ExitStatus {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).expect("it takes a signal");
+        poll("the program to end after SIGTERM", || {
+            self.child.try_wait().expect("a child has a status")
+        })
+    }
+}
+
+impl Drop for Daemon {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,13 @@
+//! The real command's `sim` and `serve`, in a temporary home directory.
+#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
+
+mod client;
+mod daemon;
+mod fixture;
+pub mod synthetic;
+mod wait;
+
+pub use client::{EventStream, HttpAnswer, HttpRequest};
+pub(crate) use daemon::Daemon;
+pub use fixture::Served;
+pub use wait::{WAIT_LIMIT, poll, try_until};

@@ -1,0 +1,29 @@
+//! Waiting for a condition.
+
+use std::time::{Duration, Instant};
+
+/// Generous, because the machine may be loaded.
+pub const WAIT_LIMIT: Duration = Duration::from_secs(60);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Calls `check` until it returns a value.
+#[track_caller]
+pub fn poll<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
+    try_until(what, || check().ok_or_else(String::new))
+}
+
+/// Like [`poll`], and reports the last error if the time runs out.
+#[track_caller]
+pub fn try_until<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
+    let started = Instant::now();
+    loop {
+        match check() {
+            Ok(value) => return value,
+            Err(last) if started.elapsed() > WAIT_LIMIT => {
+                panic!("waited {WAIT_LIMIT:?} for {what}\n{last}")
+            }
+            Err(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}

@@ -15,7 +15,8 @@ pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
 pub const ESCAPE: &str = "\u{e00c}";
 
-/// Dropping it saves a screenshot under its name, also when the test fails.
+/// Dropping it saves a screenshot under its name, also when the test fails. Declare the server first,
+/// so that it still runs then.
 pub struct Browser {
     driver: WebDriver,
     name: String,
@@ -52,7 +53,7 @@ impl Browser {
     pub fn await_text(&self, text: &str) {
         try_until(&format!("the text {text:?}"), || {
             let shown = self.try_text()?;
-            if shown.contains(text) {
+            if contains(&shown, text) {
                 Ok(())
             } else {
                 Err(shown)
@@ -64,7 +65,7 @@ impl Browser {
     pub fn await_no_text(&self, text: &str) {
         try_until(&format!("the text {text:?} to disappear"), || {
             let shown = self.try_text()?;
-            if shown.contains(text) {
+            if contains(&shown, text) {
                 Err(shown)
             } else {
                 Ok(())
@@ -208,6 +209,11 @@ impl Drop for Browser {
             eprintln!("no screenshot {}: {error}", self.name);
         }
     }
+}
+
+/// A stylesheet may change the case.
+fn contains(shown: &str, text: &str) -> bool {
+    shown.to_lowercase().contains(&text.to_lowercase())
 }
 
 fn string(value: &Value) -> String {

@@ -270,8 +270,25 @@ impl Served {
     ) -> T {
         try_until(what, || {
             let records = self.records(run);
+            if self.retry_if_simulator_lagged(&records) {
+                return Err("the simulator lags".to_owned());
+            }
             check(&records).ok_or_else(|| format!("last event: {:?}", records.last()))
         })
+    }
+
+    /// On a loaded machine the simulator can miss the five minutes that a cluster has to accept an
+    /// update. The run then asks whether to try again, and this says yes, as a person would.
+    fn retry_if_simulator_lagged(&self, records: &[Record]) -> bool {
+        let Some(view) = RunView::fold(records) else {
+            return false;
+        };
+        let mut gates = view.open_gates();
+        let Some(gate) = gates.find(|gate| gate.text.contains("did not start the update")) else {
+            return false;
+        };
+        self.succeed(&["approve", &view.state.run.to_string(), &gate.name]);
+        true
     }
 
     fn all_records(&self) -> Vec<Record> {

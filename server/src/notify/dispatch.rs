@@ -96,7 +96,7 @@ struct NotifyDispatcher {
     targets: Vec<Arc<NotifyTarget>>,
     command: Option<CommandNotifier>,
     changes: Receiver<RunChange>,
-    /// Whether the journal may have events that `changes` will not bring.
+    /// Whether the journal may have events to announce.
     is_behind: bool,
     path: PathBuf,
     ledger: NotifyLedger,
@@ -174,24 +174,21 @@ impl NotifyDispatcher {
         }
     }
 
+    /// A change only prompts a look at the journal, which alone knows the events' global numbers.
     fn queue_events(&mut self) -> Result<(), Failure> {
         loop {
-            if self.is_behind {
-                self.catch_up()?;
-            }
-            match self.changes.try_recv() {
-                Ok(RunChange {
-                    record: Some(record),
-                    ..
-                }) => {
-                    // If this fails, the journal has the record for the next try.
-                    self.on_record(&record)
-                        .inspect_err(|_| self.is_behind = true)?;
-                }
-                Ok(RunChange { record: None, .. }) => {}
-                Err(TryRecvError::Lagged(_)) => self.is_behind = true,
-                Err(TryRecvError::Empty | TryRecvError::Closed) => return Ok(()),
-            }
+            self.is_behind |= match self.changes.try_recv() {
+                Ok(change) => change
+                    .record
+                    .is_some_and(|record| is_announced(&record.event)),
+                Err(TryRecvError::Lagged(_)) => true,
+                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+            };
+        }
+        if self.is_behind {
+            self.catch_up()
+        } else {
+            Ok(())
         }
     }
 
@@ -199,17 +196,22 @@ impl NotifyDispatcher {
         let mut last = 0;
         for record in self.tracker.runner().view()?.records() {
             let record = record?;
-            if self.is_news(&record) && self.is_ahead_of_tracker(&record)? {
-                // `changes` will bring it, and all after it.
-                break;
+            if self.is_news(&record) {
+                let run = self.tracker.run(record.run)?;
+                if run.state().next_seq <= record.seq {
+                    // The tracker does not have it yet; its change will prompt the next look.
+                    break;
+                }
+                self.announce(&run, &record);
+                self.ledger.through = record.global;
             }
             last = record.global;
-            self.on_record(&record)?;
         }
         // A journal that was restored from a backup is shorter than the ledger remembers.
         self.ledger.through = last;
         self.newcomers.clear();
         self.is_behind = false;
+        self.is_unsaved = true;
         Ok(())
     }
 
@@ -218,37 +220,21 @@ impl NotifyDispatcher {
         record.global > self.ledger.through && is_announced(&record.event) && has_listener
     }
 
-    fn is_ahead_of_tracker(&self, record: &Record) -> Result<bool, Failure> {
-        Ok(self.tracker.run(record.run)?.state().next_seq <= record.seq)
-    }
-
-    fn on_record(&mut self, record: &Record) -> Result<(), Failure> {
-        if self.is_news(record) {
-            self.announce(record)?;
-        }
-        self.ledger.through = self.ledger.through.max(record.global);
-        Ok(())
-    }
-
-    fn announce(&mut self, record: &Record) -> Result<(), Failure> {
-        let run = self.tracker.run(record.run)?;
-        if let Some(command) = self
-            .command
-            .as_mut()
-            .filter(|_| !self.newcomers.contains(COMMAND))
+    fn announce(&mut self, run: &TrackedRun, record: &Record) {
+        if let Some(command) = &mut self.command
+            && !self.newcomers.contains(COMMAND)
         {
             command.poll(&run.watched, run.now());
         }
-        let Some(need) = announcement(&run, record) else {
-            return Ok(());
+        let Some(need) = announcement(run, record) else {
+            return;
         };
-        let message = Notification::new(&self.tracker, &run, &need, &self.public_url);
+        let message = Notification::new(&self.tracker, run, &need, &self.public_url);
         for target in self.targets.clone() {
-            if target.wants(&run, need.notice.event) && !self.newcomers.contains(&target.name) {
+            if target.wants(run, need.notice.event) && !self.newcomers.contains(&target.name) {
                 self.queue(&target, &message, None);
             }
         }
-        Ok(())
     }
 
     fn queue_conditions(&mut self) {

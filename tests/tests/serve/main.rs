@@ -1,1 +1,6 @@
 //! `windlass serve`: the real command, its page in a real browser, its API and its messages.
+
+mod metrics;
+mod notifications;
+mod notify_config;
+mod receiver;

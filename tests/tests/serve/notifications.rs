@@ -1,0 +1,458 @@
+//! Notifications of the real command, at a receiver on loopback.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use ring::hmac;
+use serde_json::{Value, json};
+use windlass_engine::{Event, Json, RunId};
+use windlass_server::notify::WebhookKeys;
+use windlass_tests::served::{Served, poll, synthetic};
+
+use crate::metrics::{await_sample, run_in_closing_window, started};
+use crate::receiver::{HookReceiver, ReceivedPost, SILENCE, URL_SECRET};
+
+const KEY_BYTES: &[u8] = b"thirty-two bytes of signing key.";
+
+pub fn key() -> String {
+    format!("whsec_{}", BASE64.encode(KEY_BYTES))
+}
+
+/// JSON is YAML, too.
+pub fn configure(served: &mut Served, notify: &Value) {
+    let config = json!({"allow-http": "127.0.0.1,127.1", "notify": notify});
+    fs::write(served.path("config.yaml"), format!("{config:#}")).expect("it can be written");
+    served.env("WINDLASS_CONFIG", served.path("config.yaml"));
+}
+
+/// A webhook target for each name.
+fn with_hooks(receiver: &HookReceiver, names: &[&str]) -> Served {
+    let hook = |name: &&str| {
+        let settings = json!({"type": "webhook", "url": receiver.url(name), "timeout": "5m"});
+        ((*name).to_owned(), settings)
+    };
+    let mut served = Served::new();
+    configure(
+        &mut served,
+        &json!({"targets": Value::Object(names.iter().map(hook).collect())}),
+    );
+    served
+}
+
+/// Returns once all that was queued is delivered and remembered.
+#[track_caller]
+fn await_idle(served: &Served, target: &str) {
+    await_sample(
+        served,
+        &format!("windlass_notifications_pending{{target=\"{target}\"}} 0"),
+    );
+}
+
+#[track_caller]
+fn await_outcome(served: &Served, target: &str, outcome: &str, count: usize) {
+    let labels = format!("target=\"{target}\",outcome=\"{outcome}\"");
+    await_sample(
+        served,
+        &format!("windlass_notifications_total{{{labels}}} {count}"),
+    );
+}
+
+#[track_caller]
+fn await_log(served: &Served, text: &str) {
+    poll(text, || served.log().contains(text).then_some(()));
+}
+
+fn types(posts: &[ReceivedPost]) -> Vec<Value> {
+    posts
+        .iter()
+        .map(|post| post.json()["type"].clone())
+        .collect()
+}
+
+fn completed_run(served: &Served) -> RunId {
+    let events = vec![
+        started(&json!({})),
+        Event::RunCompleted {
+            output: Json::null(),
+        },
+    ];
+    synthetic::write(&served.journal(), [events])[0]
+}
+
+fn await_lines(served: &Served, file: &str, count: usize) -> Vec<String> {
+    poll(&format!("{count} lines in {file}"), || {
+        let text = fs::read_to_string(served.path(file)).ok()?;
+        (text.matches('\n').count() >= count).then(|| text.lines().map(str::to_owned).collect())
+    })
+}
+
+/// The values are those that the specification's reference libraries test with.
+#[test]
+fn signature_matches_the_published_vector() {
+    let key = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+    let signature = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
+    let sign = |keys: &str| {
+        let keys = WebhookKeys::parse(keys).unwrap();
+        keys.sign(
+            "msg_p5jXN8AQM9LWM0D4loKWxJek",
+            1_614_265_330,
+            r#"{"test": 2432232314}"#,
+        )
+    };
+    assert_eq!(sign(key), signature);
+    assert_eq!(
+        sign(&format!("{key}\n{key}")),
+        format!("{signature} {signature}")
+    );
+}
+
+#[test]
+fn a_gate_reaches_webhook_chat_and_command() {
+    let (receiver, certificate) = HookReceiver::start_tls();
+    let mut served = Served::new();
+    fs::write(served.path("ca.pem"), certificate).unwrap();
+    fs::write(served.path("chat-url"), receiver.url("chat") + "\n").unwrap();
+    served.env("SSL_CERT_FILE", served.path("ca.pem"));
+    served.env("HOOK_KEY", key());
+    let line = r#"echo "$WINDLASS_ID $WINDLASS_EVENT $WINDLASS_LINK $(cat)" >> calls"#;
+    let targets = json!({
+        "hook": {"type": "webhook", "url": receiver.url("hook"), "key-env": "HOOK_KEY"},
+        "chat": {"type": "slack", "url-file": "chat-url"},
+        "mine": {"type": "command", "command": line},
+    });
+    configure(&mut served, &json!({"targets": targets}));
+    let run = synthetic::gated(
+        &served.journal(),
+        "Go? <!channel> & ``` https://ana:hunter2@x/",
+    );
+    served.serve(&[]);
+
+    let post = receiver.await_posts("hook", 1).remove(0);
+    let id = &post.headers["webhook-id"];
+    let signed = format!("{id}.{}.{}", post.headers["webhook-timestamp"], post.body);
+    let signature = post.headers["webhook-signature"]
+        .strip_prefix("v1,")
+        .unwrap();
+    let key = hmac::Key::new(hmac::HMAC_SHA256, KEY_BYTES);
+    hmac::verify(&key, signed.as_bytes(), &BASE64.decode(signature).unwrap()).unwrap();
+    assert_eq!(post.headers["content-type"], "application/cloudevents+json");
+    let event = post.json();
+    assert_eq!(event["specversion"], "1.0");
+    assert_eq!(event["id"], **id);
+    assert_eq!(event["type"], "windlass.gate.opened");
+    assert_eq!(event["source"], format!("/windlass/runs/{run}"));
+    let data = &event["data"];
+    let link = served.url(&format!("/runs/{run}"));
+    let next = format!("windlass approve {run:#} {} --reason '…'", synthetic::GATE);
+    assert_eq!((&data["link"], &data["next"]), (&json!(link), &json!(next)));
+    assert!(
+        data["cluster"]
+            .as_str()
+            .unwrap()
+            .starts_with(&format!("{run:#}"))
+    );
+    assert!(
+        data["explanation"]
+            .as_str()
+            .unwrap()
+            .contains(synthetic::GATE),
+        "{data}"
+    );
+    assert!(!post.body.contains("hunter2"), "{data}");
+
+    let chat = receiver.await_posts("chat", 1)[0].json();
+    let said = chat["text"].as_str().unwrap();
+    assert!(said.contains("Go? &lt;!channel&gt; &amp; '''"), "{said}");
+    assert!(said.contains(&next) && said.ends_with(&link), "{said}");
+
+    let call = await_lines(&served, "calls", 1).remove(0);
+    let input = call
+        .strip_prefix(&format!("{id} gate {link} "))
+        .expect(&call);
+    assert_eq!(serde_json::from_str::<Value>(input).unwrap()["next"], next);
+}
+
+/// Catches: a retry has a new id; a redirect is followed; one target holds up another; an address
+/// gets into the log.
+#[test]
+fn each_answer_is_handled_and_delays_no_other_target() {
+    let receiver = HookReceiver::start();
+    let moved = format!(
+        "307 Temporary Redirect\r\nlocation: {}",
+        receiver.url("elsewhere")
+    );
+    receiver.answer("a-silent", &[SILENCE]);
+    receiver.answer("broken", &["500 Internal Server Error", "200 OK"]);
+    receiver.answer(
+        "busy",
+        &["429 Too Many Requests\r\nretry-after: 2", "200 OK"],
+    );
+    receiver.answer("moved", &[&moved]);
+    let mut served = with_hooks(&receiver, &["a-silent", "broken", "busy", "moved"]);
+    synthetic::gated(&served.journal(), "Go?");
+    served.serve(&["-vv"]);
+
+    for target in ["broken", "busy"] {
+        await_outcome(&served, target, "delivered", 1);
+        await_outcome(&served, target, "failed", 1);
+        let posts = receiver.posts(target);
+        assert_eq!(posts.len(), 2);
+        assert_eq!(posts[0].body, posts[1].body);
+        assert_eq!(
+            posts[0].headers["webhook-id"],
+            posts[1].headers["webhook-id"]
+        );
+        assert_ne!(
+            posts[0].headers["webhook-timestamp"],
+            posts[1].headers["webhook-timestamp"]
+        );
+    }
+    await_log(&served, "500 Internal Server Error; next attempt in 5 s");
+    await_log(&served, "429 Too Many Requests; next attempt in 2 s");
+    await_log(&served, "redirects are not followed; next attempt in 5 min");
+    assert_eq!(receiver.await_posts("a-silent", 1).len(), 1);
+    assert!(receiver.posts("elsewhere").is_empty());
+    let ledger = fs::read_to_string(served.journal().join("outbox.json")).unwrap();
+    for text in [served.log(), served.get("/metrics").body, ledger] {
+        assert!(!text.contains(URL_SECRET), "{text}");
+    }
+    assert!(
+        served.terminate().success(),
+        "a silent target does not hold up the end"
+    );
+}
+
+#[test]
+fn retry_after_and_gone_hold_back_all_messages_of_their_target() {
+    let receiver = HookReceiver::start();
+    let far_ahead = "503 Service Unavailable\r\nretry-after: Fri, 31 Dec 2100 23:59:59 GMT";
+    receiver.answer("busy", &[far_ahead]);
+    receiver.answer("gone", &["410 Gone", "200 OK"]);
+    let mut served = with_hooks(&receiver, &["busy", "gone", "well"]);
+    synthetic::parked(&served.journal(), 3);
+    served.serve(&[]);
+    await_sample(
+        &served,
+        "windlass_notification_target_disabled{target=\"gone\"} 1",
+    );
+    await_log(&served, "503 Service Unavailable; next attempt in 1 h");
+    await_idle(&served, "well");
+    assert!(served.terminate().success());
+    assert_eq!(
+        ["busy", "gone", "well"].map(|hook| receiver.posts(hook).len()),
+        [1, 1, 3]
+    );
+
+    served.restart();
+    await_outcome(&served, "gone", "delivered", 3);
+    await_sample(&served, "windlass_notifications_pending{target=\"busy\"} 3");
+    assert_eq!(
+        receiver.posts("busy").len(),
+        1,
+        "Retry-After outlasts a restart"
+    );
+}
+
+#[test]
+fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
+    let receiver = HookReceiver::start();
+    let proxy = HookReceiver::start();
+    let (untrusted, _) = HookReceiver::start_tls();
+    receiver.answer("silent", &[SILENCE]);
+    // Loopback, but not by a name that is exempt from proxies.
+    let behind_proxy = receiver.url("proxied").replace("127.0.0.1", "127.1");
+    let mut served = Served::new();
+    served.env("HTTP_PROXY", proxy.address.to_string());
+    let targets = json!({
+        "silent": {"type": "webhook", "url": receiver.url("silent"), "timeout": "1s"},
+        "untrusted": {"type": "slack", "url": untrusted.url("chat")},
+        "proxied": {"type": "slack", "url": behind_proxy},
+        "failing": {"type": "command", "command": "echo no route >&2; exit 6"},
+    });
+    configure(&mut served, &json!({"targets": targets}));
+    synthetic::gated(&served.journal(), "Go?");
+    served.serve(&[]);
+    await_log(&served, "no answer within 1 s; next attempt in 5 s");
+    await_log(
+        &served,
+        "the command failed (exit status: 6): no route; next attempt in 5 s",
+    );
+    await_log(&served, "can't notify untrusted (gate");
+    await_log(&served, "can't notify proxied (gate");
+    assert!(untrusted.all().is_empty() && receiver.posts("proxied").is_empty());
+    assert_eq!(
+        proxy.all()[0].path,
+        format!("127.1:{}", receiver.address.port())
+    );
+    assert!(!served.log().contains(URL_SECRET), "{}", served.log());
+}
+
+#[test]
+fn a_kill_between_sending_and_remembering_repeats_the_same_message() {
+    let receiver = HookReceiver::start();
+    receiver.answer("hook", &[SILENCE, "200 OK"]);
+    let mut served = with_hooks(&receiver, &["hook"]);
+    synthetic::gated(&served.journal(), "Go?");
+    served.serve(&[]);
+    receiver.await_posts("hook", 1);
+    served.kill();
+
+    served.restart();
+    await_idle(&served, "hook");
+    served.kill();
+    served.restart();
+    await_idle(&served, "hook");
+    let posts = receiver.posts("hook");
+    assert_eq!(posts.len(), 2, "a delivered message is not sent again");
+    assert_eq!(posts[0].body, posts[1].body);
+
+    served.kill();
+    let ledger = served.journal().join("outbox.json");
+    assert_eq!(
+        fs::metadata(&ledger).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
+    fs::write(ledger, "{torn").unwrap();
+    served.restart();
+    let posts = receiver.await_posts("hook", 3);
+    assert_eq!(
+        posts[2].json()["id"],
+        posts[0].json()["id"],
+        "ids come from the journal"
+    );
+    await_log(&served, "notifications start over");
+}
+
+#[test]
+fn events_while_down_are_sent_but_not_those_before_the_first_start() {
+    let receiver = HookReceiver::start();
+    let mut served = with_hooks(&receiver, &["hook"]);
+    completed_run(&served);
+    served.serve(&[]);
+    await_idle(&served, "hook");
+    served.kill();
+    assert!(receiver.all().is_empty());
+
+    let ended = completed_run(&served);
+    let adopted = Event::RunAdopted {
+        from: "/mnt/share".to_owned(),
+        host: "bastion-2".to_owned(),
+        by: "bo@bastion-2".to_owned(),
+        reason: None,
+    };
+    synthetic::write(&served.journal(), [vec![started(&json!({})), adopted]]);
+    let hook = |name| json!({"type": "webhook", "url": receiver.url(name)});
+    configure(
+        &mut served,
+        &json!({"targets": {"hook": hook("hook"), "new": hook("new")}}),
+    );
+    served.restart();
+    await_idle(&served, "hook");
+    await_idle(&served, "new");
+    let posts = receiver.posts("hook");
+    assert_eq!(
+        types(&posts),
+        ["windlass.run.ended", "windlass.run.taken_over"]
+    );
+    assert_eq!(posts[0].json()["data"]["run"], ended.to_string());
+    assert_eq!(posts[0].json()["data"]["status"], "completed");
+    assert!(receiver.posts("new").is_empty(), "a new target starts now");
+}
+
+#[test]
+fn an_answered_gate_is_not_retried() {
+    let receiver = HookReceiver::start();
+    receiver.answer("hook", &["500 Internal Server Error"]);
+    let mut served = with_hooks(&receiver, &["hook"]);
+    let run = synthetic::gated(&served.journal(), "Go?");
+    served.serve(&[]);
+    receiver.await_posts("hook", 1);
+    served.succeed(&[
+        "approve",
+        &run.to_string(),
+        synthetic::GATE,
+        "--reason",
+        "ok",
+    ]);
+    await_outcome(&served, "hook", "withdrawn", 1);
+    await_idle(&served, "hook");
+}
+
+#[test]
+fn targets_choose_events_and_clusters() {
+    let receiver = HookReceiver::start();
+    let mut served = Served::new();
+    let parked = synthetic::parked(&served.journal(), 2);
+    run_in_closing_window(&served, 20);
+    run_in_closing_window(&served, 120);
+    let first = windlass_engine::view::RunView::fold(&served.records(parked[0])).unwrap();
+    let targets = json!({
+        "one": {"type": "webhook", "url": receiver.url("one"), "clusters": first.state.cluster},
+        "late": {"type": "webhook", "url": receiver.url("late"), "events": ["window-ending"]},
+    });
+    configure(&mut served, &json!({"targets": targets}));
+    served.serve(&[]);
+    await_idle(&served, "one");
+    await_idle(&served, "late");
+    assert_eq!(types(&receiver.posts("one")), ["windlass.run.parked"]);
+    assert_eq!(
+        receiver.posts("one")[0].json()["data"]["run"],
+        parked[0].to_string()
+    );
+    assert_eq!(types(&receiver.posts("late")), ["windlass.window.ending"]);
+}
+
+/// Also covers `notify.command`, which keeps its four events under `serve`.
+#[test]
+fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
+    let receiver = HookReceiver::start();
+    let mut served = Served::new();
+    let events = ["gate", "blocked", "ended"];
+    let hook = json!({"type": "webhook", "url": receiver.url("hook"), "events": events});
+    let line = r#"[ "$WINDLASS_EVENT" = stuck ] || echo "$WINDLASS_EVENT" >> calls"#;
+    configure(
+        &mut served,
+        &json!({"command": line, "targets": {"hook": hook}}),
+    );
+    served.simulate(1, &[]);
+    served.serve(&[]);
+    let run = served.start_gated(0);
+    let gate = served.await_gate(run);
+    assert_eq!(
+        receiver.await_posts("hook", 1)[0].json()["data"]["cluster"],
+        "sim"
+    );
+    await_lines(&served, "calls", 1);
+    await_idle(&served, "hook");
+    assert!(served.terminate().success());
+
+    let path = served.path("sim/kubeconfig");
+    let kubeconfig = fs::read_to_string(&path).unwrap();
+    let (before, rest) = kubeconfig.split_once("127.0.0.1:").unwrap();
+    let after = rest.trim_start_matches(|c: char| c.is_ascii_digit());
+    let (not_a_cluster, _) = HookReceiver::start_tls();
+    fs::write(&path, format!("{before}{}{after}", not_a_cluster.address)).unwrap();
+    served.restart();
+    let count = |kind: &str| {
+        types(&receiver.posts("hook"))
+            .iter()
+            .filter(|t| *t == kind)
+            .count()
+    };
+    poll("the outage", || {
+        (count("windlass.run.blocked") > 0).then_some(())
+    });
+    await_sample(&served, "windlass_cluster_claimed{cluster=\"sim\"} 0");
+    assert!(served.terminate().success());
+
+    fs::write(&path, kubeconfig).unwrap();
+    served.restart();
+    served.succeed(&["reject", &run.to_string(), &gate, "--reason", "not tonight"]);
+    poll("the end", || {
+        (count("windlass.run.ended") > 0).then_some(())
+    });
+    assert_eq!(count("windlass.gate.opened"), 1);
+    assert_eq!(await_lines(&served, "calls", 2), ["gate", "ended"]);
+}

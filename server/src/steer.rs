@@ -1,5 +1,7 @@
 //! A person's request to a run, bound to what that person saw.
 
+use std::time::Duration;
+
 use windlass_engine::control::{Action, Refusal, text_digest};
 use windlass_engine::view::GateView;
 use windlass_engine::{OpenCommand, RunId};
@@ -7,6 +9,11 @@ use windlass_runner::{Failure, FailureClass, user_request};
 
 use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
+
+/// A worker that takes longer is stuck, most likely on its disk.
+const WORKER_LIMIT: Duration = Duration::from_secs(60);
+
+const READ_AGAIN: &str = "read the run's current state, then decide again";
 
 #[derive(Clone, Debug)]
 pub(crate) enum Steering {
@@ -76,6 +83,10 @@ impl Steering {
     }
 
     fn action(self, run: &TrackedRun, seen: Option<&str>) -> Result<Action, Failure> {
+        let state = run.state();
+        if state.ended.is_some() {
+            return Err(Refusal::RunEnded { run: state.run }.into());
+        }
         let if_unchanged = |action| match seen {
             Some(seen) if seen != state_digest(run) => Err(changed(run)),
             Some(_) | None => Ok(action),
@@ -114,22 +125,26 @@ pub(crate) async fn send(
     steering: Steering,
 ) -> Result<(), Failure> {
     steering.check_reason(reason)?;
-    tracker.refresh().await;
-    let action = {
-        let current = tracker.run(run)?;
-        if current.state().ended.is_some() {
-            return Err(Refusal::RunEnded { run }.into());
-        }
-        steering.action(&current, seen)?
+    let deliver = async {
+        tracker.refresh().await;
+        let action = steering.action(&*tracker.run(run)?, seen)?;
+        let mut request = user_request(run, reason.map(str::to_owned), action);
+        user.clone_into(&mut request.by);
+        tracker.worker().send(request).await.map_err(|gone| {
+            let next = "retry when `windlass serve` is running again";
+            Failure::new(FailureClass::Unavailable, gone.to_string(), next)
+        })??;
+        tracker.refresh().await;
+        Ok(())
     };
-    let mut request = user_request(run, reason.map(str::to_owned), action);
-    user.clone_into(&mut request.by);
-    tracker.worker().send(request).await.map_err(|gone| {
-        let next = "retry when `windlass serve` is running again";
-        Failure::new(FailureClass::Unavailable, gone.to_string(), next)
-    })??;
-    tracker.refresh().await;
-    Ok(())
+    let delivered = tokio::time::timeout(WORKER_LIMIT, deliver).await;
+    delivered.unwrap_or_else(|_| {
+        Err(Failure::new(
+            FailureClass::Unavailable,
+            format!("the worker did not answer within {WORKER_LIMIT:?}"),
+            "the request may still be recorded; check the run's history before you retry",
+        ))
+    })
 }
 
 /// Identifies what a person sees when deciding on a run. Times, attempts and progress don't count.
@@ -184,8 +199,6 @@ fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String
         ..refusal.into()
     })
 }
-
-const READ_AGAIN: &str = "read the run's current state, then decide again";
 
 fn changed(run: &TrackedRun) -> Failure {
     let run = run.state().run;

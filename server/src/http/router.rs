@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, LOCATION, REFERER, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{ALLOW, CONTENT_TYPE, LOCATION, REFERER, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Either, Full, LengthLimitError, Limited};
@@ -41,6 +41,8 @@ const HEADERS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
 ];
 
+const OWN_PAGE: &str = "use this server's own page, or send a token in the Authorization header";
+
 type ResponseBody = Either<Full<Bytes>, EventBody>;
 
 pub(super) async fn respond(
@@ -61,13 +63,20 @@ pub(super) async fn respond(
             error.text()
         })
     });
-    let is_unauthorized = response.status() == StatusCode::UNAUTHORIZED;
+    let status = response.status();
     let headers = response.headers_mut();
-    if is_unauthorized {
-        headers.insert(
-            WWW_AUTHENTICATE,
-            HeaderValue::from_static("Bearer realm=\"windlass\""),
-        );
+    if status == StatusCode::UNAUTHORIZED {
+        let challenge = HeaderValue::from_static("Bearer realm=\"windlass\"");
+        headers.insert(WWW_AUTHENTICATE, challenge);
+    } else if status == StatusCode::METHOD_NOT_ALLOWED {
+        let allowed = if head.method == Method::POST {
+            "GET"
+        } else {
+            "GET, POST"
+        };
+        headers
+            .entry(ALLOW)
+            .or_insert(HeaderValue::from_static(allowed));
     }
     for (name, value) in HEADERS {
         headers
@@ -281,8 +290,6 @@ impl<'a> Visit<'a> {
         Some(without_token(&page))
     }
 }
-
-const OWN_PAGE: &str = "use this server's own page, or send a token in the Authorization header";
 
 fn forbidden(message: &str, next: &str) -> ApiError {
     ApiError::new(StatusCode::FORBIDDEN, message, next)

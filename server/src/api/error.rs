@@ -7,13 +7,13 @@ use windlass_runner::{Failure, FailureClass};
 
 use crate::call::{HttpReply, JSON, TEXT, reply};
 
-pub(crate) struct ApiError {
+pub(crate) struct HttpError {
     pub(crate) status: StatusCode,
     message: String,
     next: String,
 }
 
-impl ApiError {
+impl HttpError {
     pub(crate) fn new(status: StatusCode, message: &str, next: &str) -> Self {
         Self {
             status,
@@ -33,7 +33,7 @@ impl ApiError {
     }
 }
 
-impl From<Failure> for ApiError {
+impl From<Failure> for HttpError {
     fn from(failure: Failure) -> Self {
         let status = match failure.kind {
             FailureClass::Usage => StatusCode::BAD_REQUEST,

@@ -3,5 +3,5 @@
 mod error;
 mod routes;
 
-pub(crate) use error::ApiError;
+pub(crate) use error::HttpError;
 pub(crate) use routes::respond;

@@ -14,12 +14,12 @@ use windlass_runner::report::list::Item;
 use windlass_runner::report::plan;
 use windlass_runner::{Failure, FailureClass, ReplicaStatus, no_such_run, plan_in};
 
-use super::error::ApiError;
+use super::error::HttpError;
 use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
-type ApiResult = Result<HttpReply, ApiError>;
+type ApiResult = Result<HttpReply, HttpError>;
 
 /// The header of a status that carries its [`steer::state_digest`].
 const STATE_DIGEST: &str = "windlass-state-digest";
@@ -160,7 +160,7 @@ async fn act(
     {
         Ok(()) => status(tracker, run),
         // The request is well-formed, so the run's state is what refuses it.
-        Err(failure) if failure.kind == FailureClass::Usage => Err(ApiError::new(
+        Err(failure) if failure.kind == FailureClass::Usage => Err(HttpError::new(
             StatusCode::CONFLICT,
             &failure.message,
             &failure.next,
@@ -219,14 +219,14 @@ fn unwritable(error: &serde_json::Error) -> Failure {
 
 fn only(method: &'static str) -> HttpReply {
     let message = format!("this route takes only {method}");
-    let mut reply = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
+    let mut reply = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
     reply
         .headers_mut()
         .insert(ALLOW, HeaderValue::from_static(method));
     reply
 }
 
-fn no_route(call: &HttpCall) -> ApiError {
+fn no_route(call: &HttpCall) -> HttpError {
     let message = format!("there is no route /{}", call.path.join("/"));
     Failure::not_found(message, SEE_DOCS).into()
 }

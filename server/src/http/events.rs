@@ -15,7 +15,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 
 use super::site::{MOST_STREAMS, Site};
-use crate::api::ApiError;
+use crate::api::HttpError;
 use crate::tracker::RunChange;
 
 /// A step writes several events at once; one message covers them.
@@ -29,10 +29,10 @@ const RELOAD: &str = "event: reload\ndata: {}\nretry: 1000\n\n";
 
 pub(super) type EventBody = StreamBody<LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
-pub(super) fn respond(site: &Site) -> Result<Response<EventBody>, ApiError> {
+pub(super) fn respond(site: &Site) -> Result<Response<EventBody>, HttpError> {
     let permit = site.streams.clone().try_acquire_owned().map_err(|_| {
         let message = format!("{MOST_STREAMS} event streams are open already");
-        ApiError::new(
+        HttpError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             &message,
             "close some, then retry",

@@ -15,7 +15,7 @@ use super::listener::BoundListener;
 use super::login::{SessionCookie, Visitor};
 use super::origin::{Initiator, single};
 use super::site::Site;
-use crate::api::{self, ApiError};
+use crate::api::{self, HttpError};
 use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
 use crate::{metrics, page};
 
@@ -103,7 +103,7 @@ impl<'a> Visit<'a> {
         listener: &'a BoundListener,
         local: Option<IpAddr>,
         head: &'a Parts,
-    ) -> Result<Self, ApiError> {
+    ) -> Result<Self, HttpError> {
         let host = site.url.allowed_host(head, local).ok_or_else(|| {
             forbidden(
                 "this server does not answer to that host name",
@@ -140,7 +140,7 @@ impl<'a> Visit<'a> {
         })
     }
 
-    async fn answer(mut self, mut body: Incoming) -> Result<Response<ResponseBody>, ApiError> {
+    async fn answer(mut self, mut body: Incoming) -> Result<Response<ResponseBody>, HttpError> {
         let is_post = self.call.method == Method::POST;
         if is_post && self.initiator == Initiator::Foreign {
             return Err(forbidden("this request comes from another site", OWN_PAGE));
@@ -174,7 +174,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Answers the routes that are open to everyone.
-    async fn without_login(&self, body: &mut Incoming) -> Result<Option<HttpReply>, ApiError> {
+    async fn without_login(&self, body: &mut Incoming) -> Result<Option<HttpReply>, HttpError> {
         let takes_tokens = self.listener.user_header.is_none();
         let query = &self.call.query;
         let answer = match (&self.call.method, self.call.segments().as_slice()) {
@@ -215,7 +215,7 @@ impl<'a> Visit<'a> {
         }
     }
 
-    fn check_change(&self, visitor: &Visitor) -> Result<(), ApiError> {
+    fn check_change(&self, visitor: &Visitor) -> Result<(), HttpError> {
         // A script behind the proxy has no token, but no foreign page can send JSON unasked.
         let media = single(&self.head.headers, CONTENT_TYPE.as_str());
         let is_script = self.listener.user_header.is_some()
@@ -246,9 +246,9 @@ impl<'a> Visit<'a> {
         }
     }
 
-    fn ask_for_login(&self) -> Result<HttpReply, ApiError> {
+    fn ask_for_login(&self) -> Result<HttpReply, HttpError> {
         let unauthorized =
-            |message, next| Err(ApiError::new(StatusCode::UNAUTHORIZED, message, next));
+            |message, next| Err(HttpError::new(StatusCode::UNAUTHORIZED, message, next));
         if self.listener.user_header.is_some() {
             return unauthorized(
                 "the proxy did not name exactly one user",
@@ -291,13 +291,13 @@ impl<'a> Visit<'a> {
     }
 }
 
-fn forbidden(message: &str, next: &str) -> ApiError {
-    ApiError::new(StatusCode::FORBIDDEN, message, next)
+fn forbidden(message: &str, next: &str) -> HttpError {
+    HttpError::new(StatusCode::FORBIDDEN, message, next)
 }
 
-fn wrong_method(allowed: &str) -> ApiError {
+fn wrong_method(allowed: &str) -> HttpError {
     let next = format!("use {allowed}");
-    ApiError::new(
+    HttpError::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "this method is not allowed",
         &next,
@@ -349,7 +349,7 @@ fn decode(segment: &str) -> String {
         .collect()
 }
 
-async fn read_body(body: &mut Incoming) -> Result<Bytes, ApiError> {
+async fn read_body(body: &mut Incoming) -> Result<Bytes, HttpError> {
     let collected = tokio::time::timeout(BODY_LIMIT, Limited::new(body, LARGEST_BODY).collect());
     let (status, fault) = match collected.await {
         Ok(Ok(body)) => return Ok(body.to_bytes()),
@@ -363,7 +363,7 @@ async fn read_body(body: &mut Incoming) -> Result<Bytes, ApiError> {
             format!("took more than {BODY_LIMIT:?}"),
         ),
     };
-    Err(ApiError::new(
+    Err(HttpError::new(
         status,
         &format!("the request's body {fault}"),
         "send a shorter one",

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use serde_json::json;
 use windlass_engine::{Event, RunId};
+use windlass_tests::browser::Browser;
 use windlass_tests::served::{HttpAnswer, HttpRequest, Served, WAIT_LIMIT, poll, synthetic};
 
 const BEN: &str = "ben-0123456789abcdef";
@@ -179,6 +180,32 @@ fn a_login_returns_only_to_our_own_pages() {
         .header("Sec-Fetch-Site", "cross-site")
         .send();
     assert_eq!(linked.header("refresh"), Some("0; url=/login?next=%2Fruns"));
+}
+
+#[test]
+fn a_link_on_another_site_keeps_the_login() {
+    let Some(browser) = Browser::start("linked") else {
+        return;
+    };
+    let (mut served, run) = with_run();
+    served.serve(&[]);
+    let page = served.url(&format!("/runs/{run}"));
+    let follow_link = || {
+        browser.open("data:text/html,another site");
+        browser.script(&format!("location.href = '{page}'"));
+    };
+    follow_link();
+    browser.await_true("location.pathname == '/login' && document.forms.length == 1");
+    let form = "document.forms[0]";
+    browser.script(&format!(
+        "{form}.token.value = '{}'; {form}.submit()",
+        served.token()
+    ));
+    browser.await_text("pause pool infra");
+    assert_eq!(browser.url(), page);
+    follow_link();
+    browser.await_text("pause pool infra");
+    assert_eq!(browser.url(), page);
 }
 
 #[test]

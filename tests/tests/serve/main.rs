@@ -1,5 +1,8 @@
 //! `windlass serve`: the real command, its page in a real browser, its API and its messages.
 
+mod api;
+mod guards;
+mod lifecycle;
 mod metrics;
 mod notifications;
 mod notify_config;

@@ -40,6 +40,7 @@ document.addEventListener("mouseover", ({ target }) => {
 // Changing the page in place, which keeps focus, scroll, typed text and open details
 
 const isTypedIn = (form) => $$("textarea", form).some((field) => field.value !== "");
+const hasDraft = () => $$("[data-guard]").some(isTypedIn);
 const isReleased = (form) => "released" in form.dataset;
 
 function markStale(form) {
@@ -103,8 +104,7 @@ function morphChildren(parent, fresh) {
 }
 
 function show(fresh) {
-  const isInUse = $$("[data-guard]").some(isTypedIn);
-  if (fresh.body.dataset.version !== document.body.dataset.version && !isInUse) location.reload();
+  if (fresh.body.dataset.version !== document.body.dataset.version && !hasDraft()) location.reload();
   const focused = document.activeElement;
   document.title = fresh.title;
   for (const part of ["#icon", "#nav", "#main"]) morph($(part), $(part, fresh));
@@ -229,21 +229,21 @@ function move(by) {
   next?.focus();
 }
 
-function escape(target) {
+function goBack(target) {
   const control = $("details.control[open]");
   if (control) {
     control.open = false;
     $("summary", control).focus();
   } else if (target.matches("input, textarea, select")) {
     target.blur();
-  } else if (!$("#keys").matches(":popover-open") && !$$("[data-guard]").some(isTypedIn)) {
+  } else if (!$("#keys").matches(":popover-open") && !hasDraft()) {
     const parts = location.pathname.split("/");
     if (parts[1]) location.assign(parts.length > 3 ? parts.slice(0, 3).join("/") : "/");
   }
 }
 
 const KEYS = {
-  "/": () => ($("#search") ? $("#search").focus() : location.assign("/runs#search")),
+  "/": () => ($("#search") ? $("#search").focus() : hasDraft() || location.assign("/runs#search")),
   "?": () => $("#keys").togglePopover(),
   j: () => move(1),
   k: () => move(-1),
@@ -251,7 +251,7 @@ const KEYS = {
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing) return;
-  if (event.key === "Escape") escape(event.target);
+  if (event.key === "Escape") goBack(event.target);
   if (!KEYS[event.key] || event.target.matches("input, textarea, select")) return;
   event.preventDefault();
   KEYS[event.key]();

@@ -4,7 +4,6 @@ use maud::{Markup, html};
 use windlass_runner::report::explain::explain;
 
 use super::controls::RunForms;
-use super::forecast::Forecast;
 use super::glance::StateLabel;
 use super::text;
 use super::times::ClusterTime;
@@ -46,9 +45,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Mark
                     p { a href={ "/runs/" (id) } { "Read the long text of this gate" } }
                 }
             }
-            @if let Some(outlook) = Forecast::of(&run.watched, time.now).window() {
-                (widgets::countdowns(&time, &outlook))
-            }
+            (widgets::outlook(run, &time))
         }
     }
 }
@@ -60,9 +57,19 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
     let options = explanation.options.iter().filter(helps).take(COMMANDS);
     html! {
         p.headline { (text::line(&explanation.headline, EVIDENCE_WIDTH)) }
-        ul.evidence {
-            @for line in explanation.evidence.iter().take(EVIDENCE_LINES) {
-                li { (text::line(line, EVIDENCE_WIDTH)) }
+        @if run.state().is_suspended() {
+            ul.evidence {
+                @for line in explanation.evidence.iter().take(EVIDENCE_LINES) {
+                    li { (text::line(line, EVIDENCE_WIDTH)) }
+                }
+            }
+        } @else if let Some(step) = widgets::main_step(run) {
+            div {
+                p.muted {
+                    "Step: " (text::line(&step.summary, EVIDENCE_WIDTH))
+                    ", for " (forms.time.age(step.started_at))
+                }
+                (widgets::observations(run, EVIDENCE_LINES))
             }
         }
         (widgets::commands(options))

@@ -94,7 +94,7 @@ impl RunForms<'_> {
         let name = quote(&gate.name);
         let command = format!("windlass approve {run:#} {name} --digest {digest} --reason '…'");
         html! {
-            form.gate id={ "gate-" (run) "-" (key) } method="post"
+            form.gate id={ "gate-" (run) "-" (key) } method="post" autocomplete="off"
                 action={ "/runs/" (run) "/approve" } data-guard="gate" data-digest=(digest) {
                 p.muted {
                     "Gate " b { (text::shown(&gate.name)) }
@@ -104,20 +104,7 @@ impl RunForms<'_> {
                 (stale_notice("This gate has changed or was answered since it was shown."))
                 input type="hidden" name="gate" value=(gate.name);
                 (self.hidden_fields(Some(&digest)))
-                @if self.may_steer { div.answer {
-                    (text_field("Reason", "reason", typed, false))
-                    button.primary { "Approve" }
-                    details.control.danger {
-                        summary { "Reject" }
-                        div.panel {
-                            p { "Rejecting ends the run, unless the text above says otherwise. \
-                                 For “not tonight”, leave the gate open." }
-                            button.danger formaction={ "/runs/" (run) "/reject" } {
-                                "Confirm rejection"
-                            }
-                        }
-                    }
-                } }
+                @if self.may_steer { (answer(run, typed)) }
                 code.command { (text::verbatim(&command)) }
             }
         }
@@ -174,10 +161,12 @@ impl RunForms<'_> {
             details.control.danger[is_final] id=(id) name="control" open[refused.is_some()] {
                 summary { (spec.label) }
                 form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
-                    data-guard="state" data-digest=[&digest] {
+                    autocomplete="off" data-guard="state" data-digest=[&digest] {
                     p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
                     (stale_notice("The run has moved on since you started typing."))
-                    @if let Some(number) = number { input type="hidden" name="step" value=(number); }
+                    @if let Some(number) = number {
+                        input type="hidden" name="step" value=(number);
+                    }
                     (self.hidden_fields(digest.as_deref()))
                     (text_field(label, field, typed, spec.needs_text))
                     button.primary[!is_final].danger[is_final] { (spec.submit) }
@@ -195,6 +184,25 @@ impl RunForms<'_> {
 
     fn id(&self) -> RunId {
         self.run.state().run
+    }
+}
+
+fn answer(run: RunId, typed: Option<&str>) -> Markup {
+    html! {
+        div.answer {
+            (text_field("Reason", "reason", typed, false))
+            button.primary { "Approve" }
+            details.control.danger {
+                summary { "Reject" }
+                div.panel {
+                    p {
+                        "At most gates, rejecting ends the run. "
+                        "For “not tonight”, leave the gate open."
+                    }
+                    button.danger formaction={ "/runs/" (run) "/reject" } { "Confirm rejection" }
+                }
+            }
+        }
     }
 }
 

@@ -8,7 +8,10 @@ use windlass_engine::view::{StepKind, StepView};
 use windlass_runner::report::cause::matches_planned;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watched::WatchedRun;
-use windlass_workflows::{PlacedStep, PlannedStep};
+use windlass_workflows::PlannedStep;
+
+/// How a planned step that waits for a window begins. The rest names its placement.
+const WINDOW_WAIT: &str = "wait for the window to ";
 
 pub(super) struct Forecast<'a> {
     run: &'a WatchedRun,
@@ -20,8 +23,9 @@ pub(super) struct Forecast<'a> {
 pub(super) struct ExpectedStep<'a> {
     pub(super) planned: &'a PlannedStep,
     pub(super) at: Timestamp,
-    /// Since when it will have waited for its window, and what for.
-    pub(super) waits: Option<(Timestamp, &'a str)>,
+    /// The median, or the time until its window opens.
+    pub(super) takes: Duration,
+    pub(super) is_window_wait: bool,
 }
 
 /// The window that matters next.
@@ -45,7 +49,7 @@ impl<'a> Forecast<'a> {
 
     /// The planned seconds of work that are behind the run, and those of the whole plan.
     pub(super) fn work(&self) -> (u64, u64) {
-        let sum = |steps: &[PlannedStep]| steps.iter().map(|step| step.p50_seconds).sum::<u64>();
+        let sum = |steps: &[PlannedStep]| steps.iter().map(work_seconds).sum::<u64>();
         let current = self.run.view.current();
         let under_way: Duration = current.map(|step| self.work_left_in(step)).sum();
         let started = sum(&self.run.planned[..self.next]);
@@ -60,19 +64,24 @@ impl<'a> Forecast<'a> {
             return Vec::new();
         }
         let schedule = RunSchedule::of(&self.run.view);
-        let windowed = self.windowed();
         let mut at = self.current_ends();
         let mut steps = Vec::new();
-        for (index, planned) in self.run.planned.iter().enumerate().skip(self.next) {
-            let placed = windowed.iter().find(|(first, _)| *first == index);
-            let delay = placed.and_then(|(_, placed)| {
-                let placement = schedule.calendar()?.place(at, need(placed)).ok()?;
-                (placement.begin_at > at).then_some((placement.begin_at, placed.step.as_str()))
+        for planned in &self.run.planned[self.next..] {
+            let need = self.windowed(planned).map(|(_, need)| need);
+            let placement = need.and_then(|need| schedule.calendar()?.place(at, need).ok());
+            let takes = placement.map_or(Duration::from_secs(work_seconds(planned)), |placement| {
+                placement.begin_at.since(at)
             });
-            let waits = delay.map(|(_, step)| (at, step));
-            at = delay.map_or(at, |(begin_at, _)| begin_at);
-            steps.push(ExpectedStep { planned, at, waits });
-            at = at.plus(Duration::from_secs(planned.p50_seconds));
+            let is_window_wait = need.is_some();
+            if !is_window_wait || !takes.is_zero() {
+                steps.push(ExpectedStep {
+                    planned,
+                    at,
+                    takes,
+                    is_window_wait,
+                });
+            }
+            at = at.plus(takes);
         }
         steps
     }
@@ -87,11 +96,13 @@ impl<'a> Forecast<'a> {
                 latest_start: Some((asked.step.clone(), found.latest_start)),
             });
         }
-        let mut windowed = self.windowed().into_iter();
-        let next = windowed.find(|(first, _)| *first >= self.next);
-        let latest_start = next.and_then(|(_, placed)| {
-            let placement = calendar.place(self.now, need(placed)).ok()?;
-            Some((placed.step.clone(), placement.latest_start))
+        let mut ahead = self.run.planned[self.next..].iter();
+        let next = ahead.find_map(|planned| self.windowed(planned));
+        let latest_start = next.and_then(|(step, need)| {
+            Some((
+                step.to_owned(),
+                calendar.place(self.now, need).ok()?.latest_start,
+            ))
         });
         Some(WindowOutlook {
             window: calendar.first_from(self.now).ok()?,
@@ -100,17 +111,12 @@ impl<'a> Forecast<'a> {
         })
     }
 
-    /// Each placement, with the index of the planned step that begins it.
-    fn windowed(&self) -> Vec<(usize, &'a PlacedStep)> {
-        let mut steps = self.run.planned.iter().enumerate();
-        let locate = |placed: &'a PlacedStep| {
-            // A gate takes no time, and comes before the wait for a window.
-            let (index, _) = steps.find(|(_, step)| {
-                step.p50_seconds > 0 && step.expected_at >= Some(placed.placement.begin_at)
-            })?;
-            Some((index, placed))
-        };
-        self.run.placements.iter().map_while(locate).collect()
+    /// For a wait for a window: what it is for, and how long the window must stay open.
+    fn windowed(&self, planned: &'a PlannedStep) -> Option<(&'a str, Duration)> {
+        let step = planned.summary.strip_prefix(WINDOW_WAIT)?;
+        let mut placements = self.run.placements.iter();
+        let placement = placements.find(|placed| placed.step == step)?.placement;
+        Some((step, placement.window.ends.since(placement.latest_start)))
     }
 
     fn current_ends(&self) -> Timestamp {
@@ -131,12 +137,15 @@ impl<'a> Forecast<'a> {
     fn work_left_in(&self, step: &StepView) -> Duration {
         let mut started = self.run.planned[..self.next].iter();
         let planned = started.rfind(|planned| matches_planned(planned, &step.summary));
-        Duration::from_secs(planned.map_or(0, |planned| planned.p50_seconds))
+        Duration::from_secs(planned.map_or(0, work_seconds))
             .saturating_sub(self.now.since(step.started_at))
     }
 }
 
-fn need(placed: &PlacedStep) -> Duration {
-    let placement = &placed.placement;
-    placement.window.ends.since(placement.latest_start)
+fn work_seconds(step: &PlannedStep) -> u64 {
+    if step.summary.starts_with(WINDOW_WAIT) {
+        0
+    } else {
+        step.p50_seconds
+    }
 }

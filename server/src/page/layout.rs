@@ -131,7 +131,7 @@ pub(crate) fn login(problem: Option<&str>) -> HttpReply {
                             p.refusal role="alert" { (text::verbatim(problem)) }
                         }
                         label { "Token" input name="token" type="password" required autofocus; }
-                        p.muted { "It is in the address that " code { "windlass serve" } " prints." }
+                        p.muted { "It is in the address that the server prints." }
                         label { "Name" input name="name" autocomplete="username"; }
                         p.muted { "Optional. The logbook records it with your decisions." }
                         button.primary { "Log in" }

@@ -1,7 +1,8 @@
 //! The tab "Logbook": the lines of `windlass history`, newest first.
 
 use maud::{Markup, html};
-use windlass_engine::{Effect, Event, Record};
+use windlass_engine::Effect::Observe;
+use windlass_engine::{Event, Record};
 use windlass_runner::Failure;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::{Logbook, Tone};
@@ -42,7 +43,7 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
     let top = || widgets::address_with(query, &FILTERS, "page", 1);
     let newer = first.checked_sub(PER_PAGE).filter(|index| *index > 0);
     let newer = (first > 0).then(|| newer.and_then(link).unwrap_or_else(top));
-    let links = [("Newer", newer), ("Older", link(first + PER_PAGE))];
+    let neighbours = [("Newer", newer), ("Older", link(first + PER_PAGE))];
     let summary = format!("{} of {}", shown.len(), format::count(lines.len(), "line"));
     Ok(html! {
         form #filters.filters role="search" {
@@ -57,7 +58,7 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
             section.card.empty { h2 { "No line matches" } p { a href="logbook" { "Show all" } } }
         } @else {
             (list(shown, true))
-            (widgets::pager(&summary, links))
+            (widgets::pager(&summary, neighbours))
         }
     })
 }
@@ -106,14 +107,16 @@ fn matching<'a>(records: &'a [Record], query: &Params) -> Result<Vec<LogbookLine
 
 fn is_of_kind(line: &LogbookLine<'_>, kind: &str) -> bool {
     let event = &line.record.event;
+    let writes = matches!(event, Event::ActivityScheduled { class, .. } if *class != Observe);
     match kind {
         "problems" => line.tone == Tone::Bad,
         "people" => line.tone == Tone::Person,
         _ => {
-            matches!(
-                event,
-                Event::ChangeHeld { .. } | Event::ChangeGivenBack { .. }
-            ) || matches!(event, Event::ActivityScheduled { class, .. } if *class != Effect::Observe)
+            writes
+                || matches!(
+                    event,
+                    Event::ChangeHeld { .. } | Event::ChangeGivenBack { .. }
+                )
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use windlass_engine::RunEnd;
+use windlass_engine::{Effect, RunEnd};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::explain::Explanation;
 use windlass_runner::report::result::{follow_up, result};
@@ -30,8 +30,7 @@ pub(super) fn tab(
     explanation: &Explanation,
 ) -> Markup {
     let RunForms { run, time, .. } = forms;
-    let forecast = Forecast::of(&run.watched, time.now);
-    let expected = forecast.steps();
+    let expected = Forecast::of(&run.watched, time.now).steps();
     let is_open = run.state().ended.is_none();
     let colour = StateLabel::of(run).colour;
     html! {
@@ -42,10 +41,7 @@ pub(super) fn tab(
                     @if is_open {
                         (evidence(run, details, explanation))
                         @for gate in details.view.open_gates() { (forms.gate(gate)) }
-                        (widgets::progress(run, &forecast))
-                        @if let Some(outlook) = forecast.window() {
-                            (widgets::countdowns(time, &outlook))
-                        }
+                        (widgets::outlook(run, time))
                     } @else {
                         (outcome(run))
                     }
@@ -98,22 +94,27 @@ fn outcome(run: &TrackedRun) -> Markup {
 }
 
 fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
-    let median = |step: &ExpectedStep<'_>| Duration::from_secs(step.planned.p50_seconds);
+    let is_long = |step: &ExpectedStep<'_>| step.takes > Duration::from_secs(60);
+    let matters = |step: &&ExpectedStep<'_>| {
+        let gate = step.planned.gate.as_ref();
+        let will_ask = gate.is_some_and(|gate| !run.state().approved.contains(gate));
+        is_long(step) || will_ask || step.planned.class != Effect::Observe
+    };
     html! {
         section #next {
             h2 { "Next" }
             ol.card.rows {
-                @for step in expected.iter().take(NEXT_STEPS) {
+                @for step in expected.iter().filter(matters).take(NEXT_STEPS) {
                     li.next {
                         small { (moment(step.at)) }
                         span { (text::shown(&step.planned.summary)) }
-                        @if median(step).as_secs() >= 60 { small { "about " (rough(median(step))) } }
+                        @if is_long(step) { small { "about " (rough(step.takes)) } }
                     }
                 }
             }
             @if let Some(last) = expected.last() {
                 p.more {
-                    "Expected to end " (moment(last.at.plus(median(last))))
+                    "Expected to end " (moment(last.at.plus(last.takes)))
                     ", if nothing waits for a person. "
                     a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
                 }
@@ -124,7 +125,8 @@ fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
 
 fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
     let view = &run.watched.view;
-    let deadlines = RunSchedule::of(view).deadlines(time.now, true);
+    let schedule = RunSchedule::of(view);
+    let deadlines = schedule.known_deadlines();
     let gates = view.gates.iter().rev();
     let decisions: Vec<String> = gates
         .filter_map(|gate| Some(decided(gate, gate.decision.as_ref()?)))
@@ -137,12 +139,24 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
                 (widgets::temporary_changes(&view.state, LISTED))
             }
         }
-        @for (title, lines) in [("Deadlines", deadlines), ("Decisions", decisions)] {
-            @if !lines.is_empty() {
-                section {
-                    h2 { (title) }
-                    ul.changes { @for line in lines { li { (text::shown(&line)) } } }
+        @if !deadlines.is_empty() {
+            section #deadlines {
+                h2 { "Deadlines" }
+                @for deadline in deadlines.iter().take(LISTED) {
+                    details.deadline.near[deadline.warn_at() <= time.now] {
+                        summary {
+                            b { "in " (time.countdown(deadline.at)) }
+                            " " (text::shown(&deadline.what))
+                        }
+                        p.muted { (moment(deadline.at)) ": " (text::shown(&deadline.consequence)) }
+                    }
                 }
+            }
+        }
+        @if !decisions.is_empty() {
+            section #decisions {
+                h2 { "Decisions" }
+                ul.changes { @for line in decisions { li { (text::shown(&line)) } } }
             }
         }
     }

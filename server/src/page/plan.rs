@@ -89,9 +89,9 @@ fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
             }
             small {
                 @if step.p50_seconds >= 60 {
-                    b { (length(step.p50_seconds)) } ", P90 " (length(step.p90_seconds)) br;
+                    b { (length(step.p50_seconds)) } ", P90 " (length(step.p90_seconds))
+                    @if let Some(at) = step.expected_at { br; (moment(at)) }
                 }
-                @if let Some(at) = step.expected_at.filter(|_| step.p50_seconds >= 60) { (moment(at)) }
             }
         }
     }

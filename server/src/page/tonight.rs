@@ -7,7 +7,6 @@ use windlass_engine::OpenRun;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 
-use super::forecast::Forecast;
 use super::glance::{StateLabel, needs_person};
 use super::layout::PageContent;
 use super::text;
@@ -18,7 +17,7 @@ use crate::tracker::{TrackedRun, Tracker};
 
 // These limits keep the page below 100 KB, however many runs are open.
 const CARDS: usize = 4;
-/// With more open runs than this, each gets one line.
+/// With more runs than this below the cards, each gets one line.
 const ROOMY: usize = 8;
 const LINES: usize = 100;
 const RUNS_WITH_CHANGES: usize = 5;
@@ -36,12 +35,14 @@ pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
         open.iter().cloned().partition(|run| needs_person(run));
     // An unanswered gate uses up the window.
     waiting.sort_by_key(|run| run.watched.view.open_gates().next().is_none());
+    let ranked = [waiting.as_slice(), &others].concat();
+    let (cards, rest) = ranked.split_at(waiting.len().min(CARDS));
     let body = html! {
         (heading(waiting.len(), open.len()))
         div #columns.columns {
             div #primary {
                 section #needs aria-label="Needs a person" {
-                    @for run in waiting.iter().take(CARDS) { (attention::card(tracker, run, may_steer)) }
+                    @for run in cards { (attention::card(tracker, run, may_steer)) }
                     @if waiting.len() > CARDS {
                         p.more { a href="/runs?state=needs-person" {
                             "and " (waiting.len() - CARDS) " more that need a person"
@@ -50,19 +51,19 @@ pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
                 }
                 @if open.is_empty() {
                     (empty_state())
-                } @else if open.len() <= ROOMY {
+                } @else if !rest.is_empty() {
                     section #clusters {
-                        h2 { "Clusters" }
-                        ul.card.rows { @for run in &open { (cluster(tracker, run)) } }
+                        h2 { @if cards.is_empty() { "Clusters" } @else { "Other clusters" } }
+                        (clusters(tracker, rest))
                     }
-                } @else {
-                    (crowd(tracker, &[waiting, others].concat()))
                 }
                 @if !ended.is_empty() {
                     section #ended {
                         h2 { "Recently ended" }
                         ul.card.rows {
-                            @for run in ended.iter().take(ENDED) { (widgets::ended_line(tracker, run)) }
+                            @for run in ended.iter().take(ENDED) {
+                                (widgets::ended_line(tracker, run))
+                            }
                         }
                     }
                 }
@@ -99,21 +100,22 @@ fn empty_state() -> Markup {
     }
 }
 
-fn crowd(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
+fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
+    let row = if runs.len() <= ROOMY {
+        cluster
+    } else {
+        widgets::open_line
+    };
     html! {
-        section #clusters {
-            h2 { "Clusters" }
-            ul.card.rows { @for run in runs.iter().take(LINES) { (widgets::open_line(tracker, run)) } }
-            @if runs.len() > LINES {
-                p.more { a href="/runs?state=open" { "and " (runs.len() - LINES) " more" } }
-            }
+        ul.card.rows { @for run in runs.iter().take(LINES) { (row(tracker, run)) } }
+        @if runs.len() > LINES {
+            p.more { a href="/runs?state=open" { "and " (runs.len() - LINES) " more" } }
         }
     }
 }
 
 fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
-    let forecast = Forecast::of(&run.watched, time.now);
     let step = widgets::main_step(run);
     let mut why = explain(&tracker.details(run), None).headline;
     if let Some(step) = step {
@@ -131,8 +133,8 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
                     }
                 }
                 p.muted { (text::line(&why, TEXT_WIDTH)) }
-                (widgets::progress(run, &forecast))
-                @if let Some(outlook) = forecast.window() { (widgets::countdowns(&time, &outlook)) }
+                (widgets::observations(run, 1))
+                (widgets::outlook(run, &time))
             }
         }
     }

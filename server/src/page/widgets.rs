@@ -1,12 +1,14 @@
 //! Pieces that several pages share.
 
+use std::time::Duration;
+
 use maud::{Markup, html};
 use windlass_engine::view::{StepKind, StepView};
 use windlass_engine::{OpenRun, RunStatus, Timestamp};
 use windlass_runner::report::cause::{TimeRemaining, rough};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::list::subject;
-use windlass_runner::report::{change, format};
+use windlass_runner::report::{change, format, rollout};
 use windlass_runner::{Failure, local_time};
 use windlass_workflows::hosted::UNFINISHED;
 
@@ -22,6 +24,12 @@ pub(super) const NAME_WIDTH: usize = 80;
 
 /// What fits on one line of a wide screen.
 const LINE_WIDTH: usize = 140;
+
+/// A shorter countdown is highlighted.
+const NEAR: Duration = Duration::from_secs(30 * 60);
+
+/// Within this time, a weekday names a day.
+const THIS_WEEK: Duration = Duration::from_secs(6 * 24 * 3600);
 
 /// The run's cluster as a link to the run, then its workflow and short id.
 pub(super) fn identity(cluster: &str, state: &OpenRun) -> Markup {
@@ -76,8 +84,18 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
     }
 }
 
-/// Progress against the plan; nothing for a run without one.
-pub(super) fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
+/// Progress against the plan, and the window; nothing for a run with neither.
+pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
+    let forecast = Forecast::of(&run.watched, time.now);
+    html! {
+        div.outlook {
+            (progress(run, &forecast))
+            @if let Some(window) = forecast.window() { (countdowns(time, &window)) }
+        }
+    }
+}
+
+fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
     let (done, all) = forecast.work();
     html! {
         @if all > 0 {
@@ -86,7 +104,10 @@ pub(super) fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
                 small {
                     "step " (forecast.reached()) " of " (run.watched.planned.len())
                     @match run.watched.at(run.now()).time_remaining() {
-                        TimeRemaining::Left(left) => { " · about " (rough(left)) " of work left" }
+                        // Its own estimate includes the waits for windows.
+                        TimeRemaining::Left(_) => {
+                            " · about " (rough(Duration::from_secs(all - done))) " of work left"
+                        }
                         TimeRemaining::Overdue(late) => { " · overdue by " (rough(late)) }
                         TimeRemaining::Unknown => {}
                     }
@@ -97,30 +118,52 @@ pub(super) fn progress(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
 }
 
 /// Countdowns to the window's start, the latest safe start and the window's end.
-pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
+fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
     let WindowOutlook {
         calendar,
         window,
         latest_start,
     } = outlook;
-    let countdown = |name: &str, at: Timestamp, hint: Option<String>| {
-        let is_near = at.since(time.now).as_secs() < 30 * 60;
+    let countdown = |name: &str, at: Timestamp, purpose: &str| {
+        let left = at.since(time.now);
+        let pattern = if left < THIS_WEEK {
+            "%a %H:%M"
+        } else {
+            "%a %Y-%m-%d %H:%M"
+        };
+        let when = format!("{} {}", calendar.local(at).format(pattern), calendar.zone);
         html! {
-            div.near[is_near] title=[hint] {
+            div.near[left < NEAR] {
                 dt { (name) }
-                dd { b { "in " (time.countdown(at)) } small { (text::shown(&calendar.local_text(at))) } }
+                dd {
+                    b { "in " (time.countdown(at)) }
+                    small { (text::shown(&when)) (text::line(purpose, LINE_WIDTH)) }
+                }
             }
         }
     };
     html! {
         dl.countdowns {
-            @if window.begins > time.now { (countdown("Window opens", window.begins, None)) }
+            @if window.begins > time.now { (countdown("Window opens", window.begins, "")) }
+            (countdown("Window ends", window.ends, ""))
             @if let Some((step, at)) = latest_start {
-                (countdown("Latest safe start", *at, Some(format!("to {}", text::shown(step)))))
+                (countdown("Latest safe start", *at, &format!(", to {step}")))
             }
-            (countdown("Window ends", window.ends, None))
         }
     }
+}
+
+/// How far the cluster is with the current step: its rollouts, or else what it reports.
+pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
+    let situation = run.watched.at(run.now());
+    let rollouts = situation.rollouts();
+    let titles = rollouts.iter().flat_map(|pool| {
+        rollout::table(pool, situation.now, None, 0)
+            .into_iter()
+            .take(1)
+    });
+    let lines: Vec<String> = titles.chain(situation.others()).take(limit).collect();
+    html! { ul.evidence { @for line in lines { li { (text::line(&line, 2 * LINE_WIDTH)) } } } }
 }
 
 /// Up to `limit` of the run's temporary changes.

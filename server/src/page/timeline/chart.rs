@@ -26,7 +26,7 @@ const LABEL_WIDTH: usize = 300;
 const THINNEST: f64 = 0.5;
 
 /// Labels on the axis keep this distance, in percent.
-const LABEL_ROOM: f64 = 9.0;
+const LABEL_ROOM: f64 = 13.0;
 
 struct TimelineChart<'a> {
     time: &'a ClusterTime,

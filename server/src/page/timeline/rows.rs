@@ -12,7 +12,7 @@ use windlass_runner::report::watched::WatchedRun;
 use crate::page::forecast::{ExpectedStep, Forecast};
 
 /// A read that takes no longer is folded into its neighbours.
-const INSTANT: Duration = Duration::from_secs(5);
+const INSTANT: Duration = Duration::from_secs(30);
 
 pub(super) type TimeSpan = (Timestamp, Timestamp);
 
@@ -80,7 +80,7 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
             planned: medians
                 .get(step.summary.as_str())
                 .map(|median| Duration::from_secs(*median))
-                .filter(|median| *median > INSTANT),
+                .filter(|median| *median > INSTANT && step.attempts > 0),
             retries: retries.remove(&step.command.0).unwrap_or_default(),
             ..of_step(step, run.view.state.parked.is_some(), now)
         })
@@ -93,27 +93,19 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
 /// What the plan expects after `now`.
 pub(super) fn future(run: &WatchedRun, now: Timestamp) -> Vec<TimelineRow> {
     let forecast = Forecast::of(run, now);
-    let mut rows = Vec::new();
-    for (number, step) in (forecast.reached()..).zip(forecast.steps()) {
-        if let Some((since, what)) = step.waits {
-            let label = format!("wait for the window to {what}");
-            let id = format!("window-{number}");
-            let mut row = TimelineRow::new(id, RowKind::Wait, label, (since, step.at));
-            row.state = ("", "violet");
-            rows.push(row);
-        }
-        rows.push(of_expected(number, &step, run));
-    }
-    for row in &mut rows {
-        row.is_expected = true;
-    }
-    fold(rows)
+    let steps = (forecast.reached()..).zip(forecast.steps());
+    fold(
+        steps
+            .map(|(number, step)| of_expected(number, &step, run))
+            .collect(),
+    )
 }
 
 fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &WatchedRun) -> TimelineRow {
     let planned = step.planned;
-    let median = Duration::from_secs(planned.p50_seconds);
+    let median = step.takes;
     let (kind, state) = match &planned.gate {
+        _ if step.is_window_wait => (RowKind::Wait, ("", "violet")),
         Some(gate) if median.is_zero() && run.view.state.approved.contains(gate) => {
             (RowKind::Wait, ("approved in advance", "grey"))
         }
@@ -125,6 +117,7 @@ fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &WatchedRun) -> Time
     let span = (step.at, step.at.plus(median));
     TimelineRow {
         state,
+        is_expected: true,
         ..TimelineRow::new(id, kind, planned.summary.clone(), span)
     }
 }

@@ -1,9 +1,12 @@
 //! `windlass serve`: the real command, its page in a real browser, its API and its messages.
 
 mod api;
+mod export;
 mod guards;
+mod html;
 mod lifecycle;
 mod metrics;
 mod notifications;
 mod notify_config;
+mod pages;
 mod receiver;

@@ -39,7 +39,7 @@ pub(super) struct TimelineRow {
     pub(super) is_expected: bool,
     /// Its number in the logbook.
     pub(super) step: Option<CommandId>,
-    /// The plan's median duration.
+    /// The plan's median duration, or the length of a timer that is still running.
     pub(super) planned: Option<Duration>,
     /// From each failed attempt to the next one.
     pub(super) retries: Vec<TimeSpan>,
@@ -77,10 +77,7 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
     let mut rows: Vec<TimelineRow> = steps
         .filter(|step| is_shown(step) && !is_background(step))
         .map(|step| TimelineRow {
-            planned: medians
-                .get(step.summary.as_str())
-                .map(|median| Duration::from_secs(*median))
-                .filter(|median| *median > INSTANT && step.attempts > 0),
+            planned: planned_length(step, &medians),
             retries: retries.remove(&step.command.0).unwrap_or_default(),
             ..of_step(step, run.view.state.parked.is_some(), now)
         })
@@ -155,6 +152,15 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
         step: (!is_gate).then_some(step.command),
         ..TimelineRow::new(id, kind, step.summary.clone(), span)
     }
+}
+
+fn planned_length(step: &StepView, medians: &HashMap<&str, u64>) -> Option<Duration> {
+    let length = match step.kind {
+        StepKind::Timer { due_at } if step.ended_at.is_none() => due_at.since(step.started_at),
+        StepKind::Activity { .. } => Duration::from_secs(*medians.get(step.summary.as_str())?),
+        StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => return None,
+    };
+    (length > INSTANT).then_some(length)
 }
 
 fn retries(records: &[Record], now: Timestamp) -> HashMap<u32, Vec<TimeSpan>> {

@@ -6,15 +6,20 @@ use windlass_engine::{Event, Record};
 
 /// Remembers the secrets of one run, to find them in its other events.
 #[derive(Default)]
-pub(crate) struct RunRedactor(Redactor);
+pub(crate) struct RunRedactor {
+    redactor: Redactor,
+    /// Whether any record so far had a secret.
+    pub(crate) has_found: bool,
+}
 
 impl RunRedactor {
     /// `None` if the record has no secret.
     pub(crate) fn record(&mut self, record: &Record) -> Option<Record> {
         let mut value = serde_json::to_value(&record.event).expect("an event is JSON");
-        if !self.0.redact(&mut value) {
+        if !self.redactor.redact(&mut value) {
             return None;
         }
+        self.has_found = true;
         // A secret that equals a keyword of the event is hidden only where it looks like one.
         let event = as_event(&value).or_else(|| {
             let mut value = serde_json::to_value(&record.event).ok()?;
@@ -38,7 +43,7 @@ impl RunRedactor {
     }
 
     pub(crate) fn text(&mut self, text: &mut String) {
-        if let Some(redacted) = self.0.redact_text(text) {
+        if let Some(redacted) = self.redactor.redact_text(text) {
             *text = redacted;
         }
     }

@@ -252,12 +252,18 @@ impl Tracker {
 
     /// A run's history, from the journal.
     pub(crate) fn records(&self, run: RunId) -> Result<Vec<Record>, Failure> {
-        let mut records: Vec<Record> = self
-            .runner
-            .view()?
-            .records_of(run)
-            .collect::<Result<_, _>>()?;
-        RunRedactor::default().history(&mut records);
+        let runs = self.lock();
+        let clean = runs.open.get(&run).filter(|run| !run.redactor.has_found);
+        self.read(run, clean.map_or(0, |run| run.tracked.state().next_seq))
+    }
+
+    /// Skips the costly search for secrets if all records are below `clean_below`.
+    fn read(&self, run: RunId, clean_below: u64) -> Result<Vec<Record>, Failure> {
+        let records = self.runner.view()?.records_of(run);
+        let mut records: Vec<Record> = records.collect::<Result<_, _>>()?;
+        if records.last().is_some_and(|last| last.seq >= clean_below) {
+            RunRedactor::default().history(&mut records);
+        }
         Ok(records)
     }
 
@@ -307,7 +313,7 @@ impl Tracker {
     fn redact_again(&self) -> Result<(), Failure> {
         let TrackedRuns { open, recent, .. } = &mut *self.lock();
         for (run, followed) in open.iter_mut().filter(|(_, run)| run.has_new_secret) {
-            let mut records = self.records(*run)?;
+            let mut records = self.read(*run, 0)?;
             records.retain(|record| record.seq < followed.tracked.state().next_seq);
             let WatchedRun { view, planned, .. } = self.fold(*run, &records)?.watched;
             let watched = &mut Arc::make_mut(&mut followed.tracked).watched;

@@ -221,7 +221,7 @@ impl Tracker {
         &self.worker
     }
 
-    /// A slow listener loses changes and delays nobody.
+    /// A slow listener loses changes and delays nothing.
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<RunChange> {
         self.changes.subscribe()
     }

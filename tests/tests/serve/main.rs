@@ -1,6 +1,7 @@
 //! `windlass serve`: the real command, its page in a real browser, its API and its messages.
 
 mod api;
+mod browser;
 mod export;
 mod guards;
 mod html;
@@ -10,3 +11,5 @@ mod notifications;
 mod notify_config;
 mod pages;
 mod receiver;
+mod simulated;
+mod storm;

@@ -1,0 +1,8 @@
+//! The page in Chromium. Each test leaves a screenshot in `target/screenshots/`.
+
+mod decisions;
+mod foreign;
+mod hostile;
+mod live;
+mod looks;
+mod support;

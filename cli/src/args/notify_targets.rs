@@ -18,7 +18,8 @@ use crate::files::text_file;
 
 pub(crate) const KEY: &str = "notify.targets";
 
-pub(crate) const TEMPLATE: &str = "\n# `windlass serve` also posts to webhooks and chats: see notify.targets in docs/monitoring.md.\n";
+pub(crate) const TEMPLATE: &str =
+    "\n# `windlass serve` can also post to webhooks and chats: see docs/monitoring.md.\n";
 
 const NEXT: &str = "correct the target; docs/monitoring.md has examples";
 

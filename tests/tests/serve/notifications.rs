@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::hmac;
 use serde_json::{Value, json};
-use windlass_engine::{Event, Json, RunId};
+use windlass_engine::{CommandId, Effect, Event, Json, RunId};
 use windlass_server::notify::WebhookKeys;
 use windlass_tests::served::{Served, poll, synthetic};
 
@@ -116,11 +116,11 @@ fn a_gate_reaches_webhook_chat_and_command() {
     fs::write(served.path("chat-url"), receiver.url("chat") + "\n").unwrap();
     served.env("SSL_CERT_FILE", served.path("ca.pem"));
     served.env("HOOK_KEY", key());
-    let line = r#"echo "$WINDLASS_ID $WINDLASS_EVENT $WINDLASS_LINK $(cat)" >> calls"#;
+    let script = r#"echo "$WINDLASS_ID $WINDLASS_EVENT $WINDLASS_LINK $(cat)" >> calls"#;
     let targets = json!({
         "hook": {"type": "webhook", "url": receiver.url("hook"), "key-env": "HOOK_KEY"},
         "chat": {"type": "slack", "url-file": "chat-url"},
-        "mine": {"type": "command", "command": line},
+        "mine": {"type": "command", "command": script},
     });
     configure(&mut served, &json!({"targets": targets}));
     let run = synthetic::gated(
@@ -381,6 +381,39 @@ fn an_answered_gate_is_not_retried() {
 }
 
 #[test]
+fn a_step_beyond_its_estimate_is_reported_as_stuck() {
+    let receiver = HookReceiver::start();
+    let mut served = with_hooks(&receiver, &["hook"]);
+    let step =
+        json!({"summary": "wait", "class": Effect::Observe, "p50_seconds": 900, "p90_seconds": 0});
+    let plan = json!({
+        "workflow": "", "cluster": "", "digest": "", "steps": [step],
+        "facts": [], "blockers": [], "warnings": [],
+    });
+    let planned = Event::SignalReceived {
+        signal: windlass_runner::PLAN_SIGNAL.to_owned(),
+        payload: Json::of(&plan).unwrap(),
+        by: "ana".to_owned(),
+    };
+    let waiting = Event::ActivityScheduled {
+        command: CommandId(0),
+        activity: "await-pool".to_owned(),
+        class: Effect::Observe,
+        input: Json::null(),
+        summary: "wait".to_owned(),
+        site: "eus.rs:1".to_owned(),
+        approval: None,
+    };
+    synthetic::write(
+        &served.journal(),
+        [vec![started(&json!({})), planned, waiting]],
+    );
+    served.serve(&[]);
+    await_idle(&served, "hook");
+    assert_eq!(types(&receiver.posts("hook")), ["windlass.run.stuck"]);
+}
+
+#[test]
 fn targets_choose_events_and_clusters() {
     let receiver = HookReceiver::start();
     let mut served = Served::new();
@@ -411,10 +444,10 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     let mut served = Served::new();
     let events = ["gate", "blocked", "ended"];
     let hook = json!({"type": "webhook", "url": receiver.url("hook"), "events": events});
-    let line = r#"[ "$WINDLASS_EVENT" = stuck ] || echo "$WINDLASS_EVENT" >> calls"#;
+    let script = r#"[ "$WINDLASS_EVENT" = stuck ] || echo "$WINDLASS_EVENT" >> calls"#;
     configure(
         &mut served,
-        &json!({"command": line, "targets": {"hook": hook}}),
+        &json!({"command": script, "targets": {"hook": hook}}),
     );
     served.simulate(1, &[]);
     served.serve(&[]);

@@ -60,6 +60,7 @@ function remove(node) {
   const inUse = forms.filter((form) =>
     form.matches("[data-guard]") && isTypedIn(form) && !isReleased(form));
   if (inUse.length === 0) node.remove();
+  else node.dataset.stale = "";
   inUse.forEach(markStale);
 }
 
@@ -154,6 +155,18 @@ function report(problem) {
   }
 }
 
+// Nothing may move while a person aims at a gate's buttons: the click could land on another gate.
+const AIMING = 1000;
+let aimedAt = -Infinity;
+
+document.addEventListener("pointermove", ({ target }) => {
+  if (target.closest(".answer")) aimedAt = performance.now();
+});
+
+async function untilPointerRests() {
+  while (performance.now() - aimedAt < AIMING) await new Promise((go) => setTimeout(go, 100));
+}
+
 // Returns what is wrong, if anything.
 async function fetchPage() {
   const away = "The server is not answering, so this page may be out of date. Reconnecting…";
@@ -162,6 +175,7 @@ async function fetchPage() {
   const fresh = new DOMParser().parseFromString(text, "text/html");
   if ($(".login", fresh)) return "You are logged out. Reload the page to log in.";
   if (!$("#main", fresh)) return away;
+  await untilPointerRests();
   show(fresh);
   return "";
 }

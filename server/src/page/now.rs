@@ -114,8 +114,8 @@ fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
             }
             @if let Some(last) = expected.last() {
                 p.more {
-                    "Expected to end " (moment(last.at.plus(last.takes)))
-                    ", if nothing waits for a person. "
+                    "If it goes on as planned from now, the run ends at "
+                    (moment(last.at.plus(last.takes))) ". "
                     a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
                 }
             }

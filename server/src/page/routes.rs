@@ -105,7 +105,8 @@ fn refusal(
     content.notice = html! {
         div.refusal role="alert" data-address={ "/runs/" (run) } {
             strong { "Refused: " (text::shown(&failure.message)) }
-            p { "The run is shown below as it is now. Next: " (text::shown(&failure.next)) "." }
+            p { "The run is shown below as it is now." }
+            p { "Next: " (text::shown(&failure.next)) }
         }
     };
     Ok(content)

@@ -38,7 +38,7 @@ pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
     let ranked = [waiting.as_slice(), &others].concat();
     let (cards, rest) = ranked.split_at(waiting.len().min(CARDS));
     let body = html! {
-        (heading(waiting.len(), open.len()))
+        (heading(waiting.len(), open.len(), &ended))
         div #columns.columns {
             div #primary {
                 section #needs aria-label="Needs a person" {
@@ -74,7 +74,8 @@ pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
     PageContent::new("Tonight", body)
 }
 
-fn heading(waiting: usize, open: usize) -> Markup {
+fn heading(waiting: usize, open: usize, ended: &[OpenRun]) -> Markup {
+    let left: usize = ended.iter().map(|run| run.held.len()).sum();
     html! {
         header #heading.heading {
             h1 {
@@ -85,6 +86,9 @@ fn heading(waiting: usize, open: usize) -> Markup {
                 }
             }
             @if open > 0 { p.muted { (format::count(open, "open run")) } }
+            @if left > 0 {
+                a.state.red href="#reverts" { (format::count(left, "change")) " to revert by hand" }
+            }
         }
     }
 }

@@ -8,15 +8,12 @@ use windlass_tests::served::{Served, synthetic};
 use crate::html::{SECRET, assert_says, recorded, with_secret, words};
 
 fn export(served: &Served, run: &str, options: &[&str]) -> String {
-    let path = served.path("run.html");
-    let command = ["export", run, "--html", path.to_str().unwrap()];
-    served.succeed(&[&command[..], options].concat());
-    assert_eq!(
-        fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-        0o600
-    );
-    let html = fs::read_to_string(&path).unwrap();
-    fs::remove_file(&path).unwrap();
+    let path = served.path("run.html").display().to_string();
+    served.succeed(&[&["export", run, "--html", &path], options].concat());
+    let metadata = fs::metadata(&path).expect("the file exists");
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+    let html = fs::read_to_string(&path).expect("it is text");
+    fs::remove_file(&path).expect("it can be removed");
     html
 }
 

@@ -229,7 +229,7 @@ fn what_an_ended_run_left_behind_comes_with_its_command() {
     served.serve(&[]);
     assert_says(
         &page(&served, "/"),
-        &["ended: revert by hand", "oc patch mcp/worker"],
+        &["changes to revert by hand", "oc patch mcp/worker"],
     );
 }
 

@@ -53,7 +53,11 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Mark
 fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
     let run = forms.run;
     let explanation = explain(&tracker.details(run), None);
-    let helps = |option: &&String| !option.starts_with("windlass history ");
+    // Skipping a step and the like need the whole picture, which is on the run's page.
+    let helps = |option: &&String| match option.strip_prefix("windlass ") {
+        Some(command) => command.starts_with("retry ") || command.starts_with("resume "),
+        None => true,
+    };
     let options = explanation.options.iter().filter(helps).take(COMMANDS);
     html! {
         p.headline { (text::line(&explanation.headline, EVIDENCE_WIDTH)) }

@@ -130,7 +130,11 @@ pub(crate) fn login(problem: Option<&str>) -> HttpReply {
                         @if let Some(problem) = problem {
                             p.refusal role="alert" { (text::verbatim(problem)) }
                         }
-                        label { "Token" input name="token" type="password" required autofocus; }
+                        label {
+                            "Token"
+                            input name="token" type="password" autocomplete="current-password"
+                                required autofocus;
+                        }
                         p.muted { "It is in the address that the server prints." }
                         label { "Name" input name="name" autocomplete="username"; }
                         p.muted { "Optional. The logbook records it with your decisions." }

@@ -50,6 +50,10 @@ pub(super) fn tab(
                 section #options {
                     h2 { "In a terminal" }
                     div.card { (widgets::commands(explanation.options.iter())) }
+                    p.more {
+                        "A command that talks to the cluster needs the context of "
+                        b { (text::line(&run.cluster, widgets::NAME_WIDTH)) } "."
+                    }
                 }
             }
             aside #aside { (side_notes(run, time)) (facts(run, time, details)) }
@@ -72,6 +76,12 @@ fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanatio
         .map(|line| text::shown(line))
         .collect();
     html! {
+        @if let Some(cancel) = &details.view.cancel {
+            p {
+                "Being cancelled by " (text::shown(&cancel.by))
+                @if let Some(reason) = &cancel.reason { ": " (text::shown(reason)) }
+            }
+        }
         @if let Some(obstacle) = obstacle { p.obstacle { (text::shown(obstacle)) } }
         @if !lines.is_empty() { pre.evidence { (lines.join("\n")) } }
     }

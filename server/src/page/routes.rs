@@ -54,7 +54,10 @@ fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
     };
     let done = call.query.get("done");
     if let Some((_, text)) = CONFIRMATIONS.iter().find(|(name, _)| Some(*name) == done) {
-        content.notice = html! { p.toast role="status" { (text) } };
+        let gate = call.query.get("gate").filter(|gate| is_plain_name(gate));
+        content.notice = html! {
+            p.toast role="status" { @if let Some(gate) = gate { "Gate " (gate) ": " } (text) }
+        };
     }
     Ok(layout::page(tracker, call, StatusCode::OK, &content))
 }
@@ -73,9 +76,13 @@ async fn submit(
     let is_complete = steering.is_ok();
     let seen = form.get("digest");
     let sent = async { steer::send(tracker, run, &call.user, reason, seen, steering?).await };
+    let done = match form.get("gate").filter(|gate| is_plain_name(gate)) {
+        Some(gate) => format!("done={action}&gate={gate}"),
+        None => format!("done={action}"),
+    };
     match sent.await {
-        Ok(()) if form.get("back") == Some("tonight") => redirect(&format!("/?done={action}")),
-        Ok(()) => redirect(&format!("/runs/{run}?done={action}")),
+        Ok(()) if form.get("back") == Some("tonight") => redirect(&format!("/?{done}")),
+        Ok(()) => redirect(&format!("/runs/{run}?{done}")),
         Err(failure) => {
             let refused = RefusedForm {
                 action,
@@ -116,6 +123,12 @@ fn refusal(
 fn resolve(tracker: &Tracker, run: &str) -> Result<RunId, Failure> {
     run.parse()
         .or_else(|_| tracker.runner().view()?.resolve(run))
+}
+
+/// Whether a name needs no encoding in an address, and can't smuggle a sentence into the page.
+fn is_plain_name(name: &str) -> bool {
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 fn redirect(to: &str) -> Result<HttpReply, Failure> {

@@ -56,12 +56,14 @@ pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
 pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let time = ClusterTime::of(run);
     let headline = explain(&tracker.details(run), None).headline;
+    // What comes before the colon repeats the state beside it.
+    let why = headline.split_once(": ").map_or(&*headline, |(_, why)| why);
     let (done, all) = Forecast::of(&run.watched, time.now).work();
     html! {
         li.line id={ "run-" (run.state().run) } {
             (identity(&run.cluster, run.state()))
             (StateLabel::of(run))
-            p { (text::line(&headline, LINE_WIDTH)) }
+            p { (text::line(why, LINE_WIDTH)) }
             @if all > 0 { progress value=(done) max=(all) aria-label="Progress" {} }
         }
     }

@@ -81,7 +81,10 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
     let accepted = approve(&digest(&refused.body, "approve"));
     assert_eq!(accepted.status, 303);
     let after = page(&served, accepted.header("location").unwrap());
-    assert_says(&after, &["Your approval is recorded.", ": all is calm"]);
+    assert_says(
+        &after,
+        &["worker: Your approval is recorded.", ": all is calm"],
+    );
     let records = served.records(run);
     let approvals = records
         .iter()
@@ -122,6 +125,13 @@ fn a_control_is_refused_once_the_run_has_changed() {
         &refused.body,
         &["has changed since it was shown", "Unpause run"],
     );
+    let fields = [
+        ("digest", &*digest(&refused.body, "cancel")),
+        ("reason", "too late"),
+    ];
+    assert_eq!(submit(&served, run, "cancel", &fields).status, 303);
+    let after = page(&served, &format!("/runs/{run}"));
+    assert_says(&after, &["Being cancelled by", ": too late"]);
     let timeline = page(&served, &format!("/runs/{run}/timeline"));
     assert_says(&timeline, &["was changed parked", ": lunch paused"]);
 }
@@ -132,6 +142,7 @@ fn a_hundred_parked_runs_fit_into_100_kb() {
     let runs = synthetic::parked(&served.journal(), 100);
     served.serve(&[]);
     let first = page(&served, "/");
+    assert!(first.contains("windlass retry ") && !first.contains("windlass skip "));
     assert!(first.len() < 100_000, "{} bytes", first.len());
     assert_says(
         &first,

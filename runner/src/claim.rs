@@ -79,7 +79,7 @@ impl ClusterClaim {
         self.ownership.as_ref()?.refusal_to_drive(run)
     }
 
-    /// Flushes a replica in the cluster first, because that needs the lease. Returns a failure if
+    /// Flushes the replica first, because one in the cluster needs the lease. Returns a failure if
     /// the lease had been lost.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Failure> {
         self.replication.finish(runner).await;

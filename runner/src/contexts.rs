@@ -25,8 +25,9 @@ pub struct KnownContext {
 }
 
 impl KnownContext {
-    /// The ways to reach a cluster, best first. `own` is the command's connection: it counts if it
-    /// leads to the same server, or if nothing better is known.
+    /// The ways to reach a cluster. The recorded login comes first, because the run was checked with
+    /// it. `own` is the command's connection: it counts if it leads to the same server, or if nothing
+    /// better is known.
     pub fn candidates(known: Option<&Self>, own: &Connection) -> Vec<Connection> {
         let Some(known) = known else {
             return vec![own.clone()];
@@ -40,12 +41,17 @@ impl KnownContext {
             ..by_name.clone()
         };
         let mut found: Vec<(Connection, Connection)> = Vec::new();
-        for connection in [own, &by_name, &recorded] {
-            if let Some((pinned, server)) = connection.pinned()
-                && (server == known.server || *connection == recorded)
-                && !found.iter().any(|(_, other)| *other == pinned)
-            {
-                found.push((connection.clone(), pinned));
+        for connection in [&recorded, own, &by_name] {
+            let is_likely =
+                |(_, server): &(_, String)| *server == known.server || *connection == recorded;
+            let Some((pinned, _)) = connection.pinned().filter(is_likely) else {
+                continue;
+            };
+            match found.iter_mut().find(|(_, other)| *other == pinned) {
+                // Callers recognize their own connection by its spelling.
+                Some((same, _)) if *same == recorded => *same = connection.clone(),
+                Some(_) => {}
+                None => found.push((connection.clone(), pinned)),
             }
         }
         if found.is_empty() {

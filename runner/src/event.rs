@@ -68,6 +68,8 @@ pub enum RunnerEvent<'a> {
         connected_to: &'a str,
     },
     RunStaysParked(RunId),
+    /// The run sends credentials over plain HTTP, which its worker must allow, too.
+    WorkerNeedsPlainHttp,
     /// The run's next probe would send credentials over plain HTTP, and will park it.
     ProbeNotAllowed {
         run: RunId,

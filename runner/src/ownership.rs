@@ -40,6 +40,7 @@ pub(crate) async fn acquire(
         holder,
         who: current_user(),
         pid: std::process::id(),
+        held: runner.leases.clone(),
     };
     let held = lease::take(cluster, &claim, taking, adopting, &|text| {
         runner.report(RunnerEvent::LeaseProgress(text));

@@ -153,10 +153,12 @@ impl Resumption<'_> {
         {
             self.runner.send(request, &access.settings.clock).await?;
         }
-        Remote::connect(&self.journal.dir)
-            .await?
-            .offer(run.run)
-            .await?;
+        let mut worker = Remote::connect(&self.journal.dir).await?;
+        worker.offer(run.run).await?;
+        if worker.undriven().await?.get(&run.run) == Some(&None) {
+            let message = "the worker on this journal is stopping";
+            return Err(Failure::new(FailureClass::Busy, message, "retry"));
+        }
         Ok(Resumed::HandedOver(run.run))
     }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, Once};
 
+use windlass_cluster::lease::HeldLeases;
 use windlass_engine::Clock;
 use windlass_engine::journal::{JournalError, private};
 
@@ -27,6 +28,7 @@ pub struct Runner {
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,
+    pub(crate) leases: HeldLeases,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
 }
@@ -42,6 +44,7 @@ impl Runner {
             on_event: Arc::new(on_event),
             permissions_checked: Arc::new(Once::new()),
             locator: None,
+            leases: HeldLeases::default(),
             clocks: Arc::default(),
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use windlass_cluster::{Cluster, Settings};
+use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
@@ -13,6 +13,7 @@ use windlass_workflows::local::LocalUse;
 use crate::access::ClusterAccess;
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
 use crate::journal::{PLAN_SIGNAL, StartLock, find_worker};
@@ -173,6 +174,10 @@ impl Starter {
             self.refuse_open_run(&input)?;
             self.runner.remember(&self.planner.cluster, access)?;
             let Some(mut session) = session else {
+                let uses = LocalUse::of(&prepared.plan.workflow, &prepared.input);
+                if uses.check_transport(&PlainHttp::default()).is_err() {
+                    self.runner.report(RunnerEvent::WorkerNeedsPlainHttp);
+                }
                 return Ok((run, self.hand_over(requests).await?));
             };
             // Before the run is created, so a refusal leaves nothing behind.

@@ -155,12 +155,13 @@ impl Supervisor {
         (self.is_stopping || !self.is_server()) && self.tasks.is_empty() && self.group.is_idle()
     }
 
-    /// Without a journal nothing may go on: ends all workers and releases their clusters.
+    /// Without a journal nothing may go on: ends all workers. A write may be under way, so the
+    /// leases are left to expire; this journal can take them back at once.
     async fn abandon(self, failure: Failure) -> Failure {
         drop((self.group, self.tasks));
         for phase in self.clusters.into_values() {
             if let ClusterPhase::Driving(claim, _) = phase {
-                claim.release(&self.setup.runner).await;
+                claim.replication.finish(&self.setup.runner).await;
             }
         }
         failure
@@ -409,6 +410,9 @@ impl Supervisor {
             let skipped = |run| (run, unlocated(run, cluster));
             self.skip(runs.into_iter().map(skipped).collect());
         } else {
+            if self.runs.values().any(|wanted| wanted.cluster != cluster) {
+                self.set_obstacle(cluster, why.clone());
+            }
             for run in runs {
                 self.group.expect(run, Some(why.clone()));
                 self.runs

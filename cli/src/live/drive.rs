@@ -44,9 +44,13 @@ impl DriveOutcome {
         last.map_or(Ok(exit), Err)
     }
 
-    /// Leaves out the runs that other processes handed to the worker.
+    /// The runs that other processes handed to the worker don't affect the exit code. Their
+    /// failures were reported when they happened.
     pub(crate) fn conclude_one(mut self, app: &App, run: RunId) -> Outcome {
-        self.runs.retain(|driven| driven.state.run == run);
+        let others = self.runs.extract_if(.., |driven| driven.state.run != run);
+        let others = others.filter(|other| other.failure.is_none());
+        let states: Vec<OpenRun> = others.map(|other| other.state).collect();
+        conclude(app, &states, self.ending);
         self.conclude(app)
     }
 }

@@ -15,6 +15,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
         event,
         RunnerEvent::JournalReadableByOthers { .. }
             | RunnerEvent::JournalNotPrivate { .. }
+            | RunnerEvent::WorkerNeedsPlainHttp
             | RunnerEvent::ProbeNotAllowed { .. }
     );
     for line in lines(event) {
@@ -48,6 +49,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         } => outage(cause, rebooting, hosts, until),
         RunnerEvent::ClusterNotDriven { cluster, cause } => format!("cluster {cluster}: {cause}"),
         RunnerEvent::LeaseProgress(text) => text.to_owned(),
+        RunnerEvent::WorkerNeedsPlainHttp => WORKER_NEEDS_HTTP.to_owned(),
         RunnerEvent::LeaseKept => LEASE_KEPT.to_owned(),
         RunnerEvent::LeaseNotReleased { cause } => {
             format!("could not release the cluster lease, it will expire on its own: {cause}")
@@ -108,6 +110,8 @@ fn adopted(run: RunId, events: usize, journal: &str) -> String {
 
 const SERVER_UNVERIFIED: &str =
     "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
+const WORKER_NEEDS_HTTP: &str =
+    "warning: the run parks at its first probe unless the worker has the same --allow-http";
 const LEASE_KEPT: &str =
     "the cluster lease is kept until it expires, because the result of the last write is unknown";
 

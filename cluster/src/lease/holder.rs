@@ -1,6 +1,8 @@
 //! The holder identity stored in a lease.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// One start of a worker, on one machine, with one journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,12 +16,44 @@ pub struct Holder {
 }
 
 /// Describes the acquirer to readers of the lease.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Claim {
     pub holder: Holder,
     /// The user: `ana@laptop-1`.
     pub who: String,
     pub pid: u32,
+    pub held: HeldLeases,
+}
+
+/// The clusters whose lease a worker holds or is taking. A lease names the worker, not the
+/// connection, so without this two of its connections would take it from each other.
+#[derive(Clone, Debug, Default)]
+pub struct HeldLeases(Arc<Mutex<BTreeSet<String>>>);
+
+/// An entry of [`HeldLeases`], until it is dropped.
+pub(super) struct LeaseReservation {
+    held: HeldLeases,
+    cluster: String,
+}
+
+impl HeldLeases {
+    pub(super) fn reserve(&self, cluster: &str) -> Option<LeaseReservation> {
+        let is_free = self.lock().insert(cluster.to_owned());
+        is_free.then(|| LeaseReservation {
+            held: self.clone(),
+            cluster: cluster.to_owned(),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for LeaseReservation {
+    fn drop(&mut self) {
+        self.held.lock().remove(&self.cluster);
+    }
 }
 
 impl Holder {

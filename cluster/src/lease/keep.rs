@@ -9,6 +9,7 @@ use tokio::task::AbortHandle;
 use windlass_engine::RunId;
 
 use super::fence::Fence;
+use super::holder::LeaseReservation;
 use super::record::{self, Adopter, LeaseRecord, Lost};
 use super::{POLL_INTERVAL, RENEW_EVERY};
 use crate::client::Cluster;
@@ -24,6 +25,7 @@ pub struct LeaseGuard {
     keeper: AbortHandle,
     journal: String,
     adopted: BTreeMap<RunId, Adopter>,
+    _reservation: LeaseReservation,
 }
 
 /// The result of releasing a lease.
@@ -45,6 +47,7 @@ impl LeaseGuard {
         fence: Arc<Fence>,
         journal: String,
         current: LeaseRecord,
+        reservation: LeaseReservation,
     ) -> Self {
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone())).abort_handle();
         Self {
@@ -53,6 +56,7 @@ impl LeaseGuard {
             keeper,
             journal,
             adopted: current.adopted,
+            _reservation: reservation,
         }
     }
 

@@ -13,7 +13,7 @@ mod keep;
 mod record;
 mod take;
 
-pub use holder::{Claim, Holder};
+pub use holder::{Claim, HeldLeases, Holder};
 pub use keep::{LeaseGuard, ReleaseOutcome};
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};

@@ -305,6 +305,7 @@ mod tests {
             start: "s1".to_owned(),
         };
         Claim {
+            held: crate::lease::HeldLeases::default(),
             holder,
             who: "ana@laptop-1".to_owned(),
             pid: 4242,

@@ -108,6 +108,14 @@ pub async fn take(
     adopting: &[RunId],
     on_progress: OnProgress<'_>,
 ) -> Result<LeaseGuard, LeaseError> {
+    let refusal = || LeaseError::Driven {
+        cluster: cluster.id().to_string(),
+        owner: "another run of this worker".to_owned(),
+    };
+    let reservation = claim
+        .held
+        .reserve(cluster.id().as_str())
+        .ok_or_else(refusal)?;
     cluster.introduce(claim.holder.clone());
     let (reason, force) = match taking {
         AcquireMode::IfFree => (None, false),
@@ -138,14 +146,10 @@ pub async fn take(
                 let fence = Fence::new(cluster.id().clone(), claim.holder.to_string(), epoch);
                 cluster.transport.guard(fence.clone());
                 cluster.transport.claim.get_or_init(|| claim.clone());
-                let held = LeaseGuard::new(cluster, fence, claim.holder.journal.clone(), current);
+                let journal = claim.holder.journal.clone();
+                let held = LeaseGuard::new(cluster, fence, journal, current, reservation);
                 if let Some(other) = other {
-                    let who = other.owner.who;
-                    on_progress(&format!(
-                        "waiting {} s, in which a last write of {who} may still take effect",
-                        SETTLES_WITHIN.as_secs()
-                    ));
-                    settle(&held, cluster.scaled(SETTLES_WITHIN)).await?;
+                    settle(&held, cluster, &other.owner.who, on_progress).await?;
                 }
                 return Ok(held);
             }
@@ -162,10 +166,19 @@ pub async fn take(
 }
 
 /// Waits until the writes of the last holder have taken effect or never will.
-async fn settle(held: &LeaseGuard, time: Duration) -> Result<(), LeaseError> {
+async fn settle(
+    held: &LeaseGuard,
+    cluster: &Cluster,
+    who: &str,
+    on_progress: OnProgress<'_>,
+) -> Result<(), LeaseError> {
+    on_progress(&format!(
+        "waiting {} s, in which a last write of {who} may still take effect",
+        SETTLES_WITHIN.as_secs()
+    ));
     let mut lost = held.lost();
     tokio::select! {
-        () = tokio::time::sleep(time) => Ok(()),
+        () = tokio::time::sleep(cluster.scaled(SETTLES_WITHIN)) => Ok(()),
         lost = lost.wait_for(Option::is_some) => match lost.ok().and_then(|lost| lost.clone()) {
             Some(lost) => Err(LeaseError::Lost(lost)),
             None => Ok(()),

@@ -56,6 +56,11 @@ impl LogTail {
         Ok(records)
     }
 
+    /// The number of the last durable record.
+    pub fn durable_to(&self) -> u64 {
+        self.durable.borrow().global
+    }
+
     /// The number of the last record that was read.
     pub fn read_to(&self) -> u64 {
         self.read_to

@@ -88,7 +88,7 @@ impl Follower {
     }
 
     /// Makes the follower return once it has caught up after the sender of `finish` was dropped,
-    /// even if the journal stays open.
+    /// even if the journal stays open. Until then, a replica that refuses is asked again each minute.
     #[must_use]
     pub fn finishing(mut self, finish: watch::Receiver<()>) -> Self {
         self.finish = Some(finish);
@@ -105,6 +105,9 @@ impl Follower {
         while let Err(error) = self.session().await {
             self.publisher.failed(&error, self.clock.now());
             if matches!(error, ReplicaError::Refused(_)) {
+                if self.outlasts_refusal().await {
+                    continue;
+                }
                 return;
             }
             let pause = FIRST_PAUSE
@@ -155,6 +158,18 @@ impl Follower {
             }
             self.failures = 0;
             self.publisher.held_to(read_to);
+        }
+    }
+
+    /// Whether to ask again, after a pause: a share may be mounted again.
+    async fn outlasts_refusal(&mut self) -> bool {
+        let Some(finish) = &mut self.finish else {
+            return false;
+        };
+        let again = self.clock.now().plus(MAX_PAUSE.mul_f64(self.clock.speed()));
+        tokio::select! {
+            changed = finish.changed() => changed.is_ok(),
+            () = self.clock.sleep_until(again) => true,
         }
     }
 

@@ -34,6 +34,7 @@ pub struct WorkerGroup {
     workers: JoinSet<(Arc<str>, Result<WorkerReport, WorkerError>)>,
     /// Yields the requests that a stopping worker did not take.
     forwards: JoinSet<Option<(WorkerHandle, Message)>>,
+    is_stopping: bool,
 }
 
 type ClockOfCluster = Box<dyn Fn(Option<&str>) -> Arc<dyn Clock> + Send>;
@@ -84,6 +85,7 @@ impl WorkerGroup {
             members: BTreeMap::new(),
             workers: JoinSet::new(),
             forwards: JoinSet::new(),
+            is_stopping: false,
         })
     }
 
@@ -124,7 +126,11 @@ impl WorkerGroup {
 
     /// Gives a running worker another run. If it returns first, its report lacks the run.
     pub fn add(&mut self, name: &str, run: RunId) {
-        if let Some((name, member)) = self.members.get_key_value(name) {
+        if let Some((name, member)) = self
+            .members
+            .get_key_value(name)
+            .filter(|_| !self.is_stopping)
+        {
             self.assign(run, RunDriver::Member(name.clone()));
             member.handle.offer(run);
         }
@@ -230,6 +236,7 @@ impl WorkerGroup {
             }
             Message::AskUndriven { reply } => drop(reply.send(self.undriven())),
             Message::Stop => {
+                self.is_stopping = true;
                 self.members
                     .values()
                     .for_each(|member| member.handle.stop());
@@ -249,6 +256,7 @@ impl WorkerGroup {
     fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
         let entry = |(run, driver): (&RunId, &RunDriver)| match driver {
             RunDriver::Nobody => Some((*run, None)),
+            RunDriver::Expected(_) if self.is_stopping => Some((*run, None)),
             RunDriver::Expected(obstacle) => Some((*run, Some(obstacle.clone()?))),
             RunDriver::Member(_) => None,
         };

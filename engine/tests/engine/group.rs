@@ -18,7 +18,7 @@ fn registry(system: &str) -> Registry {
         cx.sleep(Duration::from_secs(2)).await;
         Ok(cx.world().clone())
     };
-    let job = |ctx: WorkflowContext, ()| async move { Ok(ctx.call(&WRITE, ()).await?) };
+    let job = |ctx: WorkflowContext, ()| async move { ctx.call(&WRITE, ()).await };
     Registry::new()
         .step(&WRITE, &Arc::new(system.to_owned()), write)
         .workflow("job", 1, job)

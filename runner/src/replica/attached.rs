@@ -9,7 +9,9 @@ use tokio::task::JoinHandle;
 use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::LogTail;
-use windlass_engine::replica::{Barrier, BarrierCondition, Follower, ReplicaWatch, Selection};
+use windlass_engine::replica::{
+    Barrier, BarrierCondition, Follower, ReplicaState, ReplicaWatch, Selection,
+};
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::options::{IN_CLUSTER, ReplicaOptions};
@@ -38,6 +40,25 @@ struct StateRecorder {
     saved: SavedReplica,
     watch: ReplicaWatch,
     file: Arc<Mutex<()>>,
+}
+
+/// The distance between a journal and its replica.
+pub(super) struct ReplicaLag {
+    watch: ReplicaWatch,
+    tail: LogTail,
+    clock: Arc<dyn Clock>,
+}
+
+impl ReplicaLag {
+    /// Waits until the replica has what the journal has now, or fails, with a timeout.
+    pub(super) async fn closed(mut self) {
+        let durable = self.tail.durable_to();
+        let lags = |state: ReplicaState| state.held_to < durable && state.error.is_none();
+        tokio::select! {
+            () = async { while lags(self.watch.state()) && self.watch.changed().await {} } => {}
+            () = sleep_real_time(&self.clock, RESPONSE_TIMEOUT) => {}
+        }
+    }
 }
 
 /// Whether applying the replica settings writes to a cluster, and so needs its lease.
@@ -108,6 +129,14 @@ impl AttachedReplica {
             recorder,
             keep_following: Some(keep_following),
             clock,
+        }
+    }
+
+    pub(super) fn lag(&self, tail: LogTail) -> ReplicaLag {
+        ReplicaLag {
+            watch: self.recorder.watch.clone(),
+            tail,
+            clock: self.clock.clone(),
         }
     }
 

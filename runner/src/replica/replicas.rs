@@ -1,5 +1,6 @@
 //! The replicas that a worker keeps: one directory for all clusters, or one in each cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
@@ -8,7 +9,7 @@ use windlass_engine::Clock;
 use windlass_engine::journal::{DiskJournal, LogTail};
 use windlass_engine::replica::Barrier;
 
-use super::attached::{AttachedReplica, needs_lease};
+use super::attached::{AttachedReplica, ReplicaLag, needs_lease};
 use super::configure::ReplicaSetup;
 use super::options::ReplicaOptions;
 use crate::failure::Failure;
@@ -20,6 +21,8 @@ pub(crate) struct Replicas {
     tail: LogTail,
     options: ReplicaOptions,
     directory: Mutex<Option<AttachedReplica>>,
+    /// The clusters whose own replica has had the options applied.
+    configured: Mutex<BTreeSet<String>>,
     /// Held while the saved settings are read and rewritten.
     file: Arc<Mutex<()>>,
 }
@@ -28,6 +31,7 @@ pub(crate) struct Replicas {
 #[derive(Default)]
 pub(crate) struct ClusterReplication {
     in_cluster: Option<AttachedReplica>,
+    directory: Option<ReplicaLag>,
     pub(crate) barrier: Option<Barrier>,
 }
 
@@ -43,6 +47,7 @@ impl Replicas {
             tail: journal.tail(),
             options: options.clone(),
             directory: Mutex::default(),
+            configured: Mutex::default(),
             file: Arc::default(),
         }
     }
@@ -68,9 +73,11 @@ impl Replicas {
             clock,
         };
         let mut directory = self.directory.lock().await;
-        // The options were applied when the directory was attached.
+        // A replica that is named may start over, so the options apply only once.
+        let id = cluster.id().to_string();
+        let is_configured = directory.is_some() || self.configured.lock().await.contains(&id);
         let unchanged = ReplicaOptions::default();
-        let options = if directory.is_some() {
+        let options = if is_configured {
             &unchanged
         } else {
             &self.options
@@ -87,9 +94,11 @@ impl Replicas {
         if is_in_cluster {
             drop(directory);
             let replica = start().attached(&self.runner, options).await?;
+            self.configured.lock().await.insert(id);
             return Ok(ClusterReplication {
                 barrier: replica.barrier(),
                 in_cluster: Some(replica),
+                directory: None,
             });
         }
         if directory.is_none() {
@@ -97,6 +106,9 @@ impl Replicas {
         }
         Ok(ClusterReplication {
             in_cluster: None,
+            directory: directory
+                .as_ref()
+                .map(|replica| replica.lag(self.tail.fork())),
             barrier: directory.as_ref().and_then(AttachedReplica::barrier),
         })
     }
@@ -110,7 +122,11 @@ impl Replicas {
 }
 
 impl ClusterReplication {
+    /// Flushes the cluster's records, so that whoever takes its lease next finds them.
     pub(crate) async fn finish(self, runner: &Runner) {
+        if let Some(lag) = self.directory {
+            lag.closed().await;
+        }
         if let Some(replica) = self.in_cluster {
             replica.finish(runner).await;
         }

@@ -22,7 +22,7 @@ use windlass_engine::{
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
-use windlass_tests::{RunOutcome, TestCluster, seeds};
+use windlass_tests::{RunOutcome, SimulatedTime, TestCluster, seeds};
 
 /// The cluster's time on a machine with clock skew.
 struct SkewedClock {
@@ -99,6 +99,7 @@ impl Laptop {
         Self {
             cluster,
             claim: Claim {
+                held: windlass_cluster::lease::HeldLeases::default(),
                 holder,
                 who: who.to_owned(),
                 pid: 4242,
@@ -699,4 +700,36 @@ fn effects(test_cluster: &TestCluster) -> Vec<String> {
         !effect.contains("/coordination.k8s.io/") && !effect.contains("/api/v1/namespaces?")
     };
     test_cluster.effects().iter().filter(own).cloned().collect()
+}
+
+/// Catches: a move and another run of one server take the target's lease from each other for ever.
+#[tokio::test(start_paused = true)]
+async fn a_worker_holds_each_lease_only_once() {
+    let sim = Sim::start(
+        ClusterShape::default(),
+        Scenario::calm(),
+        SimClock::new(chrono::Utc::now(), 1.0),
+    )
+    .unwrap();
+    let connect = async || {
+        let client = kube::Client::new(sim.service(), "default");
+        let settings = Settings::simulated(Arc::new(SimulatedTime(sim.clock().clone())));
+        Arc::new(Cluster::from_client(client, settings).await.unwrap())
+    };
+    let claim = Claim {
+        holder: Holder {
+            home: "bastion".to_owned(),
+            journal: "j".to_owned(),
+            start: "s".to_owned(),
+        },
+        who: "ana@bastion".to_owned(),
+        pid: 1,
+        held: lease::HeldLeases::default(),
+    };
+    let take =
+        async || lease::take(&connect().await, &claim, &AcquireMode::IfFree, &[], &|_| ()).await;
+    let first = take().await.unwrap();
+    assert!(matches!(take().await, Err(LeaseError::Driven { .. })));
+    assert_eq!(first.release().await.unwrap(), ReleaseOutcome::Released);
+    assert_eq!(take().await.unwrap().epoch(), 2);
 }

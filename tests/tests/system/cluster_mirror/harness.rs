@@ -47,6 +47,7 @@ impl Harness {
             start: "s1".to_owned(),
         };
         let claim = Claim {
+            held: windlass_cluster::lease::HeldLeases::default(),
             holder,
             who: "ana@laptop-1".to_owned(),
             pid: 4242,

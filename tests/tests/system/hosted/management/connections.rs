@@ -30,6 +30,7 @@ async fn connect(world: &TestCluster) -> Arc<Cluster> {
 
 async fn take(cluster: &Arc<Cluster>, user: &str, force: bool) -> Result<LeaseGuard, LeaseError> {
     let claim = Claim {
+        held: windlass_cluster::lease::HeldLeases::default(),
         holder: Holder {
             home: format!("laptop-of-{user}.1"),
             journal: format!("journal-of-{user}"),

@@ -5,6 +5,7 @@ mod browser;
 mod export;
 mod guards;
 mod html;
+mod hand_over;
 mod lifecycle;
 mod metrics;
 mod notifications;

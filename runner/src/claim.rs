@@ -7,7 +7,7 @@ use windlass_cluster::lease::AcquireMode;
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock, OpenRun, RunId};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureClass};
 use crate::locate::{ReachedCluster, no_context};
 use crate::ownership::{self, Ownership};
 use crate::reconnect::Reconnect;
@@ -38,9 +38,15 @@ impl ClusterClaim {
             open,
             settings: &first.ok_or_else(|| no_context(id))?.settings,
         };
-        let ReachedCluster { cluster, access } = reconnect
+        let reached = reconnect
             .retry(|| Box::pin(runner.reach(Some(id), runner.candidates(id))))
-            .await?;
+            .await;
+        let ReachedCluster { cluster, access } = reached.map_err(|failure| {
+            // The command's own kubeconfig was only a guess.
+            let is_guess =
+                failure.kind == FailureClass::Usage && runner.known_context(id).is_none();
+            if is_guess { no_context(id) } else { failure }
+        })?;
         cluster.check_identity(id).map_err(|_| no_context(id))?;
         let mode = AcquireMode::IfFree;
         let ownership = reconnect

@@ -113,16 +113,24 @@ impl Ownership {
         Some(Failure::new(FailureClass::Busy, message, next))
     }
 
-    /// Stops the worker as soon as the lease is lost, even if it is idle.
-    pub(crate) fn stop_when_lost(
+    /// Stops the worker as soon as the lease is lost, even if it is idle. Until then it reports
+    /// when renewals begin to fail, and when they succeed again.
+    pub(crate) fn watch(
         &self,
         worker: WorkerHandle,
+        on_trouble: Box<dyn Fn(Option<String>) + Send>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let mut lost = self.held.lost();
+        let mut trouble = self.held.trouble();
         async move {
-            if lost.wait_for(Option::is_some).await.is_ok() {
-                worker.stop();
+            while lost.borrow_and_update().is_none() {
+                tokio::select! {
+                    Ok(()) = lost.changed() => {}
+                    Ok(()) = trouble.changed() => on_trouble(trouble.borrow_and_update().clone()),
+                    else => return,
+                }
             }
+            worker.stop();
         }
     }
 

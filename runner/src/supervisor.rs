@@ -56,8 +56,8 @@ pub(crate) struct Supervisor {
     /// What keeps a cluster's runs from being driven.
     obstacles: BTreeMap<String, String>,
     tasks: JoinSet<Option<(String, ClusterNews)>>,
-    waits: mpsc::UnboundedReceiver<(String, String)>,
-    report_wait: mpsc::UnboundedSender<(String, String)>,
+    waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
+    report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
     is_stopping: bool,
 }
 
@@ -131,11 +131,7 @@ impl Supervisor {
                     Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                     Ok(None) | Err(_) => {}
                 },
-                Some((cluster, why)) = self.waits.recv() => {
-                    if matches!(self.clusters.get(&cluster), Some(ClusterPhase::Claiming(_))) {
-                        self.set_obstacle(&cluster, why);
-                    }
-                }
+                Some((cluster, why)) = self.waits.recv() => self.on_wait(&cluster, why),
                 event = self.group.next() => match event {
                     Ok(Some(event)) => self.on_event(event),
                     Ok(None) => {}
@@ -181,6 +177,7 @@ impl Supervisor {
                 self.reconcile(&cluster);
             }
             GroupEvent::WorkerEnded { name, report } => self.on_worker_ended(&name, report.runs),
+            GroupEvent::WorkerFenced { name } => self.on_worker_ended(&name, Vec::new()),
             GroupEvent::Stopping => {
                 self.is_stopping = true;
                 for phase in self.clusters.values() {
@@ -188,6 +185,23 @@ impl Supervisor {
                         task.abort();
                     }
                 }
+            }
+        }
+    }
+
+    /// A server also reports a cluster that is away while its runs wait, maybe for days.
+    fn on_wait(&mut self, cluster: &str, why: Option<String>) {
+        let is_current = match self.clusters.get(cluster) {
+            Some(ClusterPhase::Claiming(_)) => true,
+            Some(ClusterPhase::Driving(..)) => self.is_server(),
+            Some(ClusterPhase::Releasing | ClusterPhase::Resting(_)) | None => false,
+        };
+        match why {
+            _ if !is_current => {}
+            Some(why) => self.set_obstacle(cluster, why),
+            None => {
+                self.obstacles.remove(cluster);
+                self.publish_obstacle(cluster);
             }
         }
     }
@@ -314,7 +328,7 @@ impl Supervisor {
         self.setup.runner.reporting_to(move |event| match event {
             RunnerEvent::ApiUnavailable { cause, .. } | RunnerEvent::LeaseProgress(cause) => {
                 // The supervisor may have ended.
-                let _ = waits.send((cluster.clone(), cause.to_owned()));
+                let _ = waits.send((cluster.clone(), Some(cause.to_owned())));
             }
             other => outer.report(other),
         })
@@ -356,7 +370,12 @@ impl Supervisor {
             }
         });
         let watch = claim.ownership.as_ref().map(|ownership| {
-            let lost = ownership.stop_when_lost(worker);
+            let waits = self.report_wait.clone();
+            let id = cluster.to_owned();
+            let lost = ownership.watch(
+                worker,
+                Box::new(move |why| drop(waits.send((id.clone(), why)))),
+            );
             self.tasks.spawn(async move {
                 lost.await;
                 None

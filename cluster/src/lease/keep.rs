@@ -11,7 +11,7 @@ use windlass_engine::RunId;
 use super::fence::Fence;
 use super::holder::LeaseReservation;
 use super::record::{self, Adopter, LeaseRecord, Lost};
-use super::{POLL_INTERVAL, RENEW_EVERY};
+use super::{POLL_INTERVAL, RENEW_EVERY, TERM};
 use crate::client::Cluster;
 use crate::error::CallError;
 
@@ -23,6 +23,7 @@ pub struct LeaseGuard {
     cluster: Arc<Cluster>,
     fence: Arc<Fence>,
     keeper: AbortHandle,
+    trouble: watch::Receiver<Option<String>>,
     journal: String,
     adopted: BTreeMap<RunId, Adopter>,
     _reservation: LeaseReservation,
@@ -49,11 +50,13 @@ impl LeaseGuard {
         current: LeaseRecord,
         reservation: LeaseReservation,
     ) -> Self {
-        let keeper = tokio::spawn(keep(cluster.clone(), fence.clone())).abort_handle();
+        let (report, trouble) = watch::channel(None);
+        let keeper = tokio::spawn(keep(cluster.clone(), fence.clone(), report)).abort_handle();
         Self {
             cluster: cluster.clone(),
             fence,
             keeper,
+            trouble,
             journal,
             adopted: current.adopted,
             _reservation: reservation,
@@ -97,6 +100,11 @@ impl LeaseGuard {
         self.fence.lost()
     }
 
+    /// Why renewals have been failing for a whole term; `None` while they succeed.
+    pub fn trouble(&self) -> watch::Receiver<Option<String>> {
+        self.trouble.clone()
+    }
+
     /// Releases the lease, unless one of our writes may be in flight. Then releases those of other
     /// management clusters.
     pub async fn release(self) -> Result<ReleaseOutcome, CallError> {
@@ -137,18 +145,27 @@ impl Drop for LeaseGuard {
 
 /// Renews the lease until it is lost. Failures are retried: no other worker can acquire it while
 /// the API is down.
-async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>) {
+async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>, trouble: watch::Sender<Option<String>>) {
     let mut pause = RENEW_EVERY;
+    let mut failures = 0;
     loop {
         tokio::time::sleep(cluster.scaled(pause)).await;
         pause = match write(&cluster, &fence, record::renewed(cluster.time())).await {
-            Ok(()) => RENEW_EVERY,
+            Ok(()) => {
+                failures = 0;
+                trouble.send_if_modified(|why| why.take().is_some());
+                RENEW_EVERY
+            }
             Err(LeaseWriteError::Lost(lost)) => {
                 tracing::warn!(%lost, "the lease is lost");
                 return;
             }
             Err(LeaseWriteError::Call(error)) => {
                 tracing::debug!(%error, "the lease could not be renewed");
+                failures += 1;
+                if failures == TERM.as_secs() / POLL_INTERVAL.as_secs() {
+                    trouble.send_replace(Some(format!("its lease can't be renewed: {error}")));
+                }
                 POLL_INTERVAL
             }
         };

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::activity::{ActivityError, Effect};
 use crate::event::ParkReason;
 use crate::ids::{CommandId, RunId};
@@ -10,8 +12,8 @@ use crate::json::Json;
 use crate::time::Timestamp;
 
 /// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays
-/// small.
-#[derive(Clone, Debug)]
+/// small. Its serialized form is for caches only: it may change with any version.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OpenRun {
     /// The run's id.
     pub run: RunId,
@@ -50,7 +52,7 @@ pub struct OpenRun {
 }
 
 /// A command that has not ended.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum OpenCommand {
     /// An unfinished activity.
     Activity(OpenActivity),
@@ -76,7 +78,7 @@ pub enum OpenCommand {
 }
 
 /// An activity that has not ended.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OpenActivity {
     /// Its registered name.
     pub name: String,
@@ -125,7 +127,7 @@ impl OpenActivity {
 }
 
 /// The state of an attempt.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Phase {
     /// It started. If its worker is gone, the outcome is unknown.
     Began,
@@ -143,7 +145,7 @@ pub enum Phase {
 }
 
 /// A user's request to start nothing new.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
     /// The user who paused the run.
     pub by: String,
@@ -154,7 +156,7 @@ pub struct Pause {
 }
 
 /// A temporary change that has not been reverted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRevert {
     /// The change, and how to revert it by hand.
     pub text: String,
@@ -165,7 +167,7 @@ pub struct PendingRevert {
 }
 
 /// How a run ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunEnd {
     /// The workflow returned this.
     Completed(Json),

@@ -34,6 +34,7 @@ pub struct WorkerGroup {
     workers: JoinSet<(Arc<str>, Result<WorkerReport, WorkerError>)>,
     /// Yields the requests that a stopping worker did not take.
     forwards: JoinSet<Option<(WorkerHandle, Message)>>,
+    obstacles: BTreeMap<RunId, String>,
     is_stopping: bool,
 }
 
@@ -60,6 +61,12 @@ pub enum GroupEvent {
         /// The last state of its runs.
         report: WorkerReport,
     },
+    /// A worker was refused by the journal with [`JournalError::Locked`], because another writer has
+    /// taken its runs over. Their state must be read again.
+    WorkerFenced {
+        /// The worker's name.
+        name: String,
+    },
     /// [`WorkerHandle::stop`] was called, and all workers were told to stop.
     Stopping,
 }
@@ -85,6 +92,7 @@ impl WorkerGroup {
             members: BTreeMap::new(),
             workers: JoinSet::new(),
             forwards: JoinSet::new(),
+            obstacles: BTreeMap::new(),
             is_stopping: false,
         })
     }
@@ -96,7 +104,15 @@ impl WorkerGroup {
 
     /// A run's state, from the journal.
     pub fn state(&mut self, run: RunId) -> Result<Option<OpenRun>, JournalError> {
-        Ok(StoredRun::read(&mut self.journal, run)?.map(|stored| stored.state))
+        let state = StoredRun::read(&mut self.journal, run)?.map(|stored| stored.state);
+        // In a journal with several writers, it may have begun or ended elsewhere.
+        let open = &mut self.journal.lock().open;
+        if state.as_ref().is_some_and(|state| state.ended.is_none()) {
+            open.entry(run).or_insert(RunDriver::Unassigned);
+        } else {
+            open.remove(&run);
+        }
+        Ok(state)
     }
 
     /// Spawns a worker for these runs, and returns its own handle. `make` sets it up on its share of
@@ -136,10 +152,14 @@ impl WorkerGroup {
         }
     }
 
-    /// Notes that a run will get a worker, and what is in the way; see
+    /// Notes that a run has a worker or will get one, and what is in the way; see
     /// [`WorkerHandle::undriven`].
     pub fn expect(&mut self, run: RunId, obstacle: Option<String>) {
-        self.assign(run, RunDriver::Expected(obstacle));
+        self.assign(run, RunDriver::Expected);
+        match obstacle {
+            Some(obstacle) => self.obstacles.insert(run, obstacle),
+            None => self.obstacles.remove(&run),
+        };
     }
 
     /// Whether no worker runs and no request is waiting.
@@ -151,7 +171,7 @@ impl WorkerGroup {
     /// handled without news. Cancel safe.
     ///
     /// # Errors
-    /// Any journal error of any worker. Drop the group then, which ends its workers.
+    /// Any other journal error of any worker. Drop the group then, which ends its workers.
     pub async fn next(&mut self) -> Result<Option<GroupEvent>, WorkerError> {
         tokio::select! {
             biased;
@@ -194,17 +214,23 @@ impl WorkerGroup {
         let gone = RunDriver::Member(name.clone());
         for driver in self.journal.lock().open.values_mut() {
             if *driver == gone {
-                *driver = RunDriver::Nobody;
+                *driver = RunDriver::Unassigned;
             }
         }
         let member = self.members.remove(&name);
         for message in member.into_iter().flat_map(|member| member.deferred) {
             self.requeue(message);
         }
-        Ok(GroupEvent::WorkerEnded {
-            name: name.to_string(),
-            report: report?,
-        })
+        let name = name.to_string();
+        match report {
+            Err(WorkerError::Journal(JournalError::Locked { .. })) => {
+                Ok(GroupEvent::WorkerFenced { name })
+            }
+            report => Ok(GroupEvent::WorkerEnded {
+                name,
+                report: report?,
+            }),
+        }
     }
 
     fn defer(&mut self, worker: &WorkerHandle, message: Message) {
@@ -255,10 +281,11 @@ impl WorkerGroup {
 
     fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
         let entry = |(run, driver): (&RunId, &RunDriver)| match driver {
-            RunDriver::Nobody => Some((*run, None)),
-            RunDriver::Expected(_) if self.is_stopping => Some((*run, None)),
-            RunDriver::Expected(obstacle) => Some((*run, Some(obstacle.clone()?))),
-            RunDriver::Member(_) => None,
+            RunDriver::Unassigned => Some((*run, None)),
+            RunDriver::Expected if self.is_stopping => Some((*run, None)),
+            RunDriver::Expected | RunDriver::Member(_) => {
+                Some((*run, Some(self.obstacles.get(run)?.clone())))
+            }
         };
         self.journal.lock().open.iter().filter_map(entry).collect()
     }
@@ -294,7 +321,11 @@ impl WorkerGroup {
                 event,
             })
             .collect();
-        self.journal.append(&batch)?;
+        match self.journal.append(&batch) {
+            // Another writer has the run, and the caller learns that nothing was recorded.
+            Err(JournalError::Locked { .. }) => return Ok(None),
+            appended => appended?,
+        }
         let _ = reply.send(Ok(()));
         let is_new = state.is_none();
         let state = batch

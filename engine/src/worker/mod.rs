@@ -18,6 +18,7 @@ mod metrics;
 mod options;
 mod outcome;
 mod progress;
+mod relay;
 mod shared_journal;
 mod updates;
 
@@ -31,6 +32,7 @@ pub use hook::{AttemptHook, AttemptInfo, Before};
 pub use metrics::Metric;
 pub(crate) use metrics::MetricsHook;
 pub use options::{Until, WorkerOptions};
+pub use relay::{HandleRelay, RelayedCall};
 
 use crate::context::{ActivityOptions, Policy};
 use crate::control::{Refusal, Request};

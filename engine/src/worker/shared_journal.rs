@@ -12,9 +12,9 @@ use crate::journal::{Journal, JournalError, OperationalNote, RecoveryNote, RunHe
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum RunDriver {
     /// The group records requests for it.
-    Nobody,
-    /// The same, and a worker is meant to drive it, once this obstacle is gone.
-    Expected(Option<String>),
+    Unassigned,
+    /// The same, and a worker is meant to drive it.
+    Expected,
     /// The worker of this name.
     Member(Arc<str>),
 }
@@ -37,12 +37,14 @@ impl JournalShare {
     pub(super) fn new(mut journal: Box<dyn Journal>) -> Result<Self, JournalError> {
         let heads = journal.runs()?.into_iter().filter(|head| !head.ended);
         let shared = SharedJournal {
-            open: heads.map(|head| (head.run, RunDriver::Nobody)).collect(),
+            open: heads
+                .map(|head| (head.run, RunDriver::Unassigned))
+                .collect(),
             journal: Some(journal),
         };
         Ok(Self {
             shared: Arc::new(Mutex::new(shared)),
-            driver: RunDriver::Nobody,
+            driver: RunDriver::Unassigned,
         })
     }
 

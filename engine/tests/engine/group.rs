@@ -1,4 +1,4 @@
-//! Several workers on one journal: a request is recorded once, whoever has its run.
+//! Several workers on one journal: a request is recorded once, with or without a worker for its run.
 
 use std::sync::Arc;
 use std::time::Duration;

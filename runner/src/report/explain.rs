@@ -98,7 +98,8 @@ fn headline(details: &RunDetails<'_>) -> String {
             "Interrupted: no windlass process drives run {run:#}; its last event was at {last}."
         );
     }
-    if let Some(obstacle) = details.obstacle {
+    // An attempt that waits for the cluster says more.
+    if let Some(obstacle) = details.obstacle.filter(|_| details.progress.is_empty()) {
         return format!("Waiting for its cluster: {obstacle}");
     }
     if let Some(awaited) = RunSchedule::of(view).awaited() {

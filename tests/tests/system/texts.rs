@@ -34,6 +34,7 @@ const SOURCES: [&str; 7] = [
     "cluster/src",
     "engine/src",
     "runner/src",
+    "server/src",
     "sim/src",
     "workflows/src",
 ];

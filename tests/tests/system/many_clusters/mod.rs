@@ -144,6 +144,32 @@ async fn a_paused_run_needs_no_lease() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cluster_that_goes_away_during_a_gate_is_reported() {
+    let estate = Estate::of(1);
+    let worker = estate.serve().await;
+    let (starter, prepared) = estate.plan(0).await;
+    let (run, _) = starter
+        .start(&prepared, StartOptions::default())
+        .await
+        .unwrap();
+    sleep(600 * MINUTE).await;
+    assert_eq!(estate.state(run).open_gates().count(), 1);
+    for is_away in [true, false] {
+        estate.sims[0].service().cut_off(is_away);
+        sleep(30 * MINUTE).await;
+        let obstacle = worker
+            .handle()
+            .undriven()
+            .await
+            .unwrap()
+            .remove(&run)
+            .flatten();
+        assert_eq!(obstacle.is_some(), is_away, "{obstacle:?}");
+    }
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn of_two_plans_for_one_cluster_only_the_first_starts() {
     let estate = Estate::of(1);
     let worker = estate.serve().await;

@@ -36,7 +36,7 @@ fn resume(served: &Served, args: &[&str]) -> ForegroundWorker {
         served
             .command(&[&["-q", "resume"], args].concat())
             .spawn()
-            .unwrap(),
+            .expect("the command starts"),
     )
 }
 

@@ -33,7 +33,7 @@ async fn serve_twenty(with_outages: bool) -> Vec<(Vec<(String, String)>, Duratio
     let undriven = worker.handle().undriven().await.unwrap();
     let expect = Vec::from_iter(with_outages.then_some(runs[0]));
     assert_eq!(
-        Vec::from_iter(undriven.keys().copied()),
+        undriven.keys().copied().collect::<Vec<_>>(),
         expect,
         "{undriven:?}"
     );
@@ -208,7 +208,7 @@ async fn resume_finishes_the_clusters_that_it_can_reach() {
         .iter()
         .filter_map(|run| Some((run.state.run, run.failure.as_ref()?.kind)));
     assert_eq!(
-        Vec::from_iter(failed),
+        failed.collect::<Vec<_>>(),
         [(runs[0], FailureClass::Unavailable)]
     );
     estate.assert_updated(1, runs[1]);

@@ -1,0 +1,2 @@
+//! The journal in etcd, on real members.
+#![cfg(test)]

@@ -1,0 +1,2 @@
+//! Fleets: many clusters in waves.
+#![cfg(test)]

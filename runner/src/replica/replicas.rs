@@ -122,7 +122,7 @@ impl Replicas {
 }
 
 impl ClusterReplication {
-    /// Flushes the cluster's records, so that whoever takes its lease next finds them.
+    /// Flushes the cluster's records, so that the next holder of its lease finds them.
     pub(crate) async fn finish(self, runner: &Runner) {
         if let Some(lag) = self.directory {
             lag.closed().await;

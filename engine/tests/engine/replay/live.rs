@@ -9,11 +9,9 @@ use crate::support::{DeclareTouch, WorkerHarness, touch};
 
 async fn touches_by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let names: HashMap<u32, String> = (0..64).map(|n| (n, format!("thing {n}"))).collect();
-    let mut touched = 0;
-    for name in names.values() {
-        touched += ctx.run(DeclareTouch(touch(name))).await?;
-    }
-    Ok(touched)
+    // The input holds the whole order: two maps begin with the same name once in 64 times.
+    let in_order: String = names.into_values().collect();
+    ctx.run(DeclareTouch(touch(&in_order))).await
 }
 
 /// Differs in its second step only.

@@ -49,10 +49,10 @@ impl HolderWatch {
         let Some(current) = current.filter(|current| !current.is_free()) else {
             return LeaseDecision::Take { from_other: false };
         };
-        if us.is_some_and(|us| current.is_of(us)) {
+        if us.is_some_and(|us| us.succeeds(&current.holder)) {
             return LeaseDecision::Take { from_other: false };
         }
-        if force {
+        if force || us.is_some_and(|us| us.outranks(&current.holder)) {
             return LeaseDecision::Take { from_other: true };
         }
         let pulse = LeaseHeartbeat {

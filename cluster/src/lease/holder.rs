@@ -65,6 +65,34 @@ impl Holder {
         };
         rest.rsplit_once('/') == Some((&self.home, &self.journal))
     }
+
+    /// A worker of a shared journal, which has claimed `cluster` there. A later claim has a higher
+    /// `revision`. No lock proves that another process has exited, so `home` must name the process.
+    pub fn with_claim(home: String, journal: String, cluster: &str, revision: u64) -> Self {
+        Self {
+            home,
+            journal,
+            start: format!("{revision}@{}", cluster.replace('/', "_")),
+        }
+    }
+
+    /// Whether `identity` had an earlier claim on the same cluster, and so has lost it.
+    pub(super) fn outranks(&self, identity: &str) -> bool {
+        let claims = claim_in(&self.start).zip(self.claim_of_peer(identity));
+        claims.is_some_and(|(ours, theirs)| ours.1 == theirs.1 && ours.0 > theirs.0)
+    }
+
+    /// The revision and the cluster of its claim, if `identity` is a worker of our shared journal.
+    pub(super) fn claim_of_peer<'a>(&self, identity: &'a str) -> Option<(u64, &'a str)> {
+        let (rest, start) = identity.rsplit_once('/')?;
+        let (_, journal) = rest.rsplit_once('/')?;
+        claim_in(start).filter(|_| journal == self.journal)
+    }
+}
+
+fn claim_in(start: &str) -> Option<(u64, &str)> {
+    let (revision, cluster) = start.split_once('@')?;
+    Some((revision.parse().ok()?, cluster))
 }
 
 impl fmt::Display for Holder {

@@ -124,9 +124,10 @@ impl LeaseRecord {
         self.holder.is_empty()
     }
 
-    /// Whether our journal holds it, from this start or an earlier one.
+    /// Whether our journal holds it, from this start or an earlier one, or by any worker of a
+    /// shared journal.
     pub fn is_of(&self, us: &Holder) -> bool {
-        us.succeeds(&self.holder)
+        us.succeeds(&self.holder) || us.claim_of_peer(&self.holder).is_some()
     }
 }
 

@@ -75,7 +75,10 @@ pub async fn check_available(
     us: Option<&Holder>,
     on_progress: OnProgress<'_>,
 ) -> Result<(), LeaseError> {
-    let mut taker = Acquirer::new(cluster, us, on_progress);
+    let mut taker = Acquirer {
+        accepts_peer: true,
+        ..Acquirer::new(cluster, us, on_progress)
+    };
     match tokio::time::timeout(cluster.scaled(RENEW_EVERY + POLL_INTERVAL), taker.find()).await {
         Ok(found) => found.map(drop),
         // No renewal seen; acquiring the lease will watch for longer.
@@ -191,6 +194,8 @@ struct Acquirer<'a> {
     cluster: &'a Cluster,
     us: Option<&'a Holder>,
     force: bool,
+    /// Another worker of our shared journal is no obstacle, because nothing will be taken.
+    accepts_peer: bool,
     on_progress: OnProgress<'a>,
     watch: HolderWatch,
     failures: u32,
@@ -209,6 +214,7 @@ impl<'a> Acquirer<'a> {
             cluster,
             us,
             force: false,
+            accepts_peer: false,
             on_progress,
             watch: HolderWatch::default(),
             failures: 0,
@@ -225,10 +231,12 @@ impl<'a> Acquirer<'a> {
                     let term = current
                         .as_ref()
                         .map_or(Duration::ZERO, |current| self.cluster.scaled(current.term));
+                    let holder = current.as_ref().zip(self.us);
+                    let is_ours = holder.is_some_and(|(current, us)| current.is_of(us));
                     match self.watch.judge(
                         current.as_ref(),
                         self.us,
-                        self.force,
+                        self.force || (self.accepts_peer && is_ours),
                         (Instant::now(), term),
                     ) {
                         LeaseDecision::Take { from_other } => {

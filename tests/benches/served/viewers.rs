@@ -96,7 +96,7 @@ fn commits_per_second(served: &Served) -> f64 {
     })
 }
 
-/// Each viewer holds an event stream, and fetches the first screen after a change, as the page does.
+/// Like the page, each viewer holds an event stream and fetches the first screen after a change.
 fn with_viewers(served: &Served, viewers: usize, measure: impl FnOnce() -> f64) -> f64 {
     let is_over = AtomicBool::new(false);
     let pages = AtomicU32::new(0);

@@ -55,6 +55,7 @@ impl WebDriver {
         }
         let mut process = Daemon::spawn(command, &profile.path().join("driver"));
         let line = process.await_line("started successfully on port");
+        let line = line.expect("chromedriver starts");
         let port = line.trim_end_matches('.').rsplit(' ').next();
         let port = port.and_then(|port| port.parse::<u16>().ok());
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port.expect("it names its port")));

@@ -15,8 +15,8 @@ pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
 pub const ESCAPE: &str = "\u{e00c}";
 
-/// Dropping it saves a screenshot under its name, also when the test fails. Declare the server first,
-/// so that it still runs then.
+/// Dropping it saves a screenshot under its name, also when the test fails. Declare the server
+/// first, so that it still runs then.
 pub struct Browser {
     driver: WebDriver,
     name: String,

@@ -34,18 +34,18 @@ impl Daemon {
         }
     }
 
-    /// Waits for a whole line on stdout that contains `text`.
-    pub(crate) fn await_line(&mut self, text: &str) -> String {
+    /// Waits for a whole line on stdout that contains `text`. Fails if the program ends first.
+    pub(crate) fn await_line(&mut self, text: &str) -> Result<String, String> {
         try_until(&format!("a line with {text:?}"), || {
             let printed = std::fs::read_to_string(&self.stdout).expect("stdout is text");
             let mut lines = printed.split_inclusive('\n');
             if let Some(line) = lines.find(|line| line.contains(text) && line.ends_with('\n')) {
-                return Ok(line.trim().to_owned());
+                return Ok(Ok(line.trim().to_owned()));
             }
-            if let Some(status) = self.child.try_wait().expect("a child has a status") {
-                panic!("the program ended with {status}:\n{printed}{}", self.log());
+            match self.child.try_wait().expect("a child has a status") {
+                Some(status) => Ok(Err(format!("{status}: {printed}{}", self.log()))),
+                None => Err(self.log()),
             }
-            Err(self.log())
         })
     }
 

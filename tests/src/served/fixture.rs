@@ -72,7 +72,7 @@ impl Served {
         }
         let simulator = Daemon::spawn(command, &self.path("sim"));
         let kubeconfig = self.simulator.insert(simulator).await_line("kubeconfig");
-        self.env("KUBECONFIG", kubeconfig);
+        self.env("KUBECONFIG", kubeconfig.expect("the simulator starts"));
         self.clusters = clusters;
     }
 
@@ -315,10 +315,20 @@ impl Served {
 
     fn listen(&mut self, address: &str, args: Vec<String>) {
         assert!(self.server.is_none(), "the server runs already");
-        let mut command = self.command(&["serve", "--listen", address]);
-        command.args(&args);
-        let server = Daemon::spawn(command, &self.path("serve"));
-        self.started = Some((self.server.insert(server).await_line("://"), args));
+        let (server, printed) = try_until("the port to be free", || {
+            let mut command = self.command(&["serve", "--listen", address]);
+            command.args(&args);
+            let known = self.log().len();
+            let mut server = Daemon::spawn(command, &self.path("serve"));
+            match server.await_line("://") {
+                Ok(printed) => Ok((server, printed)),
+                // A parallel test may get the port while the server is down.
+                Err(error) if self.log()[known..].contains("in use") => Err(error),
+                Err(error) => panic!("the server does not start: {error}"),
+            }
+        });
+        self.server = Some(server);
+        self.started = Some((printed, args));
     }
 
     fn printed(&self) -> &str {

@@ -123,17 +123,16 @@ fn controls_record_their_reasons() {
     let Some(browser) = Browser::start("controls") else {
         return;
     };
-    let run = synthetic::parked(&served.journal(), 1)[0];
-    served.serve(&[]);
-    browser.open(&served.login_url());
-    browser.await_text("1 run needs a person");
-    browser.open(&served.url(&format!("/runs/{run}")));
-    for (control, submit, event) in [
-        ("Retry", "Retry step", "RetryRequested"),
-        ("Pause", "Pause run", "RunPaused"),
-        ("Unpause", "Unpause run", "RunUnpaused"),
-        ("Cancel", "Cancel run", "CancelRequested"),
+    let parked = synthetic::parked(&served.journal(), 1)[0];
+    let gated = at_a_gate(&browser, &mut served);
+    for (run, control, submit, event) in [
+        (gated, "Reject", "Confirm rejection", "GateRejected"),
+        (parked, "Retry", "Retry step", "RetryRequested"),
+        (parked, "Pause", "Pause run", "RunPaused"),
+        (parked, "Unpause", "Unpause run", "RunUnpaused"),
+        (parked, "Cancel", "Cancel run", "CancelRequested"),
     ] {
+        browser.open(&served.url(&format!("/runs/{run}")));
         let reason = format!("reason for {control}");
         browser.find("disclosure", control).click();
         browser.find("textbox", "Reason").type_text(&reason);

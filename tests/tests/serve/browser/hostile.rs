@@ -110,7 +110,7 @@ fn assert_export_inert(browser: &Browser, served: &Served, run: RunId) {
 fn assert_inert(browser: &Browser) {
     let found = browser.script(
         "return {
-             ran: 'injected' in window,
+             ran: window.injected === 1,
              elements: document.querySelectorAll('#injected, script:not([src])').length,
              reversed: (document.title + document.body.innerText).includes('\\u202e'),
          }",

@@ -17,14 +17,16 @@ const LOWEST_CONTRAST: &str = "
             .map((value) => value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4);
         return 0.2126 * r + 0.7152 * g + 0.0722 * b;
     };
-    const behind = (e) => e ? [...behind(e.parentElement), getComputedStyle(e).backgroundColor] : [];
+    const behind = (e) =>
+        e ? [...behind(e.parentElement), getComputedStyle(e).backgroundColor] : [];
     const hasText = (e) => [...e.childNodes].some((node) => node.nodeValue?.trim());
     return [...document.body.querySelectorAll('*')].filter((e) => hasText(e) && e.checkVisibility())
         .map((e) => {
             const back = luminance(['white', ...behind(e)]) + 0.05;
             const front = luminance(['white', ...behind(e), getComputedStyle(e).color]) + 0.05;
             const ratio = Math.max(back / front, front / back);
-            return {ratio, element: e.outerHTML.slice(0, 200), page: luminance(behind(document.body))};
+            const page = luminance(behind(document.body));
+            return {ratio, page, element: e.outerHTML.slice(0, 200)};
         }).sort((a, b) => a.ratio - b.ratio)[0];";
 
 #[test]
@@ -41,7 +43,8 @@ fn a_gate_can_be_found_and_approved_by_keyboard_but_not_by_one_key() {
     browser.await_no_text("Previous item");
 
     browser.press("/");
-    browser.await_true("location.pathname == '/runs' && document.activeElement.type == 'search'");
+    await_path(&browser, "/runs");
+    browser.await_true("document.activeElement.type == 'search'");
     browser.press(&format!("{ESCAPE}j{ENTER}"));
     await_path(&browser, &format!("/runs/{run}"));
     browser.press("abcdefghilmnopqrstuvwxyzACR ");

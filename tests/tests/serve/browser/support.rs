@@ -16,7 +16,7 @@ pub(super) fn at_a_gate(browser: &Browser, served: &mut Served) -> RunId {
 
 pub(super) fn log_in(browser: &Browser, served: &Served) {
     browser.open(&served.login_url());
-    browser.await_text("Tonight");
+    browser.await_true("document.title.includes('Tonight') && document.readyState == 'complete'");
 }
 
 /// The address of every page that shows the run.

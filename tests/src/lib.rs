@@ -5,6 +5,7 @@ pub mod browser;
 mod bytes;
 mod cli_harness;
 pub mod clusters;
+pub mod etcd;
 pub mod migration;
 pub mod ovn_harness;
 mod proof;

@@ -57,8 +57,17 @@ impl Daemon {
         String::from_utf8_lossy(&std::fs::read(&self.stderr).unwrap_or_default()).into_owned()
     }
 
+    pub(crate) fn has_ended(&mut self) -> bool {
+        let status = self.child.try_wait().expect("a child has a status");
+        status.is_some()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("it takes a signal");
+    }
+
     pub(crate) fn terminate(mut self) -> ExitStatus {
-        kill_process(Pid::from_child(&self.child), Signal::TERM).expect("it takes a signal");
+        self.signal(Signal::TERM);
         poll("the program to end after SIGTERM", || {
             self.child.try_wait().expect("a child has a status")
         })

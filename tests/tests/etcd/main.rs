@@ -1,2 +1,4 @@
 //! The journal in etcd, on real members.
 #![cfg(test)]
+
+mod members;

@@ -1,0 +1,12 @@
+//! Real etcd members that a test can kill, freeze and cut off.
+#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
+
+mod admin;
+mod certificates;
+mod members;
+mod namespaces;
+mod programs;
+mod proxy;
+
+pub use members::{EtcdMembers, EtcdSetup, journal_at};
+pub use proxy::EtcdProxy;

@@ -1,0 +1,148 @@
+//! A relay in front of a member, which can lose an answer.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+/// A request's text is found across reads if it is no longer than this.
+const LONGEST_TEXT: usize = 1024;
+
+/// Dropping it closes its port. Open connections last until either side closes them.
+pub struct EtcdProxy {
+    address: SocketAddr,
+    orders: Arc<ProxyOrders>,
+}
+
+#[derive(Default)]
+struct ProxyOrders {
+    /// Each text costs one request its answer.
+    texts: Mutex<Vec<String>>,
+    swallowed: AtomicUsize,
+    is_closed: AtomicBool,
+}
+
+impl EtcdProxy {
+    pub fn to(member: SocketAddr) -> Self {
+        Self::listen(Ipv4Addr::LOCALHOST, move || {
+            let stream = TcpStream::connect(member)?;
+            stream.set_nodelay(true)?;
+            Ok(stream)
+        })
+    }
+
+    pub(super) fn to_socket(host: Ipv4Addr, socket: PathBuf) -> Self {
+        // Reading, writing and shutting down are the same calls for both kinds of socket.
+        Self::listen(host, move || {
+            Ok(OwnedFd::from(UnixStream::connect(&socket)?).into())
+        })
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The next request that contains `text` reaches the member. When its answer comes, the
+    /// connection closes instead. This needs plain HTTP.
+    pub fn swallow_answer(&self, text: &str) {
+        assert!((1..=LONGEST_TEXT).contains(&text.len()), "{text:?}");
+        let mut texts = self.orders.texts.lock().expect("no thread panicked");
+        texts.push(text.to_owned());
+    }
+
+    pub fn swallowed(&self) -> usize {
+        self.orders.swallowed.load(Ordering::SeqCst)
+    }
+
+    fn listen(
+        host: Ipv4Addr,
+        connect: impl Fn() -> io::Result<TcpStream> + Clone + Send + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind((host, 0)).expect("there is a free port");
+        let proxy = Self {
+            address: listener.local_addr().expect("a listener has an address"),
+            orders: Arc::default(),
+        };
+        let orders = Arc::clone(&proxy.orders);
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                if orders.is_closed.load(Ordering::SeqCst) {
+                    return;
+                }
+                let orders = Arc::clone(&orders);
+                let connect = connect.clone();
+                // The client learns of an error by its connection closing.
+                thread::spawn(move || relay(&client, &connect()?, &orders));
+            }
+        });
+        proxy
+    }
+}
+
+impl Drop for EtcdProxy {
+    fn drop(&mut self) {
+        self.orders.is_closed.store(true, Ordering::SeqCst);
+        // Wakes the thread that accepts.
+        drop(TcpStream::connect(self.address));
+    }
+}
+
+impl ProxyOrders {
+    fn take_match(&self, request: &[u8]) -> bool {
+        let mut texts = self.texts.lock().expect("no thread panicked");
+        let found = texts.iter().position(|text| {
+            let mut parts = request.windows(text.len());
+            parts.any(|part| part == text.as_bytes())
+        });
+        found.map(|index| texts.remove(index)).is_some()
+    }
+}
+
+fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let is_doomed = AtomicBool::new(false);
+    let has_answered = AtomicBool::new(false);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut request = Vec::new();
+            pump(client, member, |bytes| {
+                if has_answered.swap(false, Ordering::SeqCst) {
+                    request.clear();
+                }
+                request.drain(..request.len().saturating_sub(LONGEST_TEXT));
+                request.extend(bytes);
+                if !is_doomed.load(Ordering::SeqCst) && orders.take_match(&request) {
+                    is_doomed.store(true, Ordering::SeqCst);
+                }
+                true
+            });
+        });
+        pump(member, client, |_| {
+            has_answered.store(true, Ordering::SeqCst);
+            let swallows = is_doomed.load(Ordering::SeqCst);
+            orders
+                .swallowed
+                .fetch_add(swallows.into(), Ordering::SeqCst);
+            !swallows
+        });
+    });
+    Ok(())
+}
+
+/// Copies until a side closes or `passes` refuses, and then closes both sides.
+fn pump(mut from: &TcpStream, mut to: &TcpStream, mut passes: impl FnMut(&[u8]) -> bool) {
+    let mut buffer = vec![0; 64 * 1024];
+    while let Ok(length @ 1..) = from.read(&mut buffer) {
+        if !passes(&buffer[..length]) || to.write_all(&buffer[..length]).is_err() {
+            break;
+        }
+    }
+    for side in [from, to] {
+        // The other direction may have closed it already.
+        drop(side.shutdown(Shutdown::Both));
+    }
+}

@@ -128,6 +128,10 @@ impl EtcdMembers {
     /// Starts a killed member with its data. It does not wait, since there may be no quorum yet.
     pub fn restart(&mut self, member: usize) {
         assert!(self.members[member].process.is_none(), "the member runs");
+        let socket = self.home(member).join(CLIENT_SOCKET);
+        if socket.exists() {
+            std::fs::remove_file(socket).expect("the old socket can be removed");
+        }
         self.spawn(member);
     }
 

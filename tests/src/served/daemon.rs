@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::wait::{poll, try_until};
 
 /// Its output goes to files, so that it never blocks on a pipe.
-pub(crate) struct Daemon {
+pub struct Daemon {
     child: Child,
     stdout: PathBuf,
     stderr: PathBuf,
@@ -17,7 +17,7 @@ pub(crate) struct Daemon {
 
 impl Daemon {
     /// Replaces `LOG.out`, and appends to `LOG.err`.
-    pub(crate) fn spawn(mut command: Command, log: &Path) -> Self {
+    pub fn spawn(mut command: Command, log: &Path) -> Self {
         let stdout = log.with_extension("out");
         let stderr = log.with_extension("err");
         let appended = OpenOptions::new().create(true).append(true).open(&stderr);
@@ -35,7 +35,7 @@ impl Daemon {
     }
 
     /// Waits for a whole line on stdout that contains `text`. Fails if the program ends first.
-    pub(crate) fn await_line(&mut self, text: &str) -> Result<String, String> {
+    pub fn await_line(&mut self, text: &str) -> Result<String, String> {
         try_until(&format!("a line with {text:?}"), || {
             let printed = std::fs::read_to_string(&self.stdout).expect("stdout is text");
             let mut lines = printed.split_inclusive('\n');
@@ -49,24 +49,24 @@ impl Daemon {
         })
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.stderr).unwrap_or_default()).into_owned()
     }
 
-    pub(crate) fn has_ended(&mut self) -> bool {
+    pub fn has_ended(&mut self) -> bool {
         let status = self.child.try_wait().expect("a child has a status");
         status.is_some()
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("it takes a signal");
     }
 
-    pub(crate) fn terminate(mut self) -> ExitStatus {
+    pub fn terminate(mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         poll("the program to end after SIGTERM", || {
             self.child.try_wait().expect("a child has a status")

@@ -8,6 +8,6 @@ pub mod synthetic;
 mod wait;
 
 pub use client::{EventStream, HttpAnswer, HttpRequest};
-pub(crate) use daemon::Daemon;
+pub use daemon::Daemon;
 pub use fixture::Served;
 pub use wait::{WAIT_LIMIT, poll, try_until};

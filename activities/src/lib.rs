@@ -8,6 +8,7 @@
 pub mod card;
 pub mod condition;
 pub mod drain;
+pub mod fleet;
 pub mod hosted;
 pub mod kuryr;
 pub mod network;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::AcquireMode;
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Clock, OpenRun, RunId};
+use windlass_engine::{Clock, OpenRun, Registry, RunId};
 
 use crate::failure::{Failure, FailureClass};
+use crate::fleet::FleetDrive;
 use crate::locate::{ReachedCluster, no_context};
 use crate::ownership::{self, Ownership};
 use crate::reconnect::Reconnect;
@@ -20,6 +21,8 @@ pub(crate) struct ClusterClaim {
     /// `None` in a rehearsal, and while only the replica is updated.
     pub(crate) ownership: Option<Ownership>,
     pub(crate) replication: ClusterReplication,
+    /// Set in place of a cluster, for a fleet's own run.
+    pub(crate) fleet: Option<FleetDrive>,
 }
 
 impl ClusterClaim {
@@ -56,6 +59,24 @@ impl ClusterClaim {
         Self::replicated(runner, replicas, cluster, clock, Some(ownership)).await
     }
 
+    /// A fleet's run needs neither a connection nor a lease.
+    pub(crate) fn of_fleet(fleet: FleetDrive) -> Self {
+        Self {
+            cluster: Arc::new(Cluster::absent()),
+            clock: fleet.clock.clone(),
+            ownership: None,
+            replication: ClusterReplication::default(),
+            fleet: Some(fleet),
+        }
+    }
+
+    pub(crate) fn registry(&self) -> Registry {
+        match &self.fleet {
+            Some(fleet) => fleet.registry(),
+            None => windlass_workflows::register(Registry::new(), &self.cluster),
+        }
+    }
+
     /// Attaches the replica. If that fails, the lease is released.
     pub(crate) async fn replicated(
         runner: &Runner,
@@ -70,6 +91,7 @@ impl ClusterClaim {
                 clock,
                 ownership,
                 replication,
+                fleet: None,
             }),
             Err(failure) => {
                 if let Some(ownership) = ownership {

@@ -11,7 +11,7 @@ use windlass_engine::journal::JournalError;
 use windlass_engine::remote::Remote;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
-use windlass_workflows::{Override, WINDOW_SIGNAL};
+use windlass_workflows::{FLEET, Override, WINDOW_SIGNAL};
 
 use crate::access::ClusterAccess;
 use crate::connect::wrong_cluster;
@@ -144,14 +144,18 @@ impl Resumption<'_> {
         run: &OpenRun,
         window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
-        let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
-        self.runs_of(&cluster, std::slice::from_ref(run))?;
-        self.runner.remember(&cluster, &access)?;
+        let mut clock = self.access.settings.clock.clone();
+        if run.workflow != FLEET {
+            let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
+            self.runs_of(&cluster, std::slice::from_ref(run))?;
+            self.runner.remember(&cluster, &access)?;
+            clock = access.settings.clock;
+        }
         for request in window_override
             .into_iter()
             .chain(self.unpark_and_approve(run))
         {
-            self.runner.send(request, &access.settings.clock).await?;
+            self.runner.send(request, &clock).await?;
         }
         let mut worker = Remote::connect(&self.journal.dir).await?;
         worker.offer(run.run).await?;
@@ -200,7 +204,11 @@ impl Resumption<'_> {
         let is_known = |cluster: &&str| self.runner.known_context(cluster).is_some();
         // Without a known context, every candidate is the user's own.
         let is_own_only = self.access.connection().is_some() && !clusters.iter().any(is_known);
-        if clusters.len() > 1 && !is_own_only {
+        let has_fleet = open
+            .iter()
+            .filter(can_continue)
+            .any(|run| run.workflow == FLEET);
+        if has_fleet || clusters.len() > 1 && !is_own_only {
             return self.claim_journal(open, &clusters).await;
         }
         let target = clusters.first().filter(|_| clusters.len() == 1);
@@ -215,13 +223,14 @@ impl Resumption<'_> {
         clusters: &BTreeSet<&str>,
     ) -> Result<Resumed, Failure> {
         let clock = self.runner.clock_of(clusters.first().copied());
-        let mut session = Session::open(self.runner, &clock, None, &self.options.replica)?;
+        let mut session = Session::open(self.runner, &clock, self.only, &self.options.replica)?;
         session.replicas.attach_directory(&clock).await?;
+        session.runs.clear();
         for run in open {
             let cluster = run.cluster.as_deref().unwrap_or("none");
             if !self.is_runnable(run) {
                 session.runs.push(run.run);
-            } else if clusters.contains(cluster) {
+            } else if clusters.contains(cluster) || run.workflow == FLEET {
                 session.runs.push(run.run);
                 for request in self.unpark_and_approve(run) {
                     session.record(&request)?;

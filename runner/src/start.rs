@@ -213,6 +213,7 @@ impl Starter {
             clock: clock.clone(),
             ownership: None,
             replication: ClusterReplication::default(),
+            fleet: None,
         });
         for request in &self.requests(run, prepared, options)? {
             session.record(request)?;
@@ -251,7 +252,7 @@ impl Starter {
     }
 }
 
-fn mirror_is_taken() -> Failure {
+pub(crate) fn mirror_is_taken() -> Failure {
     Failure::new(
         FailureClass::Busy,
         "the mirror can't be changed while a worker is using this journal",
@@ -279,7 +280,11 @@ struct PlanApproval {
 }
 
 /// The signal that records the approved plan in the run's history.
-fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<Action, Failure> {
+pub(crate) fn plan_signal(
+    plan: &Plan,
+    shown: &str,
+    reason: Option<String>,
+) -> Result<Action, Failure> {
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval {
         by: current_user(),

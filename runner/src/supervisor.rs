@@ -4,6 +4,8 @@
 //! returns, the cluster is released. Everything that waits for a cluster is a task of its own, so
 //! a cluster that is away delays only its own runs.
 
+mod fleets;
+
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -13,13 +15,14 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use windlass_engine::journal::JournalId;
 use windlass_engine::{
-    GroupEvent, Metric, OpenRun, Registry, RunId, Until, Worker, WorkerError, WorkerGroup,
+    GroupEvent, Metric, OpenRun, RunId, Until, Worker, WorkerError, WorkerGroup, WorkerHandle,
     WorkerOptions,
 };
 
 use crate::claim::ClusterClaim;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::fleet::{awaits_plan, fleet_key};
 use crate::identity::{BUILD, hostname};
 use crate::locate::{no_context, unlocated};
 use crate::ownership::Ownership;
@@ -42,6 +45,8 @@ pub struct DrivenRun {
 pub(crate) struct SupervisorSetup {
     pub(crate) runner: Runner,
     pub(crate) journal: JournalId,
+    /// Reaches all runs of the journal.
+    pub(crate) handle: WorkerHandle,
     pub(crate) replicas: Arc<Replicas>,
     /// `Stopped` makes it a server, which takes every run and never gives up on a cluster.
     pub(crate) until: Until,
@@ -124,6 +129,7 @@ impl Supervisor {
     /// Returns when no run can continue, or when it is stopped. The journal is closed then.
     pub(crate) async fn run(mut self) -> Result<Vec<DrivenRun>, Failure> {
         while !self.is_done() {
+            self.stop_waiting_fleets();
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
@@ -252,7 +258,7 @@ impl Supervisor {
             .get(&state.run)
             .map(|wanted| wanted.cluster.as_str());
         let cluster = state.cluster.as_deref().or(known).or(unbound_to);
-        let cluster = cluster.unwrap_or_default().to_owned();
+        let cluster = fleet_key(&state).unwrap_or_else(|| cluster.unwrap_or_default().to_owned());
         let wanted = WantedRun {
             cluster: cluster.clone(),
             is_due: true,
@@ -271,6 +277,7 @@ impl Supervisor {
             wanted.cluster == cluster
                 && wanted.run.state.ended.is_none()
                 && wanted.run.failure.is_none()
+                && !awaits_plan(&wanted.run.state)
         })
     }
 
@@ -305,6 +312,9 @@ impl Supervisor {
             .open_on(cluster)
             .map(|one| one.run.state.clone())
             .collect();
+        if let Some(fleet) = open.iter().find(|run| fleet_key(run).is_some()) {
+            return self.claim_fleet(cluster, fleet.clone());
+        }
         let runner = self.reporting_waits(cluster);
         let journal = self.setup.journal;
         let replicas = self.setup.replicas.clone();
@@ -334,7 +344,7 @@ impl Supervisor {
         })
     }
 
-    fn drive(&mut self, cluster: &str, claim: Box<ClusterClaim>) {
+    fn drive(&mut self, cluster: &str, mut claim: Box<ClusterClaim>) {
         self.obstacles.remove(cluster);
         self.skip(self.refusals(cluster, &claim));
         let runs = self.open_ids(cluster);
@@ -345,7 +355,7 @@ impl Supervisor {
             ..
         } = &self.setup;
         runner.set_clock(cluster, &claim.clock);
-        for wanted in self.open_on(cluster) {
+        for wanted in self.open_on(cluster).filter(|_| claim.fleet.is_none()) {
             runner.warn_of_plain_http(&wanted.run.state, &claim.cluster);
         }
         let options = WorkerOptions {
@@ -361,7 +371,7 @@ impl Supervisor {
             barrier: claim.replication.barrier.clone(),
             ..WorkerOptions::default()
         };
-        let registry = windlass_workflows::register(Registry::new(), &claim.cluster);
+        let registry = claim.registry();
         let worker = self.group.spawn(cluster, &runs, |journal| {
             let worker = Worker::new(journal, registry, claim.clock.clone(), options);
             match metrics.clone() {
@@ -381,6 +391,7 @@ impl Supervisor {
                 None
             })
         });
+        let watch = watch.or_else(|| Some(self.follow_fleet(cluster, claim.fleet.as_mut()?)));
         self.clusters
             .insert(cluster.to_owned(), ClusterPhase::Driving(claim, watch));
     }

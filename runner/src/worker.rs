@@ -94,17 +94,19 @@ impl Session {
         let dir = self.runner.unchecked_dir()?;
         let listener =
             Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
+        let journal = self.journal.id();
+        let runner = self.runner.clone();
+        let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
+        let group = WorkerGroup::new(Box::new(self.journal), offline_registry(), clock_of)?;
+        let handle = group.handle();
         let setup = SupervisorSetup {
-            runner: self.runner.clone(),
-            journal: self.journal.id(),
+            runner: self.runner,
+            journal,
+            handle: handle.clone(),
             replicas: self.replicas.clone(),
             until,
             metrics,
         };
-        let runner = self.runner;
-        let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
-        let group = WorkerGroup::new(Box::new(self.journal), offline_registry(), clock_of)?;
-        let handle = group.handle();
         let mut background = JoinSet::new();
         if approves {
             background.spawn(approve_all(handle.clone(), self.clock));

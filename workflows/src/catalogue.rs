@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use windlass_activities::card::Card;
+use windlass_activities::fleet::NoFleet;
 use windlass_activities::preflight::{Preflight, RunActivities};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity as _, Registry};
 
 use crate::declaration::{Activities, Declaration};
 use crate::{
-    canary, cluster_update, eus_update, hosted, kuryr_to_ovn, network_migration, ovn_central,
+    canary, cluster_update, eus_update, fleet, hosted, kuryr_to_ovn, network_migration, ovn_central,
 };
 
 /// The workflows that users can start, sorted by name.
@@ -36,7 +37,8 @@ pub static CATALOGUE: &[&Declaration] = &[
 /// No command starts these. They stay registered for recorded runs and tests.
 static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL];
 
-/// Registers every workflow and the activities they use, which work on `cluster`.
+/// Registers every workflow and the activities they use, which work on `cluster`. A fleet only
+/// replays in this registry; see [`fleet::register`].
 pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
     for card in cards().values() {
         registry = if is_preflight(card) {
@@ -45,6 +47,7 @@ pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
             card.register(registry, cluster)
         };
     }
+    registry = fleet::register(registry, Arc::new(NoFleet));
     declarations().fold(registry.scrubbing(), |registry, workflow| {
         (workflow.register)(workflow, registry)
     })

@@ -10,6 +10,7 @@ pub mod credentials;
 mod declaration;
 mod duration;
 pub mod eus_update;
+pub mod fleet;
 pub mod hosted;
 pub mod kuryr_to_ovn;
 mod limits;
@@ -26,6 +27,7 @@ mod window;
 
 pub use catalogue::{CATALOGUE, register};
 pub use declaration::Declaration;
+pub use fleet::FLEET;
 pub use plan::{PlacedStep, Plan, PlanFile, PlanFileError, PlannedStep};
 pub use temporary_changes::paused_pool;
 pub use terms::Terms;

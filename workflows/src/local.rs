@@ -11,6 +11,7 @@ use windlass_engine::Json;
 use crate::canary::CanaryDrill;
 use crate::cluster_update::ClusterUpdate;
 use crate::eus_update::EusUpdate;
+use crate::fleet::FleetInput;
 use crate::hosted;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
@@ -81,6 +82,7 @@ impl LocalUse {
             crate::HOSTED_RESTART => input.to::<hosted::restart::HostedRestart>().map(drop).ok(),
             crate::HOSTED_RESTORE => input.to::<hosted::restore::HostedRestore>().map(drop).ok(),
             crate::HOSTED_UPDATE => input.to().map(|input| found.hosted_update(input)).ok(),
+            crate::FLEET => input.to().map(|input| found.fleet(&input)).ok(),
             _ => None,
         };
         if read.is_none() {
@@ -90,6 +92,14 @@ impl LocalUse {
             ));
         }
         found
+    }
+
+    fn fleet(&mut self, input: &FleetInput) {
+        for (_, member) in input.members() {
+            let Self { probes, others } = Self::of(&input.workflow, &member.input);
+            self.probes.extend(probes);
+            self.others.extend(others);
+        }
     }
 
     /// One line each, as shown for approval.

@@ -1,0 +1,109 @@
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId, Timestamp,
+};
+
+use super::port::{ChildEnd, ChildStart, FleetPort, MemberHealth};
+
+type PortContext = ActivityContext<Arc<dyn FleetPort>>;
+
+/// Plans a cluster's run again, and starts it if the plan is the approved one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StartChild {
+    pub cluster: String,
+    /// Derived from the fleet's run, so a repeat finds the child.
+    pub run: RunId,
+}
+
+impl Activity for StartChild {
+    const NAME: ActivityName = ActivityName::new("start-child");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Arc<dyn FleetPort>;
+    type Output = ChildStart;
+
+    fn summary(&self) -> String {
+        format!("start run {:#} on {}", self.run, self.cluster)
+    }
+
+    async fn run(self, cx: PortContext) -> Result<ChildStart, ActivityError> {
+        cx.world().start(&self.cluster, self.run).await
+    }
+}
+
+/// Waits for the end of a cluster's run. A run that has ended is never overdue, however late the
+/// fleet learns of it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitChild {
+    pub cluster: String,
+    pub run: RunId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline: Option<Timestamp>,
+}
+
+impl Activity for AwaitChild {
+    const NAME: ActivityName = ActivityName::new("await-child");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Arc<dyn FleetPort>;
+    type Output = ChildEnd;
+
+    fn summary(&self) -> String {
+        format!("wait for run {:#} on {}", self.run, self.cluster)
+    }
+
+    async fn run(self, cx: PortContext) -> Result<ChildEnd, ActivityError> {
+        let ended = cx.world().ended(self.run);
+        let Some(deadline) = self.deadline else {
+            return ended.await;
+        };
+        tokio::select! {
+            biased;
+            end = ended => end,
+            () = cx.sleep(deadline.since(cx.now())) => Ok(ChildEnd::Overdue),
+        }
+    }
+}
+
+/// Checks a cluster after its soak time.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckMember {
+    pub cluster: String,
+}
+
+impl Activity for CheckMember {
+    const NAME: ActivityName = ActivityName::new("check-member");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Arc<dyn FleetPort>;
+    type Output = MemberHealth;
+
+    fn summary(&self) -> String {
+        format!("check {} after its soak time", self.cluster)
+    }
+
+    async fn run(self, cx: PortContext) -> Result<MemberHealth, ActivityError> {
+        cx.world().check(&self.cluster).await
+    }
+}
+
+/// Cancels a cluster's run. The result says whether that run exists.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CancelChild {
+    pub cluster: String,
+    pub run: RunId,
+}
+
+impl Activity for CancelChild {
+    const NAME: ActivityName = ActivityName::new("cancel-child");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Arc<dyn FleetPort>;
+    type Output = bool;
+
+    fn summary(&self) -> String {
+        format!("cancel run {:#} on {}", self.run, self.cluster)
+    }
+
+    async fn run(self, cx: PortContext) -> Result<bool, ActivityError> {
+        cx.world().cancel(self.run).await
+    }
+}

@@ -1,0 +1,8 @@
+//! A fleet's operations on the runs of its clusters, its children. They act on a [`FleetPort`],
+//! not on a cluster.
+
+mod children;
+mod port;
+
+pub use children::{AwaitChild, CancelChild, CheckMember, StartChild};
+pub use port::{ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PortFuture};

@@ -1,0 +1,74 @@
+use std::pin::Pin;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::{ActivityError, RunId};
+
+pub type PortFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, ActivityError>> + Send + 'a>>;
+
+/// What one fleet needs from the program that drives it. Clusters go by their names in the fleet.
+/// Every call is safe to repeat.
+pub trait FleetPort: Send + Sync {
+    /// Starts a cluster's run under this id, unless it exists.
+    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart>;
+
+    /// Waits until a run has ended. Ready at once if it has.
+    fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd>;
+
+    /// Checks a cluster's health and its probes.
+    fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth>;
+
+    /// Asks a run to revert its temporary changes and end. Returns whether it exists.
+    fn cancel(&self, run: RunId) -> PortFuture<'_, bool>;
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChildStart {
+    Started,
+    /// With the reason. The cluster was not changed.
+    Refused(String),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChildEnd {
+    Completed,
+    Failed(String),
+    Cancelled,
+    /// It had not ended by its deadline, and goes on.
+    Overdue,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberHealth {
+    /// With the evidence.
+    Healthy(String),
+    Unhealthy(String),
+}
+
+/// The port of a registry that only replays and judges requests.
+pub struct NoFleet;
+
+impl FleetPort for NoFleet {
+    fn start<'a>(&'a self, _: &'a str, _: RunId) -> PortFuture<'a, ChildStart> {
+        unavailable()
+    }
+
+    fn ended(&self, _: RunId) -> PortFuture<'_, ChildEnd> {
+        unavailable()
+    }
+
+    fn check<'a>(&'a self, _: &'a str) -> PortFuture<'a, MemberHealth> {
+        unavailable()
+    }
+
+    fn cancel(&self, _: RunId) -> PortFuture<'_, bool> {
+        unavailable()
+    }
+}
+
+fn unavailable<'a, T>() -> PortFuture<'a, T> {
+    let message = "this worker drives no fleet";
+    Box::pin(async move { Err(ActivityError::transient("no-fleet", message)) })
+}

@@ -1,0 +1,112 @@
+//! The state of a journal's runs, read once and then kept current from the worker's updates.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, watch};
+use windlass_engine::{Event, Json, OpenRun, Record, RunId, Update};
+
+use super::child::fleet_of;
+use crate::failure::Failure;
+use crate::runner::Runner;
+
+pub(super) struct RunBoard {
+    fleet: RunId,
+    /// Receivers wake when a run ends, and for each event of the fleet's own run.
+    runs: watch::Sender<Result<BoardRuns, Failure>>,
+}
+
+pub(super) type BoardRuns = BTreeMap<RunId, BoardRun>;
+
+pub(super) struct BoardRun {
+    pub(super) state: OpenRun,
+    pub(super) fleet: Option<RunId>,
+}
+
+impl RunBoard {
+    /// Subscribe to the updates first, so that none is missed.
+    pub(super) fn read(runner: &Runner, fleet: RunId) -> Result<Self, Failure> {
+        Ok(Self {
+            fleet,
+            runs: watch::Sender::new(Ok(read_all(runner)?)),
+        })
+    }
+
+    pub(super) fn with<T>(&self, read: impl FnOnce(&BoardRuns) -> T) -> Result<T, Failure> {
+        self.runs.borrow().as_ref().map(read).map_err(Clone::clone)
+    }
+
+    pub(super) fn state(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
+        self.with(|runs| runs.get(&run).map(|one| one.state.clone()))
+    }
+
+    pub(super) async fn until<T>(
+        &self,
+        found: impl Fn(&BoardRuns) -> Option<T>,
+    ) -> Result<T, Failure> {
+        let mut changes = self.runs.subscribe();
+        loop {
+            if let Some(found) = self.with(&found)? {
+                return Ok(found);
+            }
+            // `self` holds the sender.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// Applies updates until the worker is gone.
+    pub(super) async fn follow(
+        &self,
+        runner: &Runner,
+        mut updates: broadcast::Receiver<Update>,
+        on_change: impl Fn(),
+    ) {
+        loop {
+            let record = match updates.recv().await {
+                Ok(Update::Recorded(record)) => Some(record),
+                Ok(Update::Progress(_) | Update::Status { .. }) => continue,
+                Err(RecvError::Lagged(_)) => None,
+                Err(RecvError::Closed) => return,
+            };
+            let is_news = self.runs.send_if_modified(|board| {
+                if let (Ok(runs), Some(record)) = (&mut *board, &record)
+                    && apply(runs, record)
+                {
+                    return record.run == self.fleet || record.event.ends_run();
+                }
+                *board = read_all(runner);
+                true
+            });
+            if is_news {
+                on_change();
+            }
+        }
+    }
+}
+
+fn read_all(runner: &Runner) -> Result<BoardRuns, Failure> {
+    let mut runs = BoardRuns::new();
+    for record in runner.view()?.records() {
+        apply(&mut runs, &record?);
+    }
+    Ok(runs)
+}
+
+/// Returns false if earlier records are missing.
+fn apply(runs: &mut BoardRuns, record: &Record) -> bool {
+    let Some(BoardRun { state, .. }) = runs.get_mut(&record.run) else {
+        let Event::RunStarted { by, .. } = &record.event else {
+            return false;
+        };
+        let fleet = fleet_of(by);
+        runs.extend(OpenRun::begin(record).map(|state| (record.run, BoardRun { state, fleet })));
+        return true;
+    };
+    if record.seq == state.next_seq {
+        state.apply(record);
+        if state.ended.is_some() {
+            state.input = Json::null();
+        }
+    }
+    record.seq < state.next_seq
+}

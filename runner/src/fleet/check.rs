@@ -1,0 +1,82 @@
+//! The check of a cluster after its soak time. It only reads, and needs no lease.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use windlass_activities::fleet::MemberHealth;
+use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::verify::CheckHealth;
+use windlass_cluster::Cluster;
+use windlass_engine::{
+    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, FailureKind, RunId,
+};
+
+use crate::locate::ReachedCluster;
+use crate::plan::WorkflowInput;
+
+/// A cluster that has soaked is steady, so a short flap is all that it may need to outlast.
+const HEALTHY_WITHIN: Duration = Duration::from_secs(10 * 60);
+
+pub(super) async fn check(
+    reached: &ReachedCluster,
+    input: &WorkflowInput,
+) -> Result<MemberHealth, ActivityError> {
+    let last_seen = Arc::new(Mutex::new("the cluster does not answer".to_owned()));
+    let seen = last_seen.clone();
+    let report = move |text| *seen.lock().unwrap_or_else(PoisonError::into_inner) = text;
+    let attempt = Attempt {
+        run: RunId::from_bytes([0; 16]),
+        command: CommandId(0),
+        number: 1,
+    };
+    let clock = reached.access.settings.clock.clone();
+    let cx = ActivityContext::new(reached.cluster.clone(), attempt, clock, Arc::new(report));
+    let outcome = tokio::select! {
+        biased;
+        outcome = Box::pin(evidence(&cx, input)) => outcome,
+        () = cx.sleep(HEALTHY_WITHIN) => {
+            let why = last_seen.lock().unwrap_or_else(PoisonError::into_inner);
+            return Ok(MemberHealth::Unhealthy(why.clone()));
+        }
+    };
+    match outcome {
+        Ok(evidence) => Ok(MemberHealth::Healthy(evidence.join("; "))),
+        Err(error) if error.kind == FailureKind::Permanent => {
+            Ok(MemberHealth::Unhealthy(error.message))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn evidence(
+    cx: &ActivityContext<Cluster>,
+    input: &WorkflowInput,
+) -> Result<Vec<String>, ActivityError> {
+    let mut evidence = vec!["the API server answers".to_owned()];
+    let terms = input.terms().cloned().unwrap_or_default();
+    if let WorkflowInput::Hosted(_, input) = input {
+        let health = AwaitHostedHealthy {
+            cluster: input.terms.target(),
+            with_api: false,
+            before_minor: false,
+            steady_pool: None,
+        };
+        evidence.push(health.run(cx.clone()).await?);
+    } else if cx.world().check_openshift().is_ok() {
+        let mut accepted = terms.accepted_checks.iter();
+        let health = CheckHealth {
+            before_hop: false,
+            ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
+        };
+        evidence.push(health.run(cx.clone()).await?.evidence);
+    }
+    if !terms.probes.is_empty() {
+        let probes = ProbeHealth {
+            probes: terms.probes,
+            label: "the end of the soak time".to_owned(),
+        };
+        evidence.extend(probes.run(cx.clone()).await?.evidence);
+    }
+    Ok(evidence)
+}

@@ -1,0 +1,111 @@
+//! What the supervisor holds while it drives a fleet's run.
+
+use std::sync::Arc;
+
+use tokio::sync::broadcast;
+use windlass_activities::fleet::AwaitChild;
+use windlass_engine::{
+    Activity as _, Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle,
+};
+use windlass_workflows::fleet::{self, FLEET, FleetInput};
+
+use super::board::{BoardRuns, RunBoard};
+use super::port::WorkerPort;
+use crate::failure::Failure;
+use crate::runner::Runner;
+
+/// The name under which a fleet's run is claimed, in place of a cluster's id.
+pub(crate) fn fleet_key(run: &OpenRun) -> Option<String> {
+    (run.workflow == FLEET).then(|| format!("run/{}", run.run))
+}
+
+pub(crate) struct FleetDrive {
+    pub(crate) run: RunId,
+    pub(crate) clock: Arc<dyn Clock>,
+    port: Arc<WorkerPort>,
+    updates: Option<broadcast::Receiver<Update>>,
+}
+
+impl FleetDrive {
+    /// `handle` must reach all runs of the journal.
+    pub(crate) fn open(
+        runner: &Runner,
+        handle: &WorkerHandle,
+        run: &OpenRun,
+    ) -> Result<Self, Failure> {
+        let input: FleetInput = run.input.to().map_err(|error| {
+            Failure::usage(
+                format!("the input of fleet {:#} can't be read: {error}", run.run),
+                "resume it with the build that started it",
+            )
+        })?;
+        let updates = handle.watch();
+        let first = input.members().next();
+        Ok(Self {
+            run: run.run,
+            clock: runner.clock_of(first.map(|(_, member)| member.id.as_str())),
+            port: Arc::new(WorkerPort {
+                runner: runner.clone(),
+                handle: handle.clone(),
+                board: RunBoard::read(runner, run.run)?,
+                fleet: run.run,
+                input,
+            }),
+            updates: Some(updates),
+        })
+    }
+
+    pub(crate) fn registry(&self) -> Registry {
+        fleet::register(Registry::new(), self.port.clone()).scrubbing()
+    }
+
+    pub(crate) fn open_children(&self) -> Vec<OpenRun> {
+        let of = |runs: &BoardRuns| {
+            let children = runs.values().filter(|one| one.fleet == Some(self.run));
+            let open = children.filter(|one| one.state.ended.is_none());
+            open.map(|one| one.state.clone()).collect()
+        };
+        // The fleet's own steps report an unreadable journal.
+        self.port.board.with(of).unwrap_or_default()
+    }
+
+    /// The task that follows the journal's runs. The fleet learns nothing without it.
+    pub(crate) fn follow(
+        &mut self,
+        on_change: impl Fn() + Send + 'static,
+    ) -> impl Future<Output = ()> + Send + 'static {
+        let port = self.port.clone();
+        let updates = self.updates.take().unwrap_or_else(|| port.handle.watch());
+        async move { port.board.follow(&port.runner, updates, on_change).await }
+    }
+
+    /// Whether the fleet only waits for people, and for children that have not ended. `recorded`
+    /// reads a run from the journal, which is slow but never behind.
+    pub(crate) fn only_waits(&self, mut recorded: impl FnMut(RunId) -> Option<OpenRun>) -> bool {
+        let mut followed = |run| self.port.board.state(run).ok().flatten();
+        self.only_waits_in(&mut followed) && self.only_waits_in(&mut recorded)
+    }
+
+    fn only_waits_in(&self, state_of: &mut dyn FnMut(RunId) -> Option<OpenRun>) -> bool {
+        let Some(fleet) = state_of(self.run) else {
+            return false;
+        };
+        let now = self.clock.now();
+        let mut is_idle = |wait: AwaitChild| {
+            wait.deadline.is_none_or(|deadline| now < deadline)
+                && state_of(wait.run).is_some_and(|child| child.ended.is_none())
+        };
+        let waits = |command: &OpenCommand| match command {
+            OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => true,
+            OpenCommand::Timer { .. } => fleet.is_suspended(),
+            OpenCommand::Activity(step) if matches!(step.phase, Phase::RetryDue { .. }) => {
+                fleet.is_suspended()
+            }
+            OpenCommand::Activity(step) => {
+                step.name == AwaitChild::NAME.as_str() && step.input.to().is_ok_and(&mut is_idle)
+            }
+        };
+        let has_step = |command: &OpenCommand| matches!(command, OpenCommand::Activity(_));
+        fleet.open.values().any(has_step) && fleet.open.values().all(waits)
+    }
+}

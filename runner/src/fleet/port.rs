@@ -1,0 +1,251 @@
+//! The fleet's activities, carried out through the worker's handle.
+
+use windlass_activities::fleet::{ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture};
+use windlass_engine::control::{Action, Refusal, Request};
+use windlass_engine::{ActivityError, OpenRun, RunEnd, RunId, WorkerHandle};
+use windlass_workflows::fleet::{FleetInput, FleetMember};
+use windlass_workflows::local::LocalUse;
+
+use super::board::{BoardRuns, RunBoard};
+use super::check::check;
+use super::child::{awaits_plan, requester};
+use crate::failure::{Failure, FailureClass};
+use crate::identity::BUILD;
+use crate::journal::StartLock;
+use crate::locate::{ReachedCluster, no_context};
+use crate::ownership;
+use crate::plan::{Planner, PreparedRun, WorkflowInput};
+use crate::runner::Runner;
+use crate::start::plan_signal;
+
+pub(super) struct WorkerPort {
+    pub(super) runner: Runner,
+    pub(super) handle: WorkerHandle,
+    pub(super) board: RunBoard,
+    pub(super) fleet: RunId,
+    pub(super) input: FleetInput,
+}
+
+impl FleetPort for WorkerPort {
+    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart> {
+        Box::pin(async move {
+            match self.start_child(cluster, run).await {
+                Ok(()) => Ok(ChildStart::Started),
+                Err(failure) if failure.kind == FailureClass::Unavailable => {
+                    Err(transient(&failure))
+                }
+                Err(failure) => {
+                    // An earlier attempt may have recorded its start.
+                    self.cancel(run).await?;
+                    Ok(ChildStart::Refused(failure.message))
+                }
+            }
+        })
+    }
+
+    fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd> {
+        let end = move |runs: &BoardRuns| {
+            Some(match runs.get(&run)?.state.ended.as_ref()? {
+                RunEnd::Completed(_) => ChildEnd::Completed,
+                RunEnd::Failed(error) => ChildEnd::Failed(error.clone()),
+                RunEnd::Cancelled(_) => ChildEnd::Cancelled,
+            })
+        };
+        Box::pin(async move { self.board.until(end).await.map_err(|e| transient(&e)) })
+    }
+
+    fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth> {
+        Box::pin(async move {
+            let checked = async {
+                let member = self.member(cluster)?;
+                let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
+                Ok(check(&self.reach(member).await?, &input).await)
+            };
+            checked.await.map_err(|failure| transient(&failure))?
+        })
+    }
+
+    fn cancel(&self, run: RunId) -> PortFuture<'_, bool> {
+        Box::pin(async move {
+            let answer = self.send(run, Action::Cancel).await;
+            match answer.map_err(|failure| transient(&failure))? {
+                Ok(()) | Err(Refusal::AlreadyCancelling { .. } | Refusal::RunEnded { .. }) => {
+                    Ok(true)
+                }
+                Err(Refusal::NoSuchRun { .. }) => Ok(false),
+                Err(refusal) => Err(transient(&refusal.into())),
+            }
+        })
+    }
+}
+
+impl WorkerPort {
+    /// Any failure but `Unavailable` refuses the cluster.
+    async fn start_child(&self, cluster: &str, run: RunId) -> Result<(), Failure> {
+        let recorded = self.board.state(run).map_err(unavailable)?;
+        if recorded.as_ref().is_some_and(|child| !awaits_plan(child)) {
+            return Ok(());
+        }
+        let member = self.member(cluster)?;
+        let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
+        let reached = self.reach(member).await?;
+        let dir = self.runner.journal_dir()?;
+        let planner = self.planner(&reached, member, run, &input).await?;
+        ownership::refuse_if_held(&self.runner, &planner.cluster, dir).await?;
+        let prepared = planner.replan(input.clone()).await?;
+        prepared.refuse_blocked()?;
+        refuse_drift(member, &prepared)?;
+        LocalUse::of(&self.input.workflow, &prepared.input)
+            .check_transport(planner.cluster.plain_http())
+            .map_err(|cause| Failure::usage(format!("probes: {cause}"), "allow it"))?;
+        // Another run may have started while this one was planned.
+        let _turn = StartLock::take(dir).await?;
+        self.planner(&reached, member, run, &input).await?;
+        self.refuse_if_halted()?;
+        for action in self.missing(member, &prepared, recorded.as_ref())? {
+            match self.send(run, action).await? {
+                Ok(()) => {}
+                Err(Refusal::RunExists { run: other }) if other == run => {
+                    return Err(try_again("its run was recorded a moment ago"));
+                }
+                Err(Refusal::RunExists { run: other }) => {
+                    let message = format!("run {other:#} is open on this cluster");
+                    return Err(Failure::new(FailureClass::Busy, message, "retry"));
+                }
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn member(&self, cluster: &str) -> Result<&FleetMember, Failure> {
+        let mut members = self.input.members().map(|(_, member)| member);
+        members.find(|one| one.name == cluster).ok_or_else(|| {
+            Failure::usage(format!("the fleet has no cluster {cluster}"), "plan again")
+        })
+    }
+
+    async fn reach(&self, member: &FleetMember) -> Result<ReachedCluster, Failure> {
+        let id = member.id.as_str();
+        let candidates = self.runner.candidates(id);
+        let reached = self.runner.reach(Some(id), candidates).await?;
+        let identity = reached.cluster.check_identity(id);
+        identity.map(|()| reached).map_err(|_| no_context(id))
+    }
+
+    /// Fails if another run is in the way. Reads the journal only if a run on this cluster is open
+    /// or has left changes.
+    async fn planner(
+        &self,
+        reached: &ReachedCluster,
+        member: &FleetMember,
+        child: RunId,
+        input: &WorkflowInput,
+    ) -> Result<Planner, Failure> {
+        let matters = |run: &OpenRun| {
+            run.run != child
+                && run.cluster.as_ref() == Some(&member.id)
+                && (run.ended.is_none() || !run.held.is_empty())
+        };
+        let any_matters = |runs: &BoardRuns| runs.values().any(|one| matters(&one.state));
+        if !self.board.with(any_matters).map_err(unavailable)? {
+            return Ok(Planner {
+                cluster: reached.cluster.clone(),
+                clock: reached.access.settings.clock.clone(),
+                open: Vec::new(),
+            });
+        }
+        let mut planner = self.runner.planner(&reached.access).await?;
+        planner.open.retain(|run| run.id() != child);
+        match planner.blocking_run(input) {
+            Some(blocking) => Err(blocking.refusal()),
+            None => Ok(planner),
+        }
+    }
+
+    /// A person may have paused or cancelled the fleet since this step was scheduled.
+    fn refuse_if_halted(&self) -> Result<(), Failure> {
+        match self.board.state(self.fleet).map_err(unavailable)? {
+            Some(fleet) if fleet.cancelling => Err(Failure::new(
+                FailureClass::Failed,
+                "the fleet was cancelled",
+                "start it again",
+            )),
+            Some(fleet) if fleet.paused.is_some() => Err(try_again("the fleet is paused")),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// What the child's history still lacks. The plan is last, because it lets workers drive.
+    fn missing(
+        &self,
+        member: &FleetMember,
+        prepared: &PreparedRun,
+        recorded: Option<&OpenRun>,
+    ) -> Result<Vec<Action>, Failure> {
+        let mut approvals = member.approvals.clone();
+        approvals.sort();
+        approvals.dedup();
+        let mut actions = Vec::new();
+        if let Some(child) = recorded {
+            approvals.retain(|gate| !child.approved.contains(gate));
+            actions.extend(approvals.into_iter().map(|gate| Action::Approve {
+                gate,
+                in_advance: true,
+                seen: None,
+                plan: Some(member.plan.clone()),
+            }));
+        } else {
+            actions.push(Action::Start {
+                workflow: self.input.workflow.clone(),
+                revision: prepared.revision,
+                build: BUILD.to_owned(),
+                input: prepared.input.clone(),
+                cluster: Some(member.id.clone()),
+                approvals,
+                plan: Some(member.plan.clone()),
+            });
+        }
+        let reason = format!("approved with the plan of fleet {:#}", self.fleet);
+        actions.push(plan_signal(&prepared.plan, &member.plan, Some(reason))?);
+        Ok(actions)
+    }
+
+    async fn send(&self, run: RunId, what: Action) -> Result<Result<(), Refusal>, Failure> {
+        let request = Request {
+            run,
+            by: requester(self.fleet),
+            reason: Some(format!("part of fleet {}", self.input.name)),
+            what,
+        };
+        let answer = self.handle.send(request).await;
+        answer.map_err(|gone| try_again(&gone.to_string()))
+    }
+}
+
+fn refuse_drift(member: &FleetMember, prepared: &PreparedRun) -> Result<(), Failure> {
+    let digest = &prepared.plan.digest;
+    if *digest == member.plan {
+        return Ok(());
+    }
+    let message = format!(
+        "the cluster has changed since its plan was approved (plan {}, now {digest})",
+        member.plan
+    );
+    Err(Failure::new(FailureClass::Failed, message, "plan again"))
+}
+
+fn try_again(message: &str) -> Failure {
+    Failure::new(FailureClass::Unavailable, message, "retry")
+}
+
+fn unavailable(failure: Failure) -> Failure {
+    Failure {
+        kind: FailureClass::Unavailable,
+        ..failure
+    }
+}
+
+fn transient(failure: &Failure) -> ActivityError {
+    ActivityError::transient("unavailable", failure.message.clone())
+}

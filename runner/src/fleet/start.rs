@@ -1,0 +1,97 @@
+//! Recording a fleet whose plan was approved.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use windlass_engine::control::Action;
+use windlass_engine::journal::{MAX_PAYLOAD_BYTES, private, refuse_newer};
+use windlass_engine::{Clock, Json, RunId};
+use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
+
+use crate::failure::Failure;
+use crate::identity::BUILD;
+use crate::journal::find_worker;
+use crate::request::{Delivery, user_request};
+use crate::runner::{Runner, RunnerFuture};
+use crate::session::Session;
+use crate::start::{StartOptions, Started, mirror_is_taken};
+
+/// Leaves room for the other fields of the event.
+const INPUT_LIMIT: usize = MAX_PAYLOAD_BYTES - 4096;
+
+#[derive(Clone, Debug)]
+pub struct FleetStart {
+    pub input: FleetInput,
+    /// The digest of the fleet's plan.
+    pub digest: String,
+    /// Its approvals are for the fleet's own gates.
+    pub options: StartOptions,
+}
+
+impl Runner {
+    /// Records the fleet's run, and hands it to the journal's worker if there is one. The runner's
+    /// locator must find each cluster by its id.
+    pub fn start_fleet<'a>(
+        &'a self,
+        start: FleetStart,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, (RunId, Started)> {
+        Box::pin(async move {
+            let StartOptions {
+                approvals,
+                reason,
+                replica,
+                ..
+            } = start.options;
+            let action = Action::Start {
+                workflow: FLEET.to_owned(),
+                revision: REVISION,
+                build: BUILD.to_owned(),
+                input: checked(&start.input)?,
+                cluster: None,
+                approvals,
+                plan: Some(start.digest),
+            };
+            let run = RunId::generate(clock.now());
+            let request = user_request(run, reason, action);
+            let dir = self.journal_dir()?;
+            refuse_newer(dir)?;
+            private::check(dir)?;
+            if find_worker(dir).await.is_none() {
+                let mut session = Session::open(self, clock, Some(run), &replica)?;
+                session.replicas.attach_directory(clock).await?;
+                session.record(&request)?;
+                return Ok((run, Started::Here(Box::new(session))));
+            }
+            if replica.changes_anything() {
+                return Err(mirror_is_taken());
+            }
+            Ok(match self.send(request, clock).await? {
+                Delivery::Worker => (run, Started::HandedOver),
+                Delivery::Offline => (run, Started::Recorded),
+            })
+        })
+    }
+}
+
+fn checked(input: &FleetInput) -> Result<Json, Failure> {
+    let refuse = |message: String| Failure::usage(message, "correct the fleet, then plan again");
+    let mut names = BTreeSet::new();
+    let mut ids = BTreeSet::new();
+    for (_, member) in input.members() {
+        if !names.insert(&member.name) || !ids.insert(&member.id) {
+            let name = &member.name;
+            return Err(refuse(format!("cluster {name} is in the fleet twice")));
+        }
+    }
+    if names.is_empty() {
+        return Err(refuse("the fleet has no cluster".to_owned()));
+    }
+    let json =
+        Json::of(input).map_err(|e| refuse(format!("the fleet can't be written as JSON: {e}")))?;
+    if json.as_str().len() > INPUT_LIMIT {
+        let message = format!("{} clusters do not fit into one run", names.len());
+        return Err(Failure::usage(message, "split the fleet"));
+    }
+    Ok(json)
+}

@@ -1,0 +1,67 @@
+//! A fleet's run takes the place of a cluster, and brings its children along.
+
+use tokio::task::AbortHandle;
+use windlass_engine::{OpenRun, Until};
+
+use super::{ClusterNews, ClusterPhase, Supervisor};
+use crate::claim::ClusterClaim;
+use crate::fleet::FleetDrive;
+
+impl Supervisor {
+    pub(super) fn claim_fleet(&mut self, key: &str, run: OpenRun) {
+        let id = key.to_owned();
+        let runner = self.setup.runner.clone();
+        let handle = self.setup.handle.clone();
+        let task = self.tasks.spawn(async move {
+            let claim = FleetDrive::open(&runner, &handle, &run).map(ClusterClaim::of_fleet);
+            Some((id, ClusterNews::Claimed(claim.map(Box::new))))
+        });
+        self.clusters
+            .insert(key.to_owned(), ClusterPhase::Claiming(task));
+    }
+
+    /// Takes on the fleet's open children. Returns the task that keeps the fleet informed.
+    pub(super) fn follow_fleet(&mut self, key: &str, fleet: &mut FleetDrive) -> AbortHandle {
+        for child in fleet.open_children() {
+            if !self.runs.contains_key(&child.run) {
+                let cluster = self.want(child, None);
+                self.reconcile(&cluster);
+            }
+        }
+        let id = key.to_owned();
+        let wake = self.report_wait.clone();
+        let is_settling = self.setup.until == Until::Settled;
+        let following = fleet.follow(move || {
+            if is_settling {
+                // The supervisor may have ended.
+                let _ = wake.send((id.clone(), None));
+            }
+        });
+        self.tasks.spawn(async move {
+            following.await;
+            None
+        })
+    }
+
+    /// A wait for a child keeps a fleet's worker busy, also if only a person can move that child.
+    pub(super) fn stop_waiting_fleets(&mut self) {
+        if self.setup.until != Until::Settled || self.is_stopping {
+            return;
+        }
+        let fleets: Option<Vec<&FleetDrive>> = self.clusters.values().map(fleet_in).collect();
+        let fleets = fleets.unwrap_or_default();
+        let group = &mut self.group;
+        // The fleet's own worker reports an unreadable journal.
+        let only_waits = |fleet: &&FleetDrive| fleet.only_waits(|run| group.state(run).ok()?);
+        if !fleets.is_empty() && fleets.iter().all(only_waits) {
+            self.group.handle().stop();
+        }
+    }
+}
+
+fn fleet_in(phase: &ClusterPhase) -> Option<&FleetDrive> {
+    match phase {
+        ClusterPhase::Driving(claim, _) => claim.fleet.as_ref(),
+        ClusterPhase::Claiming(_) | ClusterPhase::Releasing | ClusterPhase::Resting(_) => None,
+    }
+}

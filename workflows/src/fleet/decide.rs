@@ -1,0 +1,55 @@
+//! The rollout strategy, as a pure function.
+
+use super::progress::{FleetProgress, MemberProgress, MemberState};
+
+/// What a fleet does next. Clusters and waves go by position.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FleetDecision {
+    Start(usize),
+    /// Nothing may start until a cluster that is under way has finished.
+    Wait,
+    AskForWave(usize),
+    AskAboutFailures,
+    Finish,
+}
+
+pub fn decide(progress: &FleetProgress) -> FleetDecision {
+    let FleetProgress { input, members, .. } = progress;
+    let under_way = members.iter().filter(|one| one.is_under_way()).count();
+    let when_idle = |decision| match under_way {
+        0 => decision,
+        _ => FleetDecision::Wait,
+    };
+    if is_stopped(progress) {
+        return when_idle(FleetDecision::AskAboutFailures);
+    }
+    let is_pending = |one: &MemberProgress| one.state == MemberState::Pending;
+    let Some(next) = members.iter().position(is_pending) else {
+        return when_idle(FleetDecision::Finish);
+    };
+    let wave = members[next].wave;
+    let is_in_earlier_wave = |one: &MemberProgress| one.wave < wave && one.is_under_way();
+    if members.iter().any(is_in_earlier_wave) {
+        return FleetDecision::Wait;
+    }
+    if input.strategy.approve_waves && wave > 0 && !progress.approved_waves.contains(&wave) {
+        return when_idle(FleetDecision::AskForWave(wave));
+    }
+    if under_way < input.at_once(&input.waves[wave], failures(progress).count()) {
+        FleetDecision::Start(next)
+    } else {
+        FleetDecision::Wait
+    }
+}
+
+/// Whether a canary cluster has failed, or more clusters than `maxFailures` allows.
+pub fn is_stopped(progress: &FleetProgress) -> bool {
+    let input = &progress.input;
+    failures(progress).any(|one| input.waves[one.wave].canary)
+        || failures(progress).count() > input.max_failures()
+}
+
+pub(super) fn failures(progress: &FleetProgress) -> impl Iterator<Item = &MemberProgress> {
+    let members = progress.members.iter();
+    members.filter(|one| one.is_counted_failure())
+}

@@ -1,0 +1,21 @@
+//! Runs one workflow on many clusters, in waves. Each cluster gets a run of its own.
+//!
+//! [`FleetProgress`] holds each cluster's state, and [`decide`] says what follows from it. The
+//! workflow carries that out; [`FleetHistory`] gets the same states from a recorded run.
+
+mod decide;
+mod history;
+mod input;
+mod progress;
+mod report;
+mod workflow;
+
+pub use decide::{FleetDecision, decide, is_stopped};
+pub use history::FleetHistory;
+pub use input::{ClusterCount, FleetInput, FleetMember, FleetWave, RolloutStrategy};
+pub use progress::{
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberProgress,
+    MemberState,
+};
+pub use report::{FleetReport, is_failure_gate, wave_gate};
+pub use workflow::{FLEET, REVISION, child_id, register};

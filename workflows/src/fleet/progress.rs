@@ -1,0 +1,300 @@
+//! The state of each cluster in a fleet, and what changes it.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::fleet::{ChildEnd, ChildStart, MemberHealth};
+use windlass_engine::{RunId, Timestamp};
+
+use super::input::FleetInput;
+use crate::duration::format_duration;
+
+/// The signal that carries a [`ClusterOverride`].
+pub const CLUSTER_SIGNAL: &str = "cluster";
+
+/// Characters of a reason. The cluster's own run has the whole text.
+const REASON_LIMIT: usize = 400;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FleetProgress {
+    pub input: FleetInput,
+    /// In the order of [`FleetInput::members`].
+    pub members: Vec<MemberProgress>,
+    /// The waves whose gates were approved, by position.
+    pub approved_waves: Vec<usize>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct MemberProgress {
+    pub name: String,
+    /// The position of its wave.
+    pub wave: usize,
+    pub state: MemberState,
+    /// Its latest run; while it is starting, that may not exist yet.
+    pub run: Option<RunId>,
+    /// How often its turn has come.
+    pub turns: u32,
+    pub started_at: Option<Timestamp>,
+    pub finished_at: Option<Timestamp>,
+    /// Its latest failure. It stays after a retry or a skip.
+    pub last_failure: Option<String>,
+    reached: Milestone,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum MemberState {
+    Pending,
+    Starting,
+    Running {
+        deadline: Option<Timestamp>,
+    },
+    /// The check follows at `until`.
+    Soaking {
+        until: Timestamp,
+    },
+    Done,
+    /// Once a person has accepted it, it no longer counts against `maxFailures`.
+    Failed {
+        is_accepted: bool,
+    },
+    Skipped {
+        by: String,
+        reason: String,
+    },
+}
+
+/// Where a retry continues.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Milestone {
+    Nothing,
+    RunOpen,
+    RunCompleted,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum MemberEvent {
+    Turn(RunId),
+    Start(ChildStart),
+    End(ChildEnd),
+    Check(MemberHealth),
+    /// A step for this cluster got no answer, with the last error.
+    NoAnswer(String),
+    /// The fleet was cancelled before the cluster's run existed.
+    Withdrawn,
+}
+
+/// A person's decision about one cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ClusterOverride {
+    pub cluster: String,
+    pub action: ClusterAction,
+    pub by: String,
+    pub reason: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClusterAction {
+    /// Leaves the cluster out. A run that is under way goes on by itself.
+    Skip,
+    /// Repeats what failed: the run, the wait for it, or the soak time and the check.
+    Retry,
+}
+
+impl FleetProgress {
+    pub fn new(input: FleetInput) -> Self {
+        let mut members = Vec::new();
+        for (position, wave) in input.waves.iter().enumerate() {
+            members.extend(wave.clusters.iter().map(|member| MemberProgress {
+                name: member.name.clone(),
+                wave: position,
+                state: MemberState::Pending,
+                run: None,
+                turns: 0,
+                started_at: None,
+                finished_at: None,
+                last_failure: None,
+                reached: Milestone::Nothing,
+            }));
+        }
+        Self {
+            input,
+            members,
+            approved_waves: Vec::new(),
+        }
+    }
+
+    pub fn position(&self, cluster: &str) -> Option<usize> {
+        self.members.iter().position(|one| one.name == cluster)
+    }
+
+    pub fn apply(&mut self, index: usize, event: MemberEvent, now: Timestamp) {
+        let running = self.running(now);
+        let soaking = self.soaking(now);
+        let allowed = self.input.strategy.progress_deadline_seconds.unwrap_or(0);
+        let member = &mut self.members[index];
+        match event {
+            MemberEvent::Turn(run) => member.begin(run, now),
+            MemberEvent::Start(ChildStart::Started) => {
+                member.reached = Milestone::RunOpen;
+                member.enter(running, now);
+            }
+            MemberEvent::Start(ChildStart::Refused(why)) => {
+                member.run = None;
+                member.fail(&format!("not started: {why}"), now);
+            }
+            MemberEvent::End(ChildEnd::Completed) => {
+                member.reached = Milestone::RunCompleted;
+                member.enter(soaking, now);
+            }
+            MemberEvent::End(ChildEnd::Failed(error)) => {
+                member.reached = Milestone::Nothing;
+                member.fail(&format!("its run failed: {error}"), now);
+            }
+            MemberEvent::End(ChildEnd::Cancelled) => {
+                member.reached = Milestone::Nothing;
+                member.fail("its run was cancelled", now);
+            }
+            MemberEvent::End(ChildEnd::Overdue) => {
+                let allowed = format_duration(Duration::from_secs(allowed));
+                member.fail(&format!("its run did not end within {allowed}"), now);
+            }
+            MemberEvent::Check(MemberHealth::Healthy(_)) => member.enter(MemberState::Done, now),
+            MemberEvent::Check(MemberHealth::Unhealthy(why)) => {
+                member.fail(&format!("unhealthy after its soak time: {why}"), now);
+            }
+            MemberEvent::NoAnswer(why) => {
+                member.forget_unstarted_run();
+                member.fail(&format!("no answer: {why}"), now);
+            }
+            MemberEvent::Withdrawn => {
+                member.run = None;
+                member.enter(MemberState::Pending, now);
+            }
+        }
+    }
+
+    /// Returns the cluster's position, or why the override does not apply.
+    pub fn apply_override(
+        &mut self,
+        wanted: &ClusterOverride,
+        now: Timestamp,
+    ) -> Result<usize, String> {
+        let name = &wanted.cluster;
+        let index = self
+            .position(name)
+            .ok_or_else(|| format!("the fleet has no cluster {name}"))?;
+        let resumed = match self.members[index].reached {
+            Milestone::Nothing => MemberState::Pending,
+            Milestone::RunOpen => self.running(now),
+            Milestone::RunCompleted => self.soaking(now),
+        };
+        let member = &mut self.members[index];
+        let state = match (wanted.action, &member.state) {
+            (_, MemberState::Done) => return Err(format!("cluster {name} is done")),
+            (ClusterAction::Skip, MemberState::Skipped { .. }) => {
+                return Err(format!("cluster {name} is already skipped"));
+            }
+            (ClusterAction::Skip, _) => MemberState::Skipped {
+                by: wanted.by.clone(),
+                reason: shortened(&wanted.reason),
+            },
+            (ClusterAction::Retry, MemberState::Failed { .. } | MemberState::Skipped { .. }) => {
+                resumed
+            }
+            (ClusterAction::Retry, _) => return Err(format!("cluster {name} has not failed")),
+        };
+        member.forget_unstarted_run();
+        member.set(state, now);
+        Ok(index)
+    }
+
+    pub fn accept_failures(&mut self) {
+        for member in &mut self.members {
+            if let MemberState::Failed { is_accepted } = &mut member.state {
+                *is_accepted = true;
+            }
+        }
+    }
+
+    fn running(&self, now: Timestamp) -> MemberState {
+        let seconds = self.input.strategy.progress_deadline_seconds;
+        MemberState::Running {
+            deadline: seconds.map(|seconds| now.plus(Duration::from_secs(seconds))),
+        }
+    }
+
+    fn soaking(&self, now: Timestamp) -> MemberState {
+        match self.input.strategy.min_success_seconds {
+            0 => MemberState::Done,
+            seconds => MemberState::Soaking {
+                until: now.plus(Duration::from_secs(seconds)),
+            },
+        }
+    }
+}
+
+impl MemberProgress {
+    /// Whether it takes one of the places that `maxConcurrency` allows.
+    pub fn is_under_way(&self) -> bool {
+        matches!(
+            self.state,
+            MemberState::Starting | MemberState::Running { .. } | MemberState::Soaking { .. }
+        )
+    }
+
+    pub fn is_counted_failure(&self) -> bool {
+        self.state == MemberState::Failed { is_accepted: false }
+    }
+
+    /// Its run, unless the fleet has seen that end.
+    pub fn open_run(&self) -> Option<RunId> {
+        let may_be_open = self.reached == Milestone::RunOpen || self.state == MemberState::Starting;
+        self.run.filter(|_| may_be_open)
+    }
+
+    /// A paused fleet records a turn late, maybe after a skip.
+    fn begin(&mut self, run: RunId, now: Timestamp) {
+        if matches!(self.state, MemberState::Pending | MemberState::Starting) {
+            self.turns += 1;
+            self.run = Some(run);
+            self.started_at = Some(now);
+            self.set(MemberState::Starting, now);
+        }
+    }
+
+    fn forget_unstarted_run(&mut self) {
+        if self.state == MemberState::Starting {
+            self.run = None;
+        }
+    }
+
+    /// Only a person changes the state of a cluster that is no longer under way.
+    fn enter(&mut self, state: MemberState, now: Timestamp) {
+        if self.is_under_way() {
+            self.set(state, now);
+        }
+    }
+
+    fn fail(&mut self, why: &str, now: Timestamp) {
+        if self.is_under_way() {
+            self.last_failure = Some(shortened(why));
+            self.set(MemberState::Failed { is_accepted: false }, now);
+        }
+    }
+
+    fn set(&mut self, state: MemberState, now: Timestamp) {
+        self.state = state;
+        let is_finished = !self.is_under_way() && self.state != MemberState::Pending;
+        self.finished_at = is_finished.then_some(now);
+    }
+}
+
+/// One line of limited length.
+fn shortened(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(REASON_LIMIT) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    }
+}

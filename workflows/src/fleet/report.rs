@@ -1,0 +1,127 @@
+//! What a fleet tells people: its gates and its result.
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::{Gate, RunId};
+
+use super::decide::failures;
+use super::progress::{FleetProgress, MemberProgress, MemberState};
+
+/// Clusters that a gate or an error lists by name. `windlass status` shows all.
+const LISTED: usize = 20;
+
+const FAILURE_GATE: &str = "failures-";
+
+/// The result of a fleet in which no cluster is left failed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FleetReport {
+    pub done: usize,
+    /// One line for each cluster that was left out.
+    pub skipped: Vec<String>,
+    /// One line for each cluster that is done after a failure.
+    pub retried: Vec<String>,
+}
+
+/// The gate before a wave.
+pub fn wave_gate(wave: &str) -> String {
+    format!("wave-{wave}")
+}
+
+/// Whether it is a gate at which a fleet has stopped for its failures.
+pub fn is_failure_gate(gate: &str) -> bool {
+    gate.starts_with(FAILURE_GATE)
+}
+
+pub(super) fn ask_for_wave(progress: &FleetProgress, wave: usize) -> Gate {
+    let name = &progress.input.waves[wave].name;
+    let members = progress.members.iter();
+    let next = members.filter(|one| one.wave == wave && one.state == MemberState::Pending);
+    let names = listed(next.map(|one| one.name.clone()), ", ");
+    let text = format!("Start wave {name} ({names})? So far {}.", outcome(progress));
+    Gate::new(wave_gate(name), text)
+}
+
+pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number: u32) -> Gate {
+    let input = &progress.input;
+    let cause = if failures(progress).any(|one| input.waves[one.wave].canary) {
+        "a canary cluster has failed".to_owned()
+    } else {
+        let failed = failures(progress).count();
+        format!(
+            "{failed} failed, and maxFailures is {}",
+            input.max_failures()
+        )
+    };
+    let text = format!(
+        "The fleet has stopped: {cause}.\n  {}\nApprove to go on despite these failures, or reject \
+         to end the fleet. For one cluster: `windlass retry {fleet:#} CLUSTER --reason TEXT` or \
+         `windlass skip {fleet:#} CLUSTER --reason TEXT`.",
+        listed(failures(progress).map(failure_line), "\n  ")
+    );
+    Gate::new(format!("{FAILURE_GATE}{number}"), text)
+}
+
+/// The report, or else the error that names the failed clusters.
+pub(super) fn result(progress: &FleetProgress) -> Result<FleetReport, String> {
+    if failed(progress).next().is_some() {
+        return Err(outcome(progress));
+    }
+    let mut report = FleetReport {
+        done: 0,
+        skipped: Vec::new(),
+        retried: Vec::new(),
+    };
+    for member in &progress.members {
+        let failure = member.last_failure.as_ref();
+        if let MemberState::Skipped { by, reason } = &member.state {
+            let before = failure.map_or_else(String::new, |why| format!(" (before: {why})"));
+            let line = format!("{}: skipped by {by}: {reason}{before}", member.name);
+            report.skipped.push(line);
+        } else {
+            report.done += 1;
+            report.retried.extend(failure.map(|_| failure_line(member)));
+        }
+    }
+    Ok(report)
+}
+
+/// `3 of 5 clusters done, 1 failed: b: its run was cancelled`
+pub(super) fn outcome(progress: &FleetProgress) -> String {
+    let count = |is: fn(&MemberState) -> bool| {
+        let members = progress.members.iter();
+        members.filter(|one| is(&one.state)).count()
+    };
+    let done = count(|state| *state == MemberState::Done);
+    let mut parts = vec![format!(
+        "{done} of {} clusters done",
+        progress.members.len()
+    )];
+    let skipped = count(|state| matches!(state, MemberState::Skipped { .. }));
+    if skipped > 0 {
+        parts.push(format!("{skipped} skipped"));
+    }
+    let failures = failed(progress).count();
+    if failures > 0 {
+        let lines = listed(failed(progress).map(failure_line), " | ");
+        parts.push(format!("{failures} failed: {lines}"));
+    }
+    parts.join(", ")
+}
+
+fn failed(progress: &FleetProgress) -> impl Iterator<Item = &MemberProgress> {
+    let members = progress.members.iter();
+    members.filter(|one| matches!(one.state, MemberState::Failed { .. }))
+}
+
+fn failure_line(member: &MemberProgress) -> String {
+    let why = member.last_failure.as_deref().unwrap_or_default();
+    format!("{}: {why}", member.name)
+}
+
+fn listed(mut lines: impl Iterator<Item = String>, between: &str) -> String {
+    let mut shown: Vec<String> = lines.by_ref().take(LISTED).collect();
+    match lines.count() {
+        0 => {}
+        more => shown.push(format!("and {more} more")),
+    }
+    shown.join(between)
+}

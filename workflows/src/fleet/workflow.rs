@@ -1,0 +1,309 @@
+//! The procedure: start what the strategy allows, wait for news, and decide again.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use windlass_activities::fleet::{AwaitChild, CancelChild, CheckMember, FleetPort, StartChild};
+use windlass_engine::{
+    Registry, RetryPolicy, RunId, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
+};
+
+use super::decide::{FleetDecision, decide};
+use super::input::FleetInput;
+use super::progress::{CLUSTER_SIGNAL, ClusterOverride, FleetProgress, MemberEvent, MemberState};
+use super::report::{self, FleetReport};
+
+pub const FLEET: &str = "fleet";
+
+/// Grows with each change to the workflow's commands.
+pub const REVISION: u32 = 1;
+
+/// Registers the workflow, and its activities on `port`.
+pub fn register(registry: Registry, port: Arc<dyn FleetPort>) -> Registry {
+    let port = Arc::new(port);
+    registry
+        .activity::<StartChild>(&port)
+        .activity::<AwaitChild>(&port)
+        .activity::<CheckMember>(&port)
+        .activity::<CancelChild>(&port)
+        .workflow(FLEET, REVISION, fleet)
+}
+
+/// The id of a cluster's run on its `turn`, counted from 1.
+pub fn child_id(fleet: RunId, cluster: &str, turn: u32) -> RunId {
+    RunId::of_key(FLEET, &format!("{fleet}/{turn}/{cluster}"))
+}
+
+async fn fleet(ctx: WorkflowContext, input: FleetInput) -> WorkflowResult<FleetReport> {
+    let mut fleet = FleetRun {
+        progress: FleetProgress::new(input),
+        steps: BTreeMap::new(),
+        withdrawals: Vec::new(),
+        gate: None,
+        overrides: None,
+        stops: 0,
+        ctx,
+    };
+    let ending = fleet.roll_out().await;
+    fleet.steps.clear();
+    fleet.gate = None;
+    fleet.overrides = None;
+    let Err(error) = ending else {
+        return report::result(&fleet.progress).map_err(WorkflowError::Failed);
+    };
+    if error == WorkflowError::Cancelled {
+        fleet.cancel_children().await?;
+    }
+    let outcome = report::outcome(&fleet.progress);
+    Err(WorkflowError::Failed(format!("{error}; {outcome}")))
+}
+
+type Awaited<T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send>>;
+
+struct FleetRun {
+    ctx: WorkflowContext,
+    progress: FleetProgress,
+    /// The current step of each cluster that is under way.
+    steps: BTreeMap<usize, Awaited<MemberEvent>>,
+    /// Runs that a start may have left behind when it was given up.
+    withdrawals: Vec<CancelChild>,
+    gate: Option<(FleetDecision, Awaited<()>)>,
+    overrides: Option<Awaited<ClusterOverride>>,
+    /// How often it has stopped for failures.
+    stops: u32,
+}
+
+enum FleetNews {
+    Member(usize, MemberEvent),
+    Override(ClusterOverride),
+    Approved(FleetDecision),
+}
+
+impl FleetRun {
+    async fn roll_out(&mut self) -> WorkflowResult<()> {
+        loop {
+            while let Some(withdrawal) = self.withdrawals.last() {
+                self.ctx.run(withdrawal.clone()).await?;
+                self.withdrawals.pop();
+            }
+            let decision = decide(&self.progress);
+            self.gate.take_if(|(asked, _)| *asked != decision);
+            match decision {
+                FleetDecision::Start(index) => {
+                    self.start(index);
+                    continue;
+                }
+                FleetDecision::Finish => return Ok(()),
+                FleetDecision::Wait => {}
+                FleetDecision::AskForWave(_) | FleetDecision::AskAboutFailures => {
+                    self.ask(decision);
+                }
+            }
+            match poll_fn(|cx| self.poll_news(cx)).await? {
+                FleetNews::Member(index, event) => self.on_event(index, event),
+                FleetNews::Override(wanted) => self.on_override(&wanted),
+                FleetNews::Approved(FleetDecision::AskForWave(wave)) => {
+                    self.progress.approved_waves.push(wave);
+                }
+                FleetNews::Approved(_) => self.progress.accept_failures(),
+            }
+        }
+    }
+
+    /// Asks each open run to revert its temporary changes, and waits until all have ended.
+    async fn cancel_children(&mut self) -> WorkflowResult<()> {
+        let ctx = &self.ctx;
+        for withdrawal in self.withdrawals.drain(..) {
+            ctx.run(withdrawal).await?;
+        }
+        let members = self.progress.members.iter().enumerate();
+        let open: Vec<(usize, String, RunId)> = members
+            .filter_map(|(index, one)| Some((index, one.name.clone(), one.open_run()?)))
+            .collect();
+        let cancel = |(_, cluster, run): &(usize, String, RunId)| {
+            cancel_child(ctx.clone(), cluster.clone(), *run)
+        };
+        let cancellations: Vec<_> = open.iter().map(cancel).collect();
+        let events = ctx.all(cancellations).await;
+        for ((index, ..), event) in open.into_iter().zip(events) {
+            self.progress.apply(index, event?, ctx.now());
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, index: usize) {
+        let member = &self.progress.members[index];
+        let run = child_id(self.ctx.run_id(), &member.name, member.turns + 1);
+        self.on_event(index, MemberEvent::Turn(run));
+    }
+
+    fn on_event(&mut self, index: usize, event: MemberEvent) {
+        if matches!(event, MemberEvent::NoAnswer(_)) {
+            self.withdrawals.extend(self.unfinished_start(index));
+        }
+        self.progress.apply(index, event, self.ctx.now());
+        self.take_next_step(index);
+    }
+
+    /// The sender has checked it. One that has become pointless since then changes nothing.
+    fn on_override(&mut self, wanted: &ClusterOverride) {
+        let position = self.progress.position(&wanted.cluster);
+        let unfinished = position.and_then(|index| self.unfinished_start(index));
+        if let Ok(index) = self.progress.apply_override(wanted, self.ctx.now()) {
+            self.withdrawals.extend(unfinished);
+            self.take_next_step(index);
+            // Its text lists the failures as they were.
+            self.gate
+                .take_if(|(asked, _)| *asked == FleetDecision::AskAboutFailures);
+        }
+    }
+
+    fn unfinished_start(&self, index: usize) -> Option<CancelChild> {
+        let member = &self.progress.members[index];
+        let run = member.run?;
+        (member.state == MemberState::Starting).then(|| CancelChild {
+            cluster: member.name.clone(),
+            run,
+        })
+    }
+
+    fn take_next_step(&mut self, index: usize) {
+        self.steps.remove(&index);
+        let member = &self.progress.members[index];
+        let ctx = self.ctx.clone();
+        let cluster = member.name.clone();
+        let step: Awaited<MemberEvent> = match (&member.state, member.run) {
+            (MemberState::Starting, Some(run)) => Box::pin(start_child(ctx, cluster, run)),
+            (MemberState::Running { deadline }, Some(run)) => {
+                Box::pin(await_child(ctx, cluster, run, *deadline))
+            }
+            (MemberState::Soaking { until }, _) => Box::pin(soak_and_check(ctx, cluster, *until)),
+            _ => return,
+        };
+        self.steps.insert(index, step);
+    }
+
+    fn ask(&mut self, decision: FleetDecision) {
+        if self.gate.is_some() {
+            return;
+        }
+        let gate = if let FleetDecision::AskForWave(wave) = decision {
+            report::ask_for_wave(&self.progress, wave)
+        } else {
+            self.stops += 1;
+            report::ask_about_failures(&self.progress, self.ctx.run_id(), self.stops)
+        };
+        let call = self.ctx.gate(gate);
+        self.gate = Some((decision, Box::pin(async { call.await.map(drop) })));
+    }
+
+    /// Polls in a fixed order, as `ctx.race` does.
+    fn poll_news(&mut self, cx: &mut Context<'_>) -> Poll<WorkflowResult<FleetNews>> {
+        let ctx = &self.ctx;
+        let overrides = self
+            .overrides
+            .get_or_insert_with(|| Box::pin(next_override(ctx.clone())));
+        if let Poll::Ready(wanted) = overrides.as_mut().poll(cx) {
+            self.overrides = None;
+            return Poll::Ready(wanted.map(FleetNews::Override));
+        }
+        for (index, step) in &mut self.steps {
+            let event = match step.as_mut().poll(cx) {
+                Poll::Pending => continue,
+                Poll::Ready(Err(WorkflowError::Activity { error, .. })) => {
+                    Ok(MemberEvent::NoAnswer(error.message))
+                }
+                Poll::Ready(event) => event,
+            };
+            return Poll::Ready(event.map(|event| FleetNews::Member(*index, event)));
+        }
+        if let Some((decision, gate)) = &mut self.gate
+            && let Poll::Ready(answer) = gate.as_mut().poll(cx)
+        {
+            let approved = FleetNews::Approved(*decision);
+            self.gate = None;
+            return Poll::Ready(answer.map(|()| approved));
+        }
+        Poll::Pending
+    }
+}
+
+async fn start_child(
+    ctx: WorkflowContext,
+    cluster: String,
+    run: RunId,
+) -> WorkflowResult<MemberEvent> {
+    let start = ctx.run(StartChild { cluster, run }).timeout(CLUSTER_LIMIT);
+    let start = start.retry(CLUSTER_RETRIES).fail_when_exhausted();
+    start.await.map(MemberEvent::Start)
+}
+
+async fn await_child(
+    ctx: WorkflowContext,
+    cluster: String,
+    run: RunId,
+    deadline: Option<Timestamp>,
+) -> WorkflowResult<MemberEvent> {
+    let wait = AwaitChild {
+        cluster,
+        run,
+        deadline,
+    };
+    ctx.run(wait).timeout(RUN_LIMIT).await.map(MemberEvent::End)
+}
+
+async fn soak_and_check(
+    ctx: WorkflowContext,
+    cluster: String,
+    until: Timestamp,
+) -> WorkflowResult<MemberEvent> {
+    let why = format!("the soak time of {cluster}");
+    ctx.sleep_until(until).because(why).await?;
+    let check = ctx.run(CheckMember { cluster }).timeout(CLUSTER_LIMIT);
+    let check = check.retry(CLUSTER_RETRIES).fail_when_exhausted();
+    check.await.map(MemberEvent::Check)
+}
+
+async fn cancel_child(
+    ctx: WorkflowContext,
+    cluster: String,
+    run: RunId,
+) -> WorkflowResult<MemberEvent> {
+    let cancel = CancelChild {
+        cluster: cluster.clone(),
+        run,
+    };
+    if ctx.run(cancel).await? {
+        await_child(ctx, cluster, run, None).await
+    } else {
+        Ok(MemberEvent::Withdrawn)
+    }
+}
+
+async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> {
+    loop {
+        match ctx.signal(CLUSTER_SIGNAL).await {
+            // An unreadable signal must not end the fleet.
+            Err(WorkflowError::Failed(_)) => {}
+            other => return other,
+        }
+    }
+}
+
+/// One attempt to plan or check a cluster. The check itself gives up after ten minutes.
+const CLUSTER_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// Outlasts the restart of an API server. The cluster keeps its place that long, so no longer.
+const CLUSTER_RETRIES: RetryPolicy = RetryPolicy {
+    initial: Duration::from_secs(10),
+    factor: 2.0,
+    longest: Duration::from_secs(60),
+    attempts: 4,
+};
+
+/// A run may wait for months for its windows.
+const RUN_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -2,7 +2,11 @@
 
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
-use windlass_runner::{Delivery, user_request};
+use windlass_engine::secrets::scrub;
+use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::format::count;
+use windlass_runner::{Delivery, Failure, current_user, user_request};
+use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -25,6 +29,69 @@ pub(crate) async fn send(
     if moves {
         print_next(app, run, delivery);
     }
+    Ok(Exit::Done)
+}
+
+/// Skips or retries one cluster of a fleet.
+pub(crate) async fn cluster(
+    app: &App,
+    run: RunId,
+    fleet: &FleetTable,
+    cluster: String,
+    action: ClusterAction,
+    reason: &str,
+) -> Outcome {
+    let done = match action {
+        ClusterAction::Skip => format!("cluster {cluster} skipped"),
+        ClusterAction::Retry => format!("retrying cluster {cluster}"),
+    };
+    let what = fleet.override_action(&ClusterOverride {
+        cluster,
+        action,
+        by: current_user(),
+        reason: scrub(reason).into_owned(),
+    })?;
+    send(app, run, None, what, &done).await
+}
+
+/// Pauses or unpauses a fleet and its open children, unless they are so already.
+pub(crate) async fn with_children(
+    app: &App,
+    run: RunId,
+    reason: Option<String>,
+    what: Action,
+) -> Outcome {
+    let pauses = matches!(what, Action::Pause);
+    let children = || {
+        let fleet = app.runner.fleet_table(run)?.ok_or_else(|| {
+            Failure::usage(
+                format!("run {run:#} is not a fleet"),
+                "leave out --children",
+            )
+        })?;
+        Ok::<_, Failure>(fleet.open_children(!pauses))
+    };
+    // Refuses any other run before it is changed.
+    children()?;
+    let done = if pauses { "paused" } else { "no longer paused" };
+    let fleet = app.runner.view()?.run(run)?.view.state;
+    if fleet.ended.is_none() && fleet.paused.is_some() != pauses {
+        send(app, run, reason.clone(), what.clone(), done).await?;
+    }
+    let mut changed = 0;
+    for child in children()? {
+        let request = user_request(child, reason.clone(), what.clone());
+        match app.runner.send(request, &app.clock()).await {
+            Ok(_) => changed += 1,
+            Err(failure) if children()?.contains(&child) => return Err(failure),
+            // It has just ended.
+            Err(_) => {}
+        }
+    }
+    app.ui.info(&format!(
+        "{} of its clusters: {done}",
+        count(changed, "run")
+    ));
     Ok(Exit::Done)
 }
 

@@ -65,7 +65,7 @@ pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
 pub use contexts::KnownContext;
 pub use event::RunnerEvent;
 pub use failure::{Failure, FailureClass};
-pub use fleet::{FleetStart, fleet_of};
+pub use fleet::FleetStart;
 pub use identity::current_user;
 pub use journal::{
     JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run,

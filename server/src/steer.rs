@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use windlass_engine::control::{Action, Refusal, text_digest};
+use windlass_engine::secrets::scrub;
 use windlass_engine::view::GateView;
 use windlass_engine::{OpenCommand, RunId};
+use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::{Failure, FailureClass, user_request};
+use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
@@ -26,8 +29,17 @@ pub(crate) enum Steering {
         gate: String,
         digest: String,
     },
-    Pause,
-    Unpause,
+    /// With `children`, also the open runs of a fleet's clusters.
+    Pause {
+        children: bool,
+    },
+    Unpause {
+        children: bool,
+    },
+    Cluster {
+        cluster: String,
+        action: ClusterAction,
+    },
     /// Continues a parked run.
     Resume,
     Retry {
@@ -45,6 +57,14 @@ impl Steering {
             let value = form.get(name).map(str::to_owned);
             value.ok_or_else(|| missing(action, name))
         };
+        let children = match form.get("children") {
+            None | Some("false") => false,
+            Some("true") => true,
+            Some(other) => {
+                let message = format!("children can't be {other:?}");
+                return Err(Failure::usage(message, "give true or false"));
+            }
+        };
         Ok(match action {
             "approve" => Self::Approve {
                 gate: field("gate")?,
@@ -54,8 +74,16 @@ impl Steering {
                 gate: field("gate")?,
                 digest: field("digest")?.to_ascii_lowercase(),
             },
-            "pause" => Self::Pause,
-            "unpause" => Self::Unpause,
+            "pause" => Self::Pause { children },
+            "unpause" => Self::Unpause { children },
+            "skip" => Self::Cluster {
+                cluster: field("cluster")?,
+                action: ClusterAction::Skip,
+            },
+            "retry" if form.get("cluster").is_some() => Self::Cluster {
+                cluster: field("cluster")?,
+                action: ClusterAction::Retry,
+            },
             "resume" => Self::Resume,
             "retry" => Self::Retry {
                 step: field("step")?,
@@ -67,7 +95,7 @@ impl Steering {
             _ => {
                 return Err(Failure::not_found(
                     format!("there is no action {action}"),
-                    "use approve, reject, pause, unpause, resume, retry, cancel or note",
+                    "use approve, reject, pause, unpause, resume, retry, skip, cancel or note",
                 ));
             }
         })
@@ -76,13 +104,20 @@ impl Steering {
     /// A reason is required where the command line requires it.
     pub(crate) fn check_reason(&self, reason: Option<&str>) -> Result<(), Failure> {
         match (self, reason) {
-            (Self::Pause, None) => Err(missing("pause", "reason")),
+            (Self::Pause { .. }, None) => Err(missing("pause", "reason")),
+            (Self::Cluster { .. }, None) => Err(missing("a decision on a cluster", "reason")),
             (Self::Retry { .. }, None) => Err(missing("retry", "reason")),
             _ => Ok(()),
         }
     }
 
-    fn action(self, run: &TrackedRun, seen: Option<&str>) -> Result<Action, Failure> {
+    fn action(
+        self,
+        tracker: &Tracker,
+        run: &TrackedRun,
+        seen: Option<&str>,
+        (user, reason): (&str, Option<&str>),
+    ) -> Result<Action, Failure> {
         let state = run.state();
         if state.ended.is_some() {
             return Err(Refusal::RunEnded { run: state.run }.into());
@@ -102,8 +137,16 @@ impl Steering {
                 recorded_digest(run, &gate, digest)?;
                 Ok(Action::Reject { gate })
             }
-            Self::Pause => if_unchanged(Action::Pause),
-            Self::Unpause => if_unchanged(Action::Unpause),
+            Self::Pause { .. } => if_unchanged(Action::Pause),
+            Self::Unpause { .. } => if_unchanged(Action::Unpause),
+            Self::Cluster { cluster, action } => {
+                if_unchanged(fleet(tracker, run)?.override_action(&ClusterOverride {
+                    cluster,
+                    action,
+                    by: user.to_owned(),
+                    reason: scrub(reason.unwrap_or_default()).into_owned(),
+                })?)
+            }
             Self::Resume => if_unchanged(Action::Unpark),
             Self::Retry { step } => if_unchanged(Action::Retry { step }),
             Self::Cancel => if_unchanged(Action::Cancel),
@@ -125,16 +168,41 @@ pub(crate) async fn send(
     steering: Steering,
 ) -> Result<(), Failure> {
     steering.check_reason(reason)?;
-    let deliver = async {
-        tracker.refresh().await;
-        let action = steering.action(&*tracker.run(run)?, seen)?;
+    let request = |run, action| {
         let mut request = user_request(run, reason.map(str::to_owned), action);
         user.clone_into(&mut request.by);
-        tracker.worker().send(request).await.map_err(|gone| {
-            let next = "retry when `windlass serve` is running again";
-            Failure::new(FailureClass::Unavailable, gone.to_string(), next)
-        })??;
+        async {
+            tracker.worker().send(request).await.map_err(|gone| {
+                let next = "retry when `windlass serve` is running again";
+                Failure::new(FailureClass::Unavailable, gone.to_string(), next)
+            })
+        }
+    };
+    let deliver = async {
         tracker.refresh().await;
+        let current = tracker.run(run)?;
+        let pauses = matches!(steering, Steering::Pause { .. });
+        let with_children = matches!(
+            steering,
+            Steering::Pause { children: true } | Steering::Unpause { children: true }
+        );
+        let action = steering.action(tracker, &current, seen, (user, reason))?;
+        if with_children {
+            fleet(tracker, &current)?;
+        }
+        if !with_children || current.state().paused.is_some() != pauses {
+            request(run, action.clone()).await??;
+            tracker.refresh().await;
+        }
+        if with_children {
+            for child in fleet(tracker, &*tracker.run(run)?)?.open_children(!pauses) {
+                match request(child, action.clone()).await? {
+                    Ok(()) | Err(Refusal::RunEnded { .. }) => {}
+                    Err(refusal) => return Err(refusal.into()),
+                }
+            }
+            tracker.refresh().await;
+        }
         Ok(())
     };
     let delivered = tokio::time::timeout(WORKER_LIMIT, deliver).await;
@@ -197,6 +265,13 @@ fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String
     Err(Failure {
         next: READ_AGAIN.to_owned(),
         ..refusal.into()
+    })
+}
+
+fn fleet(tracker: &Tracker, run: &TrackedRun) -> Result<FleetTable, Failure> {
+    tracker.fleet_table(run).ok_or_else(|| {
+        let message = format!("run {:#} is not a fleet", run.state().run);
+        Failure::usage(message, "name the fleet's run")
     })
 }
 

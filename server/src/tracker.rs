@@ -1,6 +1,8 @@
 //! The runs of the journal, kept current from the worker's updates. Secrets are redacted here, once
 //! for all readers.
 
+mod fleet;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,6 +21,7 @@ use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
+use windlass_workflows::fleet::FleetHistory;
 
 use crate::redact::RunRedactor;
 
@@ -87,6 +90,7 @@ pub(crate) struct TrackedRun {
     is_set_aside: bool,
     /// The digest of each gate's text as it was recorded, before redaction.
     pub(crate) gate_digests: BTreeMap<String, String>,
+    pub(crate) fleet: Option<FleetHistory>,
     clock: Arc<dyn Clock>,
 }
 
@@ -277,6 +281,7 @@ impl Tracker {
             planned: &run.watched.planned,
             registry: &self.registry,
             replica: None,
+            fleet: self.fleet_table(run),
             now: run.now(),
         }
     }
@@ -315,10 +320,11 @@ impl Tracker {
         for (run, followed) in open.iter_mut().filter(|(_, run)| run.has_new_secret) {
             let mut records = self.read(*run, 0)?;
             records.retain(|record| record.seq < followed.tracked.state().next_seq);
-            let WatchedRun { view, planned, .. } = self.fold(*run, &records)?.watched;
-            let watched = &mut Arc::make_mut(&mut followed.tracked).watched;
-            watched.view = view;
-            watched.planned = planned;
+            let TrackedRun { watched, fleet, .. } = self.fold(*run, &records)?;
+            let tracked = Arc::make_mut(&mut followed.tracked);
+            tracked.watched.view = watched.view;
+            tracked.watched.planned = watched.planned;
+            tracked.fleet = fleet;
             for line in recent.iter_mut().filter(|line| line.run == *run) {
                 followed.redactor.text(&mut line.text);
             }
@@ -331,17 +337,17 @@ impl Tracker {
         let first = records.first().and_then(|first| self.begin(first));
         let mut tracked = first.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         for record in records {
-            tracked.watched.apply(record);
+            tracked.apply(record);
         }
         Ok(tracked)
     }
 
     fn begin(&self, first: &Record) -> Option<TrackedRun> {
         let view = RunView::begin(first)?;
-        let cluster = view.state.cluster.as_deref();
         Some(TrackedRun {
-            cluster: self.runner.cluster_label(cluster),
-            clock: self.runner.clock_of(cluster),
+            cluster: self.runner.run_label(&view.state),
+            clock: self.runner.clock_of_run(&view.state),
+            fleet: FleetHistory::begin(first),
             obstacle: None,
             is_set_aside: false,
             gate_digests: BTreeMap::new(),
@@ -428,7 +434,7 @@ impl Tracker {
         let redacted = followed.redactor.record(&raw);
         followed.has_new_secret |= redacted.is_some();
         let record = redacted.map_or(raw, Arc::new);
-        tracked.watched.apply(&record);
+        tracked.apply(&record);
         Some((followed, record))
     }
 
@@ -458,9 +464,8 @@ impl Tracker {
             if obstacle != known.obstacle || is_set_aside != known.is_set_aside {
                 let tracked = Arc::make_mut(&mut followed.tracked);
                 // The obstacle may have been that the cluster's context was unknown.
-                let cluster = tracked.watched.view.state.cluster.as_deref();
-                tracked.cluster = self.runner.cluster_label(cluster);
-                tracked.clock = self.runner.clock_of(cluster);
+                tracked.cluster = self.runner.run_label(tracked.state());
+                tracked.clock = self.runner.clock_of_run(tracked.state());
                 tracked.obstacle = obstacle;
                 tracked.is_set_aside = is_set_aside;
                 self.announce(*run, followed.tracked.state().next_seq - 1, None);

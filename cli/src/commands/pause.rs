@@ -14,10 +14,16 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: String,
+    /// For a fleet: also pause the runs of its clusters
+    #[arg(long)]
+    children: bool,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
+    if args.children {
+        return steer::with_children(app, run, Some(args.reason), Action::Pause).await;
+    }
     let done = format!("paused; `windlass unpause {run:#}` lifts the pause");
     steer::send(app, run, Some(args.reason), Action::Pause, &done).await
 }

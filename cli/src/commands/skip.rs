@@ -1,6 +1,7 @@
 //! `windlass skip`
 
 use windlass_engine::control::Action;
+use windlass_workflows::fleet::ClusterAction;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
@@ -18,7 +19,7 @@ pub(crate) struct Args {
     #[arg(value_name = "RUN")]
     run: String,
     /// The step: its number as `windlass status` shows it, or its activity if only one such step is
-    /// open
+    /// open; for a fleet, the name of a cluster
     #[arg(value_name = "STEP")]
     step: Option<String>,
     /// Why, for the record
@@ -28,6 +29,9 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
+    if let Some(fleet) = app.runner.fleet_table(run)? {
+        return steer::cluster(app, run, &fleet, step, ClusterAction::Skip, &args.reason).await;
+    }
     let done = format!("step {step} skipped");
     steer::send(app, run, Some(args.reason), Action::Skip { step }, &done).await
 }

@@ -6,6 +6,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
 use windlass_workflows::PlannedStep;
@@ -59,6 +60,7 @@ pub(crate) struct StatusSources {
     planned: Vec<PlannedStep>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
+    fleet: Option<FleetTable>,
     now: Timestamp,
 }
 
@@ -70,10 +72,8 @@ impl StatusSources {
         let read = journal.run(run)?;
         let undriven = app.runner.undriven().await.remove(&run);
         let worker = journal.worker().await.filter(|_| undriven != Some(None));
-        let now = app
-            .runner
-            .clock_of(read.view.state.cluster.as_deref())
-            .now();
+        let now = app.runner.clock_of_run(&read.view.state).now();
+        let fleet = app.runner.fleet_table(run)?;
         let progress = if worker.is_some() {
             progress_of(&journal.dir, run).await
         } else {
@@ -93,6 +93,7 @@ impl StatusSources {
             registry,
             replica,
             obstacle: undriven.flatten(),
+            fleet,
             now,
         })
     }
@@ -106,6 +107,7 @@ impl StatusSources {
             planned: &self.planned,
             registry: &self.registry,
             replica: self.replica.as_ref(),
+            fleet: self.fleet.clone(),
             now: self.now,
         }
     }

@@ -14,9 +14,15 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
+    /// For a fleet: also unpause the runs of its clusters
+    #[arg(long)]
+    children: bool,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
+    if args.children {
+        return steer::with_children(app, run, args.reason, Action::Unpause).await;
+    }
     steer::send(app, run, args.reason, Action::Unpause, "no longer paused").await
 }

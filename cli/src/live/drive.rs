@@ -11,6 +11,7 @@ use windlass_runner::report::{change, logbook};
 use windlass_runner::{
     ActiveWorker, DrivenRun, Failure, GatePolicy, Session, find_worker, local_time,
 };
+use windlass_workflows::FLEET;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -247,6 +248,11 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
 fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
     let id = run.run;
     let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
+    if run.workflow == FLEET && gates.is_empty() {
+        let next = ["explain", "resume"].map(|verb| format!("windlass {verb} {id:#}"));
+        let line = format!("run {id:#} is waiting for the runs of its clusters");
+        return (line, next.into(), Exit::NeedsPerson);
+    }
     let mut next: Vec<String> = gates
         .iter()
         .map(quote)

@@ -6,8 +6,8 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use windlass_engine::{Event, Json, OpenRun, Record, RunId, Update};
 
-use super::child::fleet_of;
 use crate::failure::Failure;
+use crate::report::parent::fleet_of;
 use crate::runner::Runner;
 
 pub(super) struct RunBoard {

@@ -40,10 +40,9 @@ impl FleetDrive {
             )
         })?;
         let updates = handle.watch();
-        let first = input.members().next();
         Ok(Self {
             run: run.run,
-            clock: runner.clock_of(first.map(|(_, member)| member.id.as_str())),
+            clock: runner.clock_of_run(run),
             port: Arc::new(WorkerPort {
                 runner: runner.clone(),
                 handle: handle.clone(),

@@ -6,9 +6,9 @@ mod check;
 mod child;
 mod drive;
 mod port;
+mod read;
 mod start;
 
 pub(crate) use child::awaits_plan;
-pub use child::fleet_of;
 pub(crate) use drive::{FleetDrive, fleet_key};
 pub use start::FleetStart;

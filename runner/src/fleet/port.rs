@@ -8,13 +8,14 @@ use windlass_workflows::local::LocalUse;
 
 use super::board::{BoardRuns, RunBoard};
 use super::check::check;
-use super::child::{awaits_plan, requester};
+use super::child::awaits_plan;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::BUILD;
 use crate::journal::StartLock;
 use crate::locate::{ReachedCluster, no_context};
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
+use crate::report::parent::requester;
 use crate::runner::Runner;
 use crate::start::plan_signal;
 

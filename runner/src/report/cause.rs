@@ -7,6 +7,7 @@ use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, Progress, Timestamp};
+use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
 use crate::report::format;
@@ -277,7 +278,7 @@ impl<'a> Situation<'a> {
 
 /// Whether to show the step. The listener for a window override is hidden.
 pub fn is_shown(step: &StepView) -> bool {
-    !matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL)
+    !matches!(&step.kind, StepKind::Signal { name } if [WINDOW_SIGNAL, CLUSTER_SIGNAL].contains(&name.as_str()))
 }
 
 /// Whether a step only watches deadlines, which holds nothing up.

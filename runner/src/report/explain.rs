@@ -59,6 +59,18 @@ impl Explanation {
 
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
+    let mut explanation = explain_run(details, width);
+    if let Some(fleet) = &details.fleet {
+        let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
+        explanation.evidence.extend(table);
+        if details.view.state.ended.is_none() {
+            explanation.options.splice(..0, fleet.options());
+        }
+    }
+    explanation
+}
+
+fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let view = details.view;
     if let Some(end) = &view.state.ended {
         return ended(details, end);
@@ -97,6 +109,13 @@ fn headline(details: &RunDetails<'_>) -> String {
         return format!(
             "Interrupted: no windlass process drives run {run:#}; its last event was at {last}."
         );
+    }
+    if let Some(fleet) = details
+        .fleet
+        .as_ref()
+        .filter(|_| details.obstacle.is_none())
+    {
+        return fleet.headline();
     }
     // An attempt that waits for the cluster says more.
     if let Some(obstacle) = details.obstacle.filter(|_| details.progress.is_empty()) {

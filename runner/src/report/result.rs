@@ -3,6 +3,7 @@
 use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
+use windlass_workflows::fleet::{FLEET, FleetReport};
 
 /// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
 /// show.
@@ -10,6 +11,9 @@ pub fn result(output: &Json) -> Option<String> {
     let report = output.to_value();
     if let Value::String(text) = &report {
         return Some(text.clone());
+    }
+    if let Ok(FleetReport { done, skipped, .. }) = output.to() {
+        return Some(format!("{done} of {} clusters done", done + skipped.len()));
     }
     let from = name(report.get("from")?)?;
     let to = match report.get("through") {
@@ -25,9 +29,13 @@ pub fn follow_up(run: &OpenRun) -> Vec<String> {
         return Vec::new();
     };
     let report = output.to_value();
-    let lines = report["follow_up"]
-        .as_array()
-        .into_iter()
+    let keys = match run.workflow.as_str() {
+        FLEET => &["skipped", "retried"][..],
+        _ => &["follow_up"],
+    };
+    let lines = keys
+        .iter()
+        .filter_map(|key| report[key].as_array())
         .flatten()
         .filter_map(Value::as_str);
     // Names come from the cloud, and must not start a line that looks like a command.

@@ -6,6 +6,7 @@ use windlass_engine::{Progress, Registry, Timestamp};
 use windlass_workflows::PlannedStep;
 
 use crate::ReplicaStatus;
+use crate::report::fleet::FleetTable;
 
 /// The inputs for rendering a status.
 pub struct RunDetails<'a> {
@@ -18,5 +19,7 @@ pub struct RunDetails<'a> {
     pub planned: &'a [PlannedStep],
     pub registry: &'a Registry,
     pub replica: Option<&'a ReplicaStatus>,
+    /// The clusters, if the run is a fleet.
+    pub fleet: Option<FleetTable>,
     pub now: Timestamp,
 }

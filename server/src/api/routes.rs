@@ -24,13 +24,14 @@ type ApiResult = Result<HttpReply, HttpError>;
 /// The header of a status that carries its [`steer::state_digest`].
 const STATE_DIGEST: &str = "windlass-state-digest";
 
-const ACTIONS: [(&str, &[&str]); 8] = [
+const ACTIONS: [(&str, &[&str]); 9] = [
     ("approve", &["gate", "digest", "reason"]),
     ("reject", &["gate", "digest", "reason"]),
-    ("pause", &["digest", "reason"]),
-    ("unpause", &["digest", "reason"]),
+    ("pause", &["children", "digest", "reason"]),
+    ("unpause", &["children", "digest", "reason"]),
     ("resume", &["digest", "reason"]),
-    ("retry", &["step", "digest", "reason"]),
+    ("retry", &["step", "cluster", "digest", "reason"]),
+    ("skip", &["cluster", "digest", "reason"]),
     ("cancel", &["digest", "reason"]),
     ("note", &["text"]),
 ];
@@ -181,6 +182,7 @@ fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
             Err(Failure::usage(format!("there is no field {name}"), &next))
         }
         Value::Number(number) if name == "step" => Ok((name, number.to_string())),
+        Value::Bool(flag) if name == "children" => Ok((name, flag.to_string())),
         // An unset shell variable must not switch the comparison off.
         Value::String(text) if name != "digest" || !text.trim().is_empty() => Ok((name, text)),
         Value::String(_) => Err(Failure::usage("the field digest is empty", &next)),

@@ -6,6 +6,8 @@ use maud::{Markup, html};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
+use windlass_runner::report::fleet::FleetTable;
+use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
 use super::times::ClusterTime;
@@ -81,6 +83,21 @@ const CANCEL: ControlSpec = ControlSpec {
     needs_text: false,
 };
 
+const SKIP_CLUSTER: ControlSpec = ControlSpec {
+    action: "skip",
+    label: "Skip a cluster",
+    effect: "The fleet leaves it out. If its run is under way, that goes on by itself.",
+    submit: "Skip cluster",
+    needs_text: true,
+};
+const RETRY_CLUSTER: ControlSpec = ControlSpec {
+    action: "retry",
+    label: "Retry a cluster",
+    effect: "Repeats what failed: its run, the wait for it, or the soak time and the check.",
+    submit: "Retry cluster",
+    needs_text: true,
+};
+
 impl RunForms<'_> {
     /// A gate's whole text, and the form to answer it.
     pub(super) fn gate(&self, gate: &GateView) -> Markup {
@@ -140,6 +157,50 @@ impl RunForms<'_> {
         }
     }
 
+    /// The controls for one cluster of a fleet.
+    pub(super) fn clusters(&self, fleet: &FleetTable) -> Markup {
+        html! {
+            (self.cluster_control(&RETRY_CLUSTER, fleet, ClusterAction::Retry))
+            (self.cluster_control(&SKIP_CLUSTER, fleet, ClusterAction::Skip))
+        }
+    }
+
+    /// It carries no digest, because the other clusters keep changing the fleet's state.
+    fn cluster_control(
+        &self,
+        spec: &ControlSpec,
+        fleet: &FleetTable,
+        action: ClusterAction,
+    ) -> Markup {
+        let allowed = || fleet.clusters.iter().filter(|row| row.allows(action));
+        if !self.may_steer || allowed().next().is_none() {
+            return Markup::default();
+        }
+        let run = self.id();
+        let refused = self.refused.filter(|refused| refused.action == spec.action);
+        let typed = refused.and_then(|refused| refused.form.get("reason"));
+        html! {
+            details.control id={ (spec.action) "-cluster" } name="control" open[refused.is_some()] {
+                summary { (spec.label) }
+                form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
+                    autocomplete="off" data-guard="state" {
+                    p { (spec.effect) }
+                    label {
+                        span { "Cluster" }
+                        select name="cluster" required {
+                            option value="" { "Choose…" }
+                            @for row in allowed() {
+                                option value=(row.cluster) { (text::shown(&row.cluster)) }
+                            }
+                        }
+                    }
+                    (text_field("Reason", "reason", typed, spec.needs_text))
+                    button.primary { (spec.submit) }
+                }
+            }
+        }
+    }
+
     fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Markup {
         if !self.may_steer {
             return Markup::default();
@@ -168,6 +229,12 @@ impl RunForms<'_> {
                         input type="hidden" name="step" value=(number);
                     }
                     (self.hidden_fields(digest.as_deref()))
+                    @if self.run.fleet.is_some() && spec.action.ends_with(PAUSE.action) {
+                        label.check {
+                            input type="checkbox" name="children" value="true";
+                            span { "Also the runs of its clusters" }
+                        }
+                    }
                     (text_field(label, field, typed, spec.needs_text))
                     button.primary[!is_final].danger[is_final] { (spec.submit) }
                 }

@@ -4,6 +4,7 @@ mod assets;
 mod attention;
 mod controls;
 mod export;
+mod fleet;
 mod forecast;
 mod glance;
 mod layout;

@@ -12,6 +12,7 @@ use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::status::decided;
 
 use super::controls::RunForms;
+use super::fleet;
 use super::forecast::{ExpectedStep, Forecast};
 use super::glance::StateLabel;
 use super::text;
@@ -46,6 +47,7 @@ pub(super) fn tab(
                         (outcome(run))
                     }
                 }
+                @if let Some(clusters) = &details.fleet { (fleet::table(clusters)) }
                 @if !expected.is_empty() { (next_steps(run, &expected)) }
                 section #options {
                     h2 { "In a terminal" }
@@ -63,7 +65,7 @@ pub(super) fn tab(
 
 fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
     // At a gate `explain` repeats its text, and otherwise ends with the decisions so far.
-    let lines = if run.state().is_suspended() {
+    let lines = if run.state().is_suspended() && details.fleet.is_none() {
         explanation.evidence.clone()
     } else {
         details.evidence(usize::MAX)

@@ -16,13 +16,14 @@ use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
 /// What each form has achieved once the worker has accepted it.
-const CONFIRMATIONS: [(&str, &str); 8] = [
+const CONFIRMATIONS: [(&str, &str); 9] = [
     ("approve", "Your approval is recorded."),
     ("reject", "Your rejection is recorded."),
     ("pause", "No new step will start."),
     ("unpause", "New steps can start again."),
     ("resume", "The run continues."),
     ("retry", "The step is tried again."),
+    ("skip", "The fleet leaves the cluster out."),
     ("cancel", "Your cancellation is recorded."),
     ("note", "Your note is in the logbook."),
 ];

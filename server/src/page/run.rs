@@ -3,7 +3,9 @@
 use maud::{Markup, html};
 use windlass_runner::Failure;
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::list::subject;
+use windlass_runner::report::parent::fleet_of;
 
 use super::controls::{RefusedForm, RunForms};
 use super::glance::{StateLabel, needs_person};
@@ -68,7 +70,7 @@ pub(super) fn content(
         RunTab::Json => raw::tab(&details, &tracker.records(id)?, query)?,
     };
     let body = html! {
-        (heading(&forms, &explanation.options))
+        (heading(&forms, &explanation.options, details.fleet.as_ref()))
         nav #tabs.tabs aria-label="Views of the run" {
             @for (other, path, label) in TABS {
                 a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {
@@ -83,13 +85,15 @@ pub(super) fn content(
     };
     let title = format!("{} {}", run.cluster, run.state().workflow);
     let mut content = PageContent::new(text::line(&title, NAME_WIDTH), body);
-    content.run = Some(id);
+    // A fleet's table also changes with its children.
+    content.run = run.fleet.is_none().then_some(id);
     Ok(content)
 }
 
-fn heading(forms: &RunForms<'_>, options: &[String]) -> Markup {
+fn heading(forms: &RunForms<'_>, options: &[String], fleet: Option<&FleetTable>) -> Markup {
     let run = forms.run;
     let state = run.state();
+    let by = &run.watched.view.by;
     html! {
         header #heading.heading {
             div.title {
@@ -98,10 +102,19 @@ fn heading(forms: &RunForms<'_>, options: &[String]) -> Markup {
                 p.muted {
                     (text::line(&subject(state), NAME_WIDTH)) " · " (format!("{:#}", state.run))
                     " · started " (moment(state.started_at))
-                    " by " (text::line(&run.watched.view.by, NAME_WIDTH))
+                    " by "
+                    @match fleet_of(by) {
+                        Some(id) => { a href={ "/runs/" (id) } { (format!("fleet {id:#}")) } }
+                        None => { (text::line(by, NAME_WIDTH)) }
+                    }
                 }
             }
-            @if state.ended.is_none() { div #controls.controls { (forms.all(options)) } }
+            @if state.ended.is_none() {
+                div #controls.controls {
+                    @if let Some(fleet) = fleet { (forms.clusters(fleet)) }
+                    (forms.all(options))
+                }
+            }
         }
     }
 }

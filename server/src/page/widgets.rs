@@ -71,7 +71,7 @@ pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
 
 /// An ended run on one line.
 pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
-    let cluster = tracker.runner().cluster_label(state.cluster.as_deref());
+    let cluster = tracker.runner().run_label(state);
     html! {
         li.line id={ "run-" (state.run) } {
             (identity(&cluster, state))

@@ -1,0 +1,349 @@
+//! A fleet as one table, and what people can do about its clusters.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use windlass_activities::fleet::CheckMember;
+use windlass_cluster::shell::quote;
+use windlass_engine::control::Action;
+use windlass_engine::{Json, OpenCommand, OpenRun, Phase, RunId, Timestamp};
+use windlass_workflows::fleet::{
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetHistory, FleetMember, FleetProgress,
+    MemberProgress, MemberState, is_stopped,
+};
+
+use crate::failure::{Failure, FailureClass};
+use crate::report::cause::rough;
+use crate::report::columns::columns;
+use crate::report::list::step;
+use crate::report::logbook::suspension_reason;
+
+/// Clusters that `explain` suggests commands for.
+const SUGGESTED: usize = 3;
+
+/// The JSON form is a public contract.
+#[derive(Clone, Debug, Serialize)]
+pub struct FleetTable {
+    pub name: String,
+    pub workflow: String,
+    pub max_failures: usize,
+    /// Whether failures keep further clusters from starting.
+    pub stopped: bool,
+    pub clusters: Vec<FleetRow>,
+    #[serde(skip)]
+    run: RunId,
+    #[serde(skip)]
+    progress: FleetProgress,
+    #[serde(skip)]
+    now: Timestamp,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct FleetRow {
+    pub wave: String,
+    pub canary: bool,
+    pub cluster: String,
+    pub cluster_id: String,
+    pub state: FleetRowState,
+    pub reason: String,
+    /// Until it counts as done, with its soak time; unknown while it waits for a person.
+    pub time_left_seconds: Option<u64>,
+    pub run: Option<RunId>,
+    /// Whether its run is paused; `None` unless that is open.
+    #[serde(skip)]
+    is_paused: Option<bool>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FleetRowState {
+    Pending,
+    Starting,
+    Running,
+    /// Its run waits for approval.
+    Waiting,
+    Paused,
+    Parked,
+    Soaking,
+    Done,
+    Failed,
+    Skipped,
+    /// The fleet ended before it knew the outcome.
+    Unknown,
+}
+
+impl FleetRowState {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Paused => "paused",
+            Self::Parked => "parked",
+            Self::Soaking => "soaking",
+            Self::Done => "done",
+            Self::Failed => "failed",
+            Self::Skipped => "skipped",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    fn needs_person(self) -> bool {
+        matches!(self, Self::Waiting | Self::Paused | Self::Parked)
+    }
+}
+
+impl FleetTable {
+    /// `open_child` gives the state of a run that has not ended.
+    pub fn of(
+        fleet: &OpenRun,
+        history: &FleetHistory,
+        open_child: impl Fn(RunId) -> Option<OpenRun>,
+        now: Timestamp,
+    ) -> Self {
+        let progress = &history.progress;
+        let input = &progress.input;
+        let mut clusters = Vec::new();
+        for ((wave, planned), member) in input.members().zip(&progress.members) {
+            let child = member.run.and_then(&open_child);
+            let sources = RowSources {
+                fleet,
+                planned,
+                member,
+                child: child.as_ref(),
+                soak: Duration::from_secs(input.strategy.min_success_seconds),
+                now,
+            };
+            let (state, reason) = sources.state();
+            clusters.push(FleetRow {
+                wave: wave.name.clone(),
+                canary: wave.canary,
+                cluster: planned.name.clone(),
+                cluster_id: planned.id.clone(),
+                state,
+                reason,
+                time_left_seconds: sources.time_left(state).map(|left| left.as_secs()),
+                run: member.run,
+                is_paused: child.map(|child| child.paused.is_some()),
+            });
+        }
+        Self {
+            name: input.name.clone(),
+            workflow: input.workflow.clone(),
+            max_failures: input.max_failures(),
+            stopped: is_stopped(progress),
+            clusters,
+            run: fleet.run,
+            progress: progress.clone(),
+            now,
+        }
+    }
+
+    /// The reason is last, because a narrow terminal cuts it.
+    pub fn lines(&self, width: Option<usize>) -> Vec<String> {
+        let head = ["WAVE", "CLUSTER", "STATE", "TIME LEFT", "RUN", "REASON"].map(str::to_owned);
+        let cells = |row: &FleetRow| {
+            [
+                row.wave.clone(),
+                row.cluster.clone(),
+                row.state.as_str().to_owned(),
+                row.time_left(),
+                row.run.map(|run| format!("{run:#}")).unwrap_or_default(),
+                row.reason.clone(),
+            ]
+        };
+        let rows = std::iter::once(head).chain(self.clusters.iter().map(cells));
+        let text = columns(&rows.collect::<Vec<_>>(), width);
+        text.lines().map(str::to_owned).collect()
+    }
+
+    /// `2 of 5 clusters done, 1 running, 2 pending`
+    pub fn summary(&self) -> String {
+        use FleetRowState as State;
+        let count = |state| self.rows_in(state).count();
+        let all = self.clusters.len();
+        let mut parts = vec![format!("{} of {all} clusters done", count(State::Done))];
+        for state in [
+            State::Failed,
+            State::Unknown,
+            State::Parked,
+            State::Waiting,
+            State::Paused,
+            State::Starting,
+            State::Running,
+            State::Soaking,
+            State::Skipped,
+            State::Pending,
+        ] {
+            let count = count(state);
+            parts.extend((count > 0).then(|| format!("{count} {}", state.as_str())));
+        }
+        parts.join(", ")
+    }
+
+    /// What a fleet is doing that is neither paused nor at a gate.
+    pub fn headline(&self) -> String {
+        let summary = self.summary();
+        let mut rows = self.clusters.iter();
+        match rows.find(|row| row.state.needs_person()) {
+            Some(row) => format!("{} needs a person: {}. {summary}.", row.cluster, row.reason),
+            None if self.stopped => {
+                format!("Stopped for its failures; what is under way may finish: {summary}.")
+            }
+            None => format!("In progress: {summary}."),
+        }
+    }
+
+    /// Commands for the first clusters that need a person or have failed.
+    pub fn options(&self) -> Vec<String> {
+        let fleet = self.run;
+        let mut options = Vec::new();
+        let waiting = self.clusters.iter().filter(|row| row.state.needs_person());
+        for row in waiting.take(SUGGESTED) {
+            options.extend(row.run.map(|run| {
+                format!(
+                    "windlass explain {run:#}    shows what {} needs",
+                    row.cluster
+                )
+            }));
+        }
+        for row in self.rows_in(FleetRowState::Failed).take(SUGGESTED) {
+            let name = quote(&row.cluster);
+            options.extend([
+                format!("windlass retry {fleet:#} {name} --reason '…'    tries the cluster again"),
+                format!("windlass skip {fleet:#} {name} --reason '…'    leaves the cluster out"),
+            ]);
+        }
+        options
+    }
+
+    /// The open children that are paused, or those that are not.
+    pub fn open_children(&self, paused: bool) -> Vec<RunId> {
+        let rows = self.clusters.iter();
+        let wanted = rows.filter(|row| row.is_paused == Some(paused));
+        wanted.filter_map(|row| row.run).collect()
+    }
+
+    /// The request that skips or retries a cluster. Fails if the fleet would pass over it.
+    pub fn override_action(&self, wanted: &ClusterOverride) -> Result<Action, Failure> {
+        let next = format!("`windlass status {:#}` shows its clusters", self.run);
+        if wanted.reason.trim().is_empty() {
+            return Err(Failure::usage("the reason is empty", "say why"));
+        }
+        let mut progress = self.progress.clone();
+        let applied = progress.apply_override(wanted, self.now);
+        applied.map_err(|why| Failure::usage(why, &next))?;
+        let payload = Json::of(wanted).map_err(|error| {
+            let message = format!("the request can't be recorded: {error}");
+            Failure::new(FailureClass::Failed, message, "retry")
+        })?;
+        Ok(Action::Signal {
+            signal: CLUSTER_SIGNAL.to_owned(),
+            payload,
+        })
+    }
+
+    fn rows_in(&self, state: FleetRowState) -> impl Iterator<Item = &FleetRow> {
+        self.clusters.iter().filter(move |row| row.state == state)
+    }
+}
+
+impl FleetRow {
+    pub fn time_left(&self) -> String {
+        let left = self.time_left_seconds.map(Duration::from_secs);
+        left.map(rough).unwrap_or_default()
+    }
+
+    pub fn allows(&self, action: ClusterAction) -> bool {
+        use FleetRowState::{Done, Failed, Skipped};
+        match action {
+            ClusterAction::Skip => !matches!(self.state, Done | Skipped),
+            ClusterAction::Retry => matches!(self.state, Failed | Skipped),
+        }
+    }
+}
+
+struct RowSources<'a> {
+    fleet: &'a OpenRun,
+    planned: &'a FleetMember,
+    member: &'a MemberProgress,
+    child: Option<&'a OpenRun>,
+    soak: Duration,
+    now: Timestamp,
+}
+
+impl RowSources<'_> {
+    fn state(&self) -> (FleetRowState, String) {
+        let failure = self.member.last_failure.as_deref();
+        let before = failure.map_or_else(String::new, |why| format!("before: {why}"));
+        let goes_on = self.child.map_or("", |_| "; its run is still open");
+        match &self.member.state {
+            _ if self.fleet.ended.is_some() && self.member.is_under_way() => {
+                let reason = "the fleet ended before the cluster was checked";
+                (FleetRowState::Unknown, reason.to_owned())
+            }
+            MemberState::Pending => (FleetRowState::Pending, before),
+            MemberState::Starting => (FleetRowState::Starting, self.last_error()),
+            MemberState::Running { .. } => self.running(),
+            MemberState::Soaking { .. } => (FleetRowState::Soaking, self.last_error()),
+            MemberState::Done => (FleetRowState::Done, before),
+            MemberState::Failed { is_accepted } => {
+                let accepted = if *is_accepted { " (accepted)" } else { "" };
+                let why = failure.unwrap_or_default();
+                (FleetRowState::Failed, format!("{why}{goes_on}{accepted}"))
+            }
+            MemberState::Skipped { by, reason } => {
+                let between = failure.map_or("", |_| "; ");
+                let reason = format!("by {by}: {reason}{goes_on}{between}{before}");
+                (FleetRowState::Skipped, reason)
+            }
+        }
+    }
+
+    fn running(&self) -> (FleetRowState, String) {
+        let Some(child) = self.child else {
+            return (FleetRowState::Running, "its run has ended".to_owned());
+        };
+        if let Some(why) = suspension_reason(child) {
+            return match child.parked {
+                Some(_) => (FleetRowState::Parked, why),
+                None => (FleetRowState::Paused, why),
+            };
+        }
+        match child.open_gates().next() {
+            Some(gate) => (FleetRowState::Waiting, format!("approval at gate {gate}")),
+            None => (FleetRowState::Running, step(child).unwrap_or_default()),
+        }
+    }
+
+    /// Why the fleet's step for this cluster waits for another attempt.
+    fn last_error(&self) -> String {
+        let error = |open: &OpenCommand| {
+            let OpenCommand::Activity(step) = open else {
+                return None;
+            };
+            let Phase::RetryDue { error, .. } = &step.phase else {
+                return None;
+            };
+            // Each of the fleet's steps names its cluster.
+            let CheckMember { cluster } = step.input.to().ok()?;
+            (cluster == self.member.name).then(|| format!("retrying: {error}"))
+        };
+        self.fleet.open.values().find_map(error).unwrap_or_default()
+    }
+
+    fn time_left(&self, state: FleetRowState) -> Option<Duration> {
+        let expected = Duration::from_secs(self.planned.expected_seconds);
+        match &self.member.state {
+            _ if self.fleet.ended.is_some() || state.needs_person() => None,
+            MemberState::Pending | MemberState::Starting => Some(expected + self.soak),
+            MemberState::Running { .. } => {
+                let spent = self.now.since(self.member.started_at?);
+                Some(expected.checked_sub(spent)? + self.soak)
+            }
+            MemberState::Soaking { until } => Some(until.since(self.now)),
+            MemberState::Done | MemberState::Failed { .. } | MemberState::Skipped { .. } => None,
+        }
+    }
+}

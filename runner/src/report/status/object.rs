@@ -1,0 +1,154 @@
+//! A run's status as JSON.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use windlass_engine::view::{GateView, StepKind, StepState, StepView};
+use windlass_engine::{RunEnd, RunId};
+
+use crate::report::fleet::FleetTable;
+use crate::report::list::ListedRun;
+use crate::report::parent::fleet_of;
+use crate::report::run_details::RunDetails;
+use crate::report::schedule::RunSchedule;
+use crate::report::{format, logbook, replica};
+
+/// The JSON form of a run; a public contract.
+#[derive(Serialize)]
+pub struct Object {
+    #[serde(flatten)]
+    row: ListedRun,
+    ended_at: Option<String>,
+    steps_done: usize,
+    worker: Option<LockOwnerObject>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    obstacle: Option<String>,
+    waiting_on: Vec<Value>,
+    gates: Vec<Value>,
+    windows: Vec<Value>,
+    deadlines: Vec<Value>,
+    held: Vec<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mirror: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fleet: Option<FleetTable>,
+    /// The fleet that started it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent: Option<RunId>,
+    parked: Option<String>,
+    error: Option<String>,
+    output: Option<Value>,
+}
+
+#[derive(Serialize)]
+struct LockOwnerObject {
+    pid: u32,
+    host: String,
+    since: String,
+}
+
+impl RunDetails<'_> {
+    pub fn object(&self) -> Object {
+        let view = self.view;
+        let (output, error) = match &view.state.ended {
+            Some(RunEnd::Completed(output)) => (Some(output.to_value()), None),
+            Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => (None, Some(error.clone())),
+            None => (None, None),
+        };
+        let schedule = RunSchedule::of(view);
+        let held = |(key, change): (&String, &windlass_engine::PendingRevert)| {
+            json!({
+                "key": key,
+                "text": change.text,
+                "prior": change.prior.to_value(),
+                "since": format::rfc3339(change.since),
+            })
+        };
+        Object {
+            row: ListedRun::of(&view.state),
+            ended_at: view.ended_at.map(format::rfc3339),
+            steps_done: view.steps_done(),
+            worker: self
+                .worker
+                .filter(|_| !view.status().is_end())
+                .map(|owner| LockOwnerObject {
+                    pid: owner.pid,
+                    host: owner.host.clone(),
+                    since: format::rfc3339(owner.since),
+                }),
+            obstacle: self.obstacle.map(str::to_owned),
+            waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
+            gates: view.gates.iter().map(gate_object).collect(),
+            windows: schedule.window_objects(self.now),
+            deadlines: schedule.deadline_objects(self.now),
+            held: view.state.held.iter().map(held).collect(),
+            mirror: self.replica.map(replica::object),
+            fleet: self.fleet.clone(),
+            parent: fleet_of(&view.by),
+            parked: logbook::suspension_reason(&view.state),
+            error,
+            output,
+        }
+    }
+
+    fn wait_object(&self, step: &StepView) -> Value {
+        let (what, name) = match &step.kind {
+            StepKind::Activity { name, .. } => ("activity", name.clone()),
+            StepKind::Timer { due_at } => ("timer", format::rfc3339(*due_at)),
+            StepKind::Signal { name } => ("signal", name.clone()),
+            StepKind::Gate { name } => ("gate", name.clone()),
+        };
+        let mut object = json!({
+            "what": what,
+            "name": name,
+            "number": step.command.0,
+            "step": step.summary,
+            "since": format::rfc3339(step.started_at),
+        });
+        if let Some(progress) = self.situation().progress_of(step) {
+            object["why"] = json!(progress.text);
+            object["why_since"] = json!(format::rfc3339(progress.at));
+            if let Some(details) = &progress.details {
+                object["report"] = details.to_value();
+            }
+        }
+        if step.attempts > 0 {
+            object["attempt"] = json!(step.attempts);
+        }
+        if let Some(limit) = step.timeout {
+            object["timeout_seconds"] = json!(limit.as_secs());
+        }
+        if let StepState::RetryDue { due_at } = step.state {
+            object["retry_at"] = json!(format::rfc3339(due_at));
+        }
+        if let Some(error) = &step.error {
+            object["error"] = json!(error.message);
+        }
+        object
+    }
+}
+
+fn gate_object(gate: &GateView) -> Value {
+    let state = match (&gate.decision, gate.opened_at) {
+        (Some(decision), _) if decision.approved => "approved",
+        (Some(_), _) => "rejected",
+        (None, Some(_)) => "open",
+        (None, None) => "closed",
+    };
+    let mut object = json!({
+        "gate": gate.name,
+        "state": state,
+        "text": gate.text,
+        "opened_at": gate.opened_at.map(format::rfc3339),
+    });
+    if gate.is_open() {
+        object["digest"] = json!(gate.digest());
+    }
+    if let Some(decision) = &gate.decision {
+        object["seen"] = json!(decision.seen);
+        object["plan"] = json!(decision.plan);
+        object["by"] = json!(decision.by);
+        object["at"] = json!(format::rfc3339(decision.at));
+        object["reason"] = json!(decision.reason);
+    }
+    object
+}

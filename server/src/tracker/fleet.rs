@@ -1,0 +1,25 @@
+//! A fleet among the tracked runs.
+
+use windlass_engine::Record;
+use windlass_runner::report::fleet::FleetTable;
+
+use super::{TrackedRun, Tracker};
+
+impl Tracker {
+    /// `None` unless the run is a fleet.
+    pub(crate) fn fleet_table(&self, run: &TrackedRun) -> Option<FleetTable> {
+        let child = |child| Some(self.lock().open.get(&child)?.tracked.state().clone());
+        let history = run.fleet.as_ref()?;
+        Some(FleetTable::of(run.state(), history, child, run.now()))
+    }
+}
+
+impl TrackedRun {
+    pub(super) fn apply(&mut self, record: &Record) {
+        if self.watched.apply(record)
+            && let Some(fleet) = &mut self.fleet
+        {
+            fleet.apply(record);
+        }
+    }
+}

@@ -1,1 +1,39 @@
-//! A journal in etcd, shared by several workers.
+//! A journal in etcd, shared by several workers. Format: docs/etcd-format.md.
+//!
+//! Every call blocks and may be made from any thread; the network is served by a thread of its own.
+
+mod address;
+mod api;
+mod claim;
+mod commit;
+mod error;
+mod gateway;
+mod head;
+mod holdings;
+mod inbox;
+mod journal;
+mod keys;
+mod notes;
+mod options;
+mod read;
+mod self_test;
+mod session;
+mod store;
+mod tls;
+mod transfer;
+mod values;
+mod watch;
+
+pub use address::EtcdAddress;
+pub use claim::{EtcdClaim, PreviousHolder};
+pub use error::EtcdError;
+pub use inbox::{InboxOutcome, InboxRequest};
+pub use journal::EtcdJournal;
+pub use keys::claim_unit;
+pub use options::EtcdOptions;
+pub use read::{ChainReport, EtcdRun};
+pub use self_test::ServerReport;
+pub use session::EtcdSession;
+pub use store::EtcdStore;
+pub use values::SharedValue;
+pub use watch::JournalChange;

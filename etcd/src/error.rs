@@ -1,0 +1,128 @@
+//! What can go wrong with etcd, and what to do about it.
+
+use std::io;
+
+use windlass_engine::RunId;
+use windlass_engine::journal::JournalError;
+
+pub(crate) type EtcdResult<T> = Result<T, EtcdError>;
+
+/// Why a call to a journal in etcd failed. No variant contains a password.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum EtcdError {
+    /// The address is invalid.
+    #[error("the etcd address {0}; the form is etcd://host:2379,host:2379/prefix")]
+    Address(String),
+    /// An `ETCDCTL_*` variable, or a file that it names, is invalid.
+    #[error("{0}")]
+    Settings(String),
+    /// No member answered in time. Nothing was written.
+    #[error(
+        "etcd does not answer ({0}); check the address, and the members with `etcdctl endpoint \
+         health`"
+    )]
+    Unavailable(String),
+    /// A write may have taken place, or may still.
+    #[error(
+        "it is unknown whether etcd recorded the change ({0}); check with `windlass show` before \
+         repeating it"
+    )]
+    Unsettled(String),
+    /// etcd refused the call; the text says why and what to do.
+    #[error("etcd refused the request: {0}")]
+    Refused(String),
+    /// The NOSPACE alarm is raised. The write may have taken place all the same.
+    #[error(
+        "etcd is out of space (alarm NOSPACE); run `etcdctl compact`, `etcdctl defrag` and \
+         `etcdctl alarm disarm`, or raise --quota-backend-bytes"
+    )]
+    NoSpace,
+    /// The revision that was asked for has been compacted.
+    #[error("etcd compacted its history during the read; try again")]
+    Compacted,
+    /// The lease has expired or was revoked.
+    #[error("the lease in etcd has expired; try again")]
+    LeaseGone,
+    /// etcd has lost data that this process has seen.
+    #[error(
+        "{0}, so etcd was replaced or restored from a backup; stop all workers, and compare each \
+         open run with its cluster before resuming it"
+    )]
+    Restored(String),
+    /// A newer windlass wrote this journal.
+    #[error(
+        "the journal has format {found}; this windlass supports formats up to {known}, so \
+         upgrade it"
+    )]
+    NewerFormat {
+        /// The journal's format.
+        found: u32,
+        /// The newest format this build reads.
+        known: u32,
+    },
+    /// A newer windlass wrote an event.
+    #[error("run {run:#} has an event {name:?} that this windlass does not know; upgrade it")]
+    UnknownEvent {
+        /// The event's run.
+        run: RunId,
+        /// The event's position in the run.
+        seq: u64,
+        /// The variant's name.
+        name: String,
+    },
+    /// A key is missing, or has a value that windlass did not write.
+    #[error("the key {key} is damaged: {detail}; `windlass verify` checks all runs")]
+    Damaged {
+        /// The key in etcd.
+        key: String,
+        /// A description of the damage.
+        detail: String,
+    },
+    /// The call was refused before anything changed.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+impl EtcdError {
+    pub(crate) fn damaged(key: &str, detail: impl std::fmt::Display) -> Self {
+        Self::Damaged {
+            key: key.to_owned(),
+            detail: detail.to_string(),
+        }
+    }
+
+    /// This error, where it keeps the outcome of a write from being known.
+    pub(crate) fn unsettled(self) -> Self {
+        if let Self::Unsettled(_) = self {
+            return self;
+        }
+        Self::Unsettled(self.to_string())
+    }
+
+    /// Whether the same call may succeed later without a person's help.
+    pub fn is_transient(&self) -> bool {
+        matches!(
+            self,
+            Self::Unavailable(_) | Self::Unsettled(_) | Self::Compacted | Self::LeaseGone
+        )
+    }
+}
+
+impl From<EtcdError> for JournalError {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is I/O")]
+    fn from(error: EtcdError) -> Self {
+        match error {
+            EtcdError::NewerFormat { found, known } => Self::NewerFormat { found, known },
+            EtcdError::UnknownEvent { seq, name, .. } => Self::UnknownEvent { name, record: seq },
+            EtcdError::Unsettled(_) => Self::SyncFailed {
+                path: "etcd".into(),
+                source: io::Error::other(error),
+            },
+            _ => Self::Io {
+                action: "using",
+                path: "the journal in etcd".into(),
+                source: io::Error::other(error),
+            },
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Reads runs. It needs no claim and changes nothing.
+
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+
+use windlass_engine::journal::RunHead;
+use windlass_engine::{OpenRun, Record, RunId};
+
+use crate::api::{KvEntry, KvRange};
+use crate::commit::ChainCursor;
+use crate::error::{EtcdError, EtcdResult};
+use crate::head::{HeadEntry, RunTip};
+use crate::keys::KeyFolder;
+use crate::store::{EtcdStore, PAGE_KEYS};
+
+pub(crate) type RecordVisitor<'a> = &'a mut dyn FnMut(Record) -> ControlFlow<()>;
+
+/// A run without its history.
+#[derive(Clone, Debug)]
+pub struct EtcdRun {
+    pub head: RunHead,
+    /// What a worker must claim to drive it.
+    pub unit: String,
+    /// `None` if its history does not begin with `RunStarted`.
+    pub state: Option<OpenRun>,
+}
+
+/// What [`EtcdStore::verify`] found.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ChainReport {
+    pub runs: u64,
+    /// The number of intact events.
+    pub events: u64,
+    /// The first damage in each damaged run.
+    pub damage: Vec<(RunId, String)>,
+}
+
+impl EtcdStore {
+    /// All runs, oldest first. Reads a history only where a summary is missing.
+    pub fn runs(&self) -> EtcdResult<Vec<EtcdRun>> {
+        let heads = self.head_entries(0)?;
+        let inputs = self.list(KvRange::under(&self.keys().of(KeyFolder::Input, "")))?;
+        let inputs: HashMap<RunId, &KvEntry> = inputs
+            .iter()
+            .filter_map(|entry| Some((self.keys().run_in(KeyFolder::Input, &entry.key)?, entry)))
+            .collect();
+        let describe = |head: &HeadEntry| self.describe(head, inputs.get(&head.run).copied());
+        heads.iter().map(describe).collect()
+    }
+
+    pub fn run(&self, run: RunId) -> EtcdResult<Option<EtcdRun>> {
+        let Some(head) = self.head_entry(run)? else {
+            return Ok(None);
+        };
+        let input = self.get(&self.keys().of(KeyFolder::Input, run))?;
+        self.describe(&head, input.as_ref()).map(Some)
+    }
+
+    /// The position of each run, oldest first.
+    pub fn heads(&self) -> EtcdResult<Vec<RunHead>> {
+        let heads = self.head_entries(0)?;
+        Ok(heads.iter().map(HeadEntry::position).collect())
+    }
+
+    /// An unknown run has no records.
+    pub fn history(&self, run: RunId) -> EtcdResult<Vec<Record>> {
+        let mut records = Vec::new();
+        self.replay(run, 0, &mut |record| {
+            records.push(record);
+            ControlFlow::Continue(())
+        })?;
+        Ok(records)
+    }
+
+    /// Passes the records after the position `after` to `each`, in order, until it breaks. The
+    /// chain is checked from the run's start.
+    pub fn replay(&self, run: RunId, after: u64, each: RecordVisitor<'_>) -> EtcdResult<()> {
+        let Some(head) = self.head_entry(run)?.filter(|head| head.last() > after) else {
+            return Ok(());
+        };
+        self.follow(&mut ChainCursor::start(run), &head, &mut |record| {
+            if record.seq <= after {
+                return ControlFlow::Continue(());
+            }
+            each(record)
+        })
+    }
+
+    /// Checks the hash chain of every run.
+    pub fn verify(&self) -> EtcdResult<ChainReport> {
+        let mut report = ChainReport::default();
+        for entry in self.list(KvRange::under(&self.keys().of(KeyFolder::Head, "")))? {
+            let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) else {
+                continue;
+            };
+            let mut cursor = ChainCursor::start(run);
+            let checked = HeadEntry::parse(run, &entry).and_then(|head| {
+                self.follow(&mut cursor, &head, &mut |_| ControlFlow::Continue(()))
+            });
+            match checked {
+                Ok(()) => {}
+                Err(EtcdError::Damaged { key, detail }) => {
+                    report.damage.push((run, format!("{key}: {detail}")));
+                }
+                // It was removed in the meantime.
+                Err(EtcdError::Rejected(_)) => continue,
+                Err(error) => return Err(error),
+            }
+            report.runs += 1;
+            report.events += cursor.last;
+        }
+        Ok(report)
+    }
+
+    /// The heads as of a revision (0 is now), oldest first.
+    pub(crate) fn head_entries(&self, revision: i64) -> EtcdResult<Vec<HeadEntry>> {
+        let seen = (revision == 0).then(|| self.lengths().clone());
+        let mut heads = Vec::new();
+        for entry in self.list(KvRange {
+            revision,
+            ..KvRange::under(&self.keys().of(KeyFolder::Head, ""))
+        })? {
+            if let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) {
+                let head = HeadEntry::parse(run, &entry)?;
+                head.check_length(seen.as_ref().and_then(|seen| seen.get(&run).copied()))?;
+                self.remember_length(run, head.created, head.last());
+                heads.push(head);
+            }
+        }
+        heads.sort_by_key(HeadEntry::age_order);
+        Ok(heads)
+    }
+
+    pub(crate) fn head_entry(&self, run: RunId) -> EtcdResult<Option<HeadEntry>> {
+        let seen = self.lengths().get(&run).copied();
+        let Some(entry) = self.get(&self.keys().of(KeyFolder::Head, run))? else {
+            return Ok(None);
+        };
+        let head = HeadEntry::parse(run, &entry)?;
+        head.check_length(seen)?;
+        self.remember_length(run, head.created, head.last());
+        Ok(Some(head))
+    }
+
+    pub(crate) fn remember_length(&self, run: RunId, created: i64, last: u64) {
+        let mut lengths = self.lengths();
+        let known = lengths.entry(run).or_default();
+        *known = (created, last).max(*known);
+    }
+
+    pub(crate) fn tip(&self, run: RunId) -> EtcdResult<RunTip> {
+        let Some(head) = self.head_entry(run)? else {
+            return Ok(RunTip::empty(run));
+        };
+        let state = match head.summary() {
+            Some(state) => Some(state),
+            None => self.fold(&head)?,
+        };
+        Ok(RunTip::at(&head, state))
+    }
+
+    /// Reads from the cursor up to the head. Commits never change, so the pages need not be of one
+    /// revision, and a compaction does not disturb them.
+    pub(crate) fn follow(
+        &self,
+        cursor: &mut ChainCursor,
+        head: &HeadEntry,
+        each: RecordVisitor<'_>,
+    ) -> EtcdResult<()> {
+        let followed = self.follow_pages(cursor, head, each);
+        if matches!(followed, Err(EtcdError::Damaged { .. })) {
+            let now = self.get(&self.keys().of(KeyFolder::Head, head.run))?;
+            if now.is_none_or(|now| now.created != head.created) {
+                let run = head.run;
+                return Err(EtcdError::Rejected(format!("run {run:#} has been removed")));
+            }
+        }
+        followed
+    }
+
+    fn follow_pages(
+        &self,
+        cursor: &mut ChainCursor,
+        head: &HeadEntry,
+        each: RecordVisitor<'_>,
+    ) -> EtcdResult<()> {
+        while cursor.last < head.last() {
+            let range = KvRange {
+                start: cursor.next_key(self.keys()),
+                end: self.keys().commit(head.run, head.last().saturating_add(1)),
+                limit: PAGE_KEYS,
+                ..KvRange::default()
+            };
+            let before = cursor.last;
+            for entry in self.page(&range)?.entries {
+                let records = cursor.advance(self, &entry)?;
+                if records.into_iter().try_for_each(&mut *each).is_break() {
+                    return Ok(());
+                }
+            }
+            if cursor.last == before {
+                return Err(EtcdError::damaged(&range.start, "it is missing"));
+            }
+        }
+        if cursor.last != head.last() || cursor.hash != head.hash() {
+            let key = self.keys().of(KeyFolder::Head, head.run);
+            return Err(EtcdError::damaged(&key, "it does not match the events"));
+        }
+        Ok(())
+    }
+
+    fn describe(&self, head: &HeadEntry, input: Option<&KvEntry>) -> EtcdResult<EtcdRun> {
+        let input = input.and_then(|entry| entry.parse().ok());
+        let state = match head.summary().zip(input) {
+            Some((mut state, input)) => {
+                state.input = input;
+                Some(state)
+            }
+            None => self.fold(head)?,
+        };
+        Ok(EtcdRun {
+            head: head.position(),
+            unit: head.unit().to_owned(),
+            state,
+        })
+    }
+
+    fn fold(&self, head: &HeadEntry) -> EtcdResult<Option<OpenRun>> {
+        let mut state: Option<OpenRun> = None;
+        let folded = self.follow(&mut ChainCursor::start(head.run), head, &mut |record| {
+            match &mut state {
+                Some(state) => state.apply(&record),
+                None => state = OpenRun::begin(&record),
+            }
+            if state.is_none() {
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        });
+        match folded {
+            Ok(()) => Ok(state),
+            // A list must survive the removal of one of its runs.
+            Err(EtcdError::Rejected(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}

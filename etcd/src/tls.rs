@@ -1,0 +1,129 @@
+//! The TLS configuration that the variables describe.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::pki_types::pem::{Error as PemError, PemObject as _};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio_rustls::TlsConnector;
+
+use crate::error::{EtcdError, EtcdResult};
+use crate::options::EtcdTls;
+
+/// Where Debian, Red Hat, SUSE and macOS keep the system's authorities.
+const SYSTEM_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
+    let provider = Arc::new(crypto::ring::default_provider());
+    let algorithms = provider.signature_verification_algorithms;
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| EtcdError::Settings(format!("TLS is unavailable: {error}")))?;
+    let builder = if tls.skips_verification {
+        let verifier = Arc::new(AnyEtcdCertificate(algorithms));
+        builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+    } else {
+        builder.with_root_certificates(authorities(tls.authorities.as_deref())?)
+    };
+    let config = match &tls.identity {
+        None => builder.with_no_client_auth(),
+        Some((certificate, key)) => {
+            let chain = certificates("ETCDCTL_CERT", certificate)?;
+            let secret = PrivateKeyDer::from_pem_file(key)
+                .map_err(|error| unreadable("ETCDCTL_KEY", key, &error))?;
+            builder
+                .with_client_auth_cert(chain, secret)
+                .map_err(|error| unusable("ETCDCTL_KEY", key, error))?
+        }
+    };
+    Ok(TlsConnector::from(Arc::new(config)))
+}
+
+fn authorities(named: Option<&Path>) -> EtcdResult<RootCertStore> {
+    let file = named
+        .map(Path::to_owned)
+        .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from))
+        .or_else(|| {
+            let mut bundles = SYSTEM_BUNDLES.iter().map(PathBuf::from);
+            bundles.find(|bundle| bundle.exists())
+        })
+        .ok_or_else(|| {
+            EtcdError::Settings("this system has no CA certificates; set ETCDCTL_CACERT".into())
+        })?;
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(certificates("ETCDCTL_CACERT", &file)?);
+    Ok(store)
+}
+
+fn certificates(variable: &str, file: &Path) -> EtcdResult<Vec<CertificateDer<'static>>> {
+    let found: Vec<_> = CertificateDer::pem_file_iter(file)
+        .and_then(Iterator::collect)
+        .map_err(|error| unreadable(variable, file, &error))?;
+    if found.is_empty() {
+        return Err(unusable(variable, file, "it contains no certificate"));
+    }
+    Ok(found)
+}
+
+/// The parser's errors can quote the file, which may be a key.
+fn unreadable(variable: &str, file: &Path, error: &PemError) -> EtcdError {
+    if let PemError::Io(error) = error {
+        return unusable(variable, file, error);
+    }
+    unusable(variable, file, "it is not the expected kind of PEM file")
+}
+
+fn unusable(variable: &str, file: &Path, why: impl Display) -> EtcdError {
+    let file = file.display();
+    EtcdError::Settings(format!("{file} can't be used: {why}; check {variable}"))
+}
+
+/// `ETCDCTL_INSECURE_SKIP_TLS_VERIFY`: the server only has to own the certificate that it shows.
+#[derive(Debug)]
+struct AnyEtcdCertificate(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyEtcdCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use windlass_cluster::{Connection, PlainHttp};
+use windlass_cluster::{Connection, PlainHttp, Settings};
 use windlass_engine::Clock;
 use windlass_runner::{
     BlockingRun, ClusterAccess, ClusterEndpoint, Failure, KnownContext, Planner, Runner,
@@ -31,7 +31,8 @@ impl App {
 
     /// The cluster that the global options name.
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
-        access_to(own_connection(&self.global), &self.global.allow_http)
+        let own = ClusterEndpoint::Kubeconfig(own_connection(&self.global));
+        access_to(own, &self.global.allow_http)
     }
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
@@ -65,9 +66,9 @@ pub(crate) fn locating(runner: Runner, global: &Global) -> Runner {
     let own = own_connection(global);
     let allow_http = global.allow_http.clone();
     runner.locating(move |_, known| {
-        let candidates = KnownContext::candidates(known, &own).into_iter();
+        let candidates = KnownContext::endpoints(known, &own).into_iter();
         candidates
-            .map(|connection| access_to(connection, &allow_http))
+            .map(|endpoint| access_to(endpoint, &allow_http))
             .collect()
     })
 }
@@ -79,10 +80,16 @@ fn own_connection(global: &Global) -> Connection {
     }
 }
 
-fn access_to(connection: Connection, allow_http: &[String]) -> ClusterAccess {
+pub(crate) fn access_to(endpoint: ClusterEndpoint, allow_http: &[String]) -> ClusterAccess {
+    let settings = match &endpoint {
+        ClusterEndpoint::Kubeconfig(connection) | ClusterEndpoint::Hub(connection, _) => {
+            clock::settings(connection)
+        }
+        ClusterEndpoint::Client(_) => Settings::default(),
+    };
     ClusterAccess {
-        settings: clock::settings(&connection),
-        endpoint: ClusterEndpoint::Kubeconfig(connection),
+        settings,
+        endpoint,
         plain_http: PlainHttp(allow_http.to_vec()),
     }
 }

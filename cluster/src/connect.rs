@@ -4,6 +4,7 @@ mod access;
 mod certificate;
 pub(crate) mod error;
 mod http_client;
+pub(crate) mod hub;
 pub(crate) mod identity;
 pub(crate) mod kubeconfig;
 mod login;
@@ -16,8 +17,6 @@ use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
-use crate::limiter::Limiter;
-use crate::transport::ApiTransport;
 
 impl Connection {
     /// The kubeconfig's context names; empty if it is unreadable.
@@ -79,18 +78,7 @@ impl Cluster {
         settings: Settings,
     ) -> Result<Self, ConnectError> {
         let access = connection.access()?;
-        let address = access.server();
-        let proxy = access.proxy.clone();
-        let client = access.client(Interactivity::Attended).await?;
-        let mut transport = ApiTransport::new(
-            Some(connection.clone()),
-            client,
-            Limiter::new(settings.budget),
-            settings.clock,
-        );
-        transport.address = address;
-        transport.proxy = proxy;
-        Self::over(transport, settings.external, settings.cloud).await
+        Self::open(connection, access, None, settings, Interactivity::Attended).await
     }
 
     /// Whether the token is validated by pods in the cluster, and so fails while they have no
@@ -98,6 +86,8 @@ impl Cluster {
     pub async fn login_needs_pods(&self) -> bool {
         match &self.transport.kubeconfig {
             None => false,
+            // A hub keeps certificates and service account tokens.
+            Some(_) if self.transport.hub_login.is_some() => false,
             Some(connection) => match connection.access() {
                 Ok(access) => access.needs_pods().await,
                 Err(_) => false,

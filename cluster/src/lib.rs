@@ -66,6 +66,7 @@ mod watches;
 pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::{Cluster, Settings};
 pub use connect::error::ConnectError;
+pub use connect::hub::{HubEntry, HubInventory, HubLogin};
 pub use connect::kubeconfig::Connection;
 pub use dynamic::UntypedObject;
 pub use error::{ApiCall, CallError, CallFailure, classify, retry_on_conflict};

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
 use crate::connect::error::{root_cause, sending_failed};
+use crate::connect::hub::HubLogin;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
 use crate::error::{ApiCall, CallError, CallFailure};
@@ -35,6 +36,8 @@ type Listener = Box<dyn Fn(&ApiCall) + Send + Sync>;
 pub(crate) struct ApiTransport {
     /// Read again when the login expires; `None` for a ready-made client.
     pub(crate) kubeconfig: Option<Connection>,
+    /// With it, `kubeconfig` leads to the hub that keeps the login.
+    pub(crate) hub_login: Option<HubLogin>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: ServerTime,
     pub(crate) read_your_writes: ReadYourWrites,
@@ -72,6 +75,7 @@ impl ApiTransport {
     ) -> Self {
         Self {
             kubeconfig,
+            hub_login: None,
             clock,
             time: ServerTime::default(),
             read_your_writes: ReadYourWrites::default(),

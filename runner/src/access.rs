@@ -1,6 +1,6 @@
 //! How to reach a cluster.
 
-use windlass_cluster::{Connection, PlainHttp, Settings};
+use windlass_cluster::{Connection, HubLogin, PlainHttp, Settings};
 
 /// Each operation connects anew, because a connection is fenced by one lease.
 #[derive(Clone)]
@@ -13,6 +13,8 @@ pub struct ClusterAccess {
 #[derive(Clone)]
 pub enum ClusterEndpoint {
     Kubeconfig(Connection),
+    /// A hub, and where it keeps the login.
+    Hub(Connection, HubLogin),
     /// An existing client, such as one for an API server in this process.
     Client(kube::Client),
 }
@@ -21,7 +23,7 @@ impl ClusterAccess {
     pub(crate) fn connection(&self) -> Option<&Connection> {
         match &self.endpoint {
             ClusterEndpoint::Kubeconfig(connection) => Some(connection),
-            ClusterEndpoint::Client(_) => None,
+            ClusterEndpoint::Hub(..) | ClusterEndpoint::Client(_) => None,
         }
     }
 }

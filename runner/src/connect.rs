@@ -38,6 +38,9 @@ impl Runner {
         let settings = access.settings.clone();
         match &access.endpoint {
             ClusterEndpoint::Client(client) => Cluster::from_client(client.clone(), settings).await,
+            ClusterEndpoint::Hub(hub, login) => {
+                Cluster::connect_through(hub, login, settings).await
+            }
             ClusterEndpoint::Kubeconfig(connection) => {
                 let cluster = Cluster::connect_with(connection, settings).await?;
                 if connection.is_unverified() {

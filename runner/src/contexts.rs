@@ -6,9 +6,10 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Connection;
+use windlass_cluster::{Connection, HubLogin};
 use windlass_engine::journal::private;
 
+use crate::access::ClusterEndpoint;
 use crate::failure::Failure;
 
 /// Subdirectory of the journal, with a file for each cluster.
@@ -22,9 +23,41 @@ pub struct KnownContext {
     pub kubeconfig: PathBuf,
     pub context: String,
     pub server: String,
+    /// With it, the other fields describe the hub that keeps the cluster's login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hub: Option<HubLogin>,
 }
 
 impl KnownContext {
+    /// `None` if the endpoint is no context of a kubeconfig.
+    pub(crate) fn of(cluster: &str, endpoint: &ClusterEndpoint) -> Option<Self> {
+        let (connection, hub) = match endpoint {
+            ClusterEndpoint::Kubeconfig(connection) => (connection, None),
+            ClusterEndpoint::Hub(connection, login) => (connection, Some(login.clone())),
+            ClusterEndpoint::Client(_) => return None,
+        };
+        let (pinned, server) = connection.pinned()?;
+        Some(Self {
+            cluster: cluster.to_owned(),
+            kubeconfig: pinned.kubeconfig.unwrap_or_default(),
+            context: pinned.context.unwrap_or_default(),
+            server: without_login(&server),
+            hub,
+        })
+    }
+
+    /// The [`candidates`](Self::candidates), each as the way to the hub if there is one.
+    pub fn endpoints(known: Option<&Self>, own: &Connection) -> Vec<ClusterEndpoint> {
+        let endpoint = |connection| match known.and_then(|known| known.hub.clone()) {
+            Some(login) => ClusterEndpoint::Hub(connection, login),
+            None => ClusterEndpoint::Kubeconfig(connection),
+        };
+        Self::candidates(known, own)
+            .into_iter()
+            .map(endpoint)
+            .collect()
+    }
+
     /// The ways to reach a cluster. The recorded login comes first, because the run was checked with
     /// it. `own` is the command's connection: it counts if it leads to the same server, or if nothing
     /// better is known.
@@ -68,6 +101,9 @@ impl KnownContext {
     /// The context's name. Those that the installer and `oc login` choose say nothing, or too much,
     /// so the server's name stands in for them.
     pub fn label(&self) -> String {
+        if let Some(login) = &self.hub {
+            return login.name.clone();
+        }
         let is_generated = ["admin", "default"].contains(&self.context.as_str())
             || self.context.contains(['/', '@']);
         if !is_generated {
@@ -89,21 +125,16 @@ impl KnownContext {
         cluster: &str,
         connection: &Connection,
     ) -> Result<(), Failure> {
-        let Some((pinned, server)) = connection.pinned() else {
-            return Ok(());
-        };
-        let known = Self {
-            cluster: cluster.to_owned(),
-            kubeconfig: pinned.kubeconfig.unwrap_or_default(),
-            context: pinned.context.unwrap_or_default(),
-            server: without_login(&server),
-        };
-        if Self::read(journal, cluster).as_ref() == Some(&known) {
+        let known = Self::of(cluster, &ClusterEndpoint::Kubeconfig(connection.clone()));
+        known.map_or(Ok(()), |known| known.save(journal))
+    }
+
+    pub(crate) fn save(&self, journal: &Path) -> Result<(), Failure> {
+        if Self::read(journal, &self.cluster).as_ref() == Some(self) {
             return Ok(());
         }
-        let path = path(journal, cluster);
-        known
-            .write(&journal.join(DIRECTORY), &path)
+        let path = path(journal, &self.cluster);
+        self.write(&journal.join(DIRECTORY), &path)
             .map_err(|error| Failure::io("writing", &path, &error))
     }
 
@@ -120,8 +151,13 @@ impl KnownContext {
 
 /// The id comes from the cluster, so it is hashed before it names a file.
 fn path(journal: &Path, cluster: &str) -> PathBuf {
+    journal.join(format!("{}.json", key(cluster)))
+}
+
+/// Where a journal keeps a cluster's context.
+pub(crate) fn key(cluster: &str) -> String {
     let name = &blake3::hash(cluster.as_bytes()).to_hex()[..16];
-    journal.join(DIRECTORY).join(format!("{name}.json"))
+    format!("{DIRECTORY}/{name}")
 }
 
 fn without_login(server: &str) -> String {
@@ -143,6 +179,7 @@ mod tests {
                 kubeconfig: PathBuf::new(),
                 context: context.to_owned(),
                 server: without_login("https://me:secret@api.harbour.example.com:6443"),
+                hub: None,
             };
             assert_eq!(known.label(), expect);
         };

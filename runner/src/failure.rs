@@ -263,6 +263,7 @@ impl From<ConnectError> for Failure {
             | ConnectError::NoCredentials(_)
             | ConnectError::LoginEnded { .. }
             | ConnectError::Forbidden { .. }
+            | ConnectError::NoHubLogin { .. }
             | ConnectError::Server { .. } => FailureClass::Failed,
         };
         Self::with_advice(kind, &error.to_string(), "fix this, then retry")

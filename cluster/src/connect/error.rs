@@ -73,6 +73,8 @@ pub enum ConnectError {
         expected: String,
         found: String,
     },
+    #[error("the hub has no usable login for {cluster}: {cause}; check it on the hub, then retry")]
+    NoHubLogin { cluster: String, cause: String },
     #[error("the API server {server} gave no usable answer: {cause}; retry")]
     Server { server: String, cause: String },
 }

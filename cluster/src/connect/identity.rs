@@ -2,6 +2,7 @@
 
 use kube::Client;
 
+use crate::client::Settings;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::plugin::Interactivity;
@@ -46,7 +47,7 @@ pub(crate) async fn identify(
 pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
     let candidate = match &transport.kubeconfig {
         None => None,
-        Some(connection) => match fresh_client(connection).await {
+        Some(connection) => match fresh_client(transport, connection).await {
             Ok(client) => Some(client),
             Err(error) => return transport.note_renewal(error.to_string()),
         },
@@ -70,6 +71,20 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
     }
 }
 
-async fn fresh_client(connection: &Connection) -> Result<Client, ConnectError> {
-    connection.access()?.client(Interactivity::Unattended).await
+async fn fresh_client(
+    transport: &ApiTransport,
+    connection: &Connection,
+) -> Result<Client, ConnectError> {
+    let attendance = Interactivity::Unattended;
+    let access = match &transport.hub_login {
+        None => connection.access()?,
+        Some(login) => {
+            let settings = Settings {
+                clock: transport.clock.clone(),
+                ..Settings::default()
+            };
+            login.read(connection, settings, attendance).await?
+        }
+    };
+    access.client(attendance).await
 }

@@ -7,6 +7,7 @@ mod commands;
 mod entry;
 mod exit;
 mod files;
+mod fleet;
 mod live;
 mod output;
 mod procedure;

@@ -54,6 +54,7 @@ mod replica;
 pub mod report;
 mod request;
 mod resume;
+pub mod rollout;
 mod runner;
 mod session;
 mod start;

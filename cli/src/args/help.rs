@@ -303,6 +303,11 @@ fn example_of(command: &str, workflow: &str) -> String {
         .iter()
         .find(|(name, _)| *name == workflow)
         .map_or("", |(_, options)| options);
+    let needed = match (command, workflow) {
+        ("rehearse", "fleet") => " --clusters 200 --fail 3%",
+        (_, "fleet") => " --file fleet.yaml",
+        _ => needed,
+    };
     format!("windlass {command} {workflow}{needed}")
 }
 

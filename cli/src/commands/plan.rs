@@ -11,6 +11,7 @@ use windlass_workflows::PlanFile;
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
+use crate::fleet::{self, CommandTarget, FleetArgs};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
@@ -26,7 +27,7 @@ use crate::render::plan::Layout;
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    workflow: Procedure,
+    subject: CommandTarget<FleetArgs>,
     /// Sign the plan and write it to this file, for `windlass start --plan FILE`
     #[arg(long, value_name = "FILE", global = true)]
     out: Option<PathBuf>,
@@ -39,19 +40,55 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    match &args.subject {
+        CommandTarget::Cluster(workflow) => plan_cluster(app, args, workflow).await,
+        CommandTarget::Fleet(fleet) => plan_fleet(app, args, fleet).await,
+    }
+}
+
+async fn plan_fleet(app: &App, args: &Args, fleet: &FleetArgs) -> Outcome {
+    if args.out.is_some() {
+        return Err(Failure::usage(
+            "a fleet has no plan file",
+            "leave out --out; `windlass start fleet --digest DIGEST` starts exactly this plan",
+        ));
+    }
+    let plan = fleet.plan(app).await?;
+    if app.ui.format == Format::Table {
+        let members = plan.input.members();
+        for (_, member) in members.filter(|_| args.requests || app.ui.verbose()) {
+            let PreparedRun { plan, outline, .. } = &plan.members[&member.id].prepared;
+            let layout = Layout {
+                width: app.ui.out_width(),
+                in_full: args.requests,
+                requests: args.requests,
+                open_run: None,
+            };
+            let text = render::plan::text(plan, outline, layout);
+            app.ui.data(&format!("cluster {}\n{text}\n", member.name))?;
+        }
+        app.ui.data(&fleet::render::text(&plan))?;
+    } else {
+        app.ui.value(&fleet::render::value(&plan))?;
+    }
+    plan.refuse_blocked(fleet.leave_out_blocked)?;
+    Ok(Exit::Done)
+}
+
+async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
     let valid = format::parse_duration(&args.valid)
         .map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
         // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
     }
-    let (planner, open) = app.planner(&args.workflow).await?;
+    let (planner, open) = app.planner(workflow).await?;
     let explained = |failure| match &open {
         Some(open) => open.with_next_step(failure),
         None => failure,
     };
     let reading = ReadProgress::of(planner.cluster(), &app.ui);
-    let prepared = args.workflow.prepare(&planner).await.map_err(explained)?;
+    let prepared = workflow.prepare(&planner).await.map_err(explained)?;
     drop(reading);
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {

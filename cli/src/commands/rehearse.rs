@@ -13,6 +13,7 @@ use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Pla
 
 use crate::app::{App, new_runner};
 use crate::exit::{Exit, Outcome};
+use crate::fleet::{self, CommandTarget, FleetRehearsalArgs};
 use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
 use crate::output::ui::Format;
@@ -30,7 +31,7 @@ use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    workflow: Procedure,
+    subject: CommandTarget<FleetRehearsalArgs>,
     #[command(flatten)]
     shape: ShapeArgs,
     /// Speed-up factor: simulated seconds per real second [default: as fast as possible]
@@ -41,12 +42,23 @@ pub(crate) struct Args {
     ask: bool,
 }
 
-pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
+pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
     }
+    match args.subject.clone() {
+        CommandTarget::Cluster(workflow) => on_cluster(app, args, *workflow).await,
+        CommandTarget::Fleet(_) if args.ask || args.speed.is_some() => Err(Failure::usage(
+            "a fleet is rehearsed without prompts, as fast as possible",
+            "leave out --ask and --speed; `windlass sim --clusters N` serves a fleet to watch",
+        )),
+        CommandTarget::Fleet(own) => fleet::rehearse(app, &own, &args.shape).await,
+    }
+}
+
+async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outcome {
     // These workflows have an option of the same name, and clap hands the value to both.
-    match args.workflow.name() {
+    match workflow.name() {
         HOSTED_UPDATE => args.shape.pools = None,
         HOSTED_ETCD_RESTORE | HOSTED_RESTORE => args.shape.from = None,
         _ => {}
@@ -55,9 +67,9 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
         tokio::time::pause();
     }
     let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
-    let planned = args.shape.plan(|shape| args.workflow.suit(shape))?;
+    let planned = args.shape.plan(|shape| workflow.suit(shape))?;
     planned.print_notes(&app.ui);
-    args.workflow.for_cluster_at(&planned.shape.version);
+    workflow.for_cluster_at(&planned.shape.version);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
     let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
@@ -68,7 +80,7 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
         .rehearsal_starter(client, settings, args.shape.seed())
         .await?;
     let baseline = RehearsalBaseline::of(&sim);
-    let prepared = args.workflow.prepare(starter.planner()).await?;
+    let prepared = workflow.prepare(starter.planner()).await?;
     prepared.refuse_blocked()?;
     let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() {
         " (-v prints the log)"
@@ -77,7 +89,7 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     };
     app.ui.info(&format!(
         "rehearsing {} on a simulated cluster{log}",
-        args.workflow.name()
+        workflow.name()
     ));
     let options = StartOptions {
         shown: plan::text(&prepared.plan, &prepared.outline, Layout::default()),

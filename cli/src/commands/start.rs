@@ -1,7 +1,10 @@
 //! `windlass start`
 
+mod fleet;
+
 use std::path::{Path, PathBuf};
 
+use windlass_engine::RunId;
 use windlass_runner::report::format;
 use windlass_runner::{
     Failure, FailureClass, PreparedRun, StartOptions, Started, Starter, WorkflowInput, find_worker,
@@ -13,9 +16,10 @@ use crate::args::local_consent::LocalConsent;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
+use crate::fleet::{CommandTarget, FleetArgs};
 use crate::live::drive::{drive, follow_handed_over};
 use crate::output::progress::ReadProgress;
-use crate::procedure::{ManualProcedure, Procedure, typed};
+use crate::procedure::{ManualProcedure, typed};
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
 
@@ -29,7 +33,7 @@ use crate::render::plan::{self, Layout};
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    workflow: Option<Procedure>,
+    workflow: Option<CommandTarget<FleetArgs>>,
     /// Carry out exactly the plan in this file (`windlass plan … --out FILE`), instead of naming a
     /// workflow
     #[arg(long, value_name = "FILE")]
@@ -69,7 +73,7 @@ impl Args {
     /// Arguments for the workflow that continues a manually started procedure.
     pub(crate) fn adopting(workflow: &ManualProcedure, consent: &Consent) -> Self {
         Self {
-            workflow: Some(workflow.procedure()),
+            workflow: Some(CommandTarget::Cluster(Box::new(workflow.procedure()))),
             plan: None,
             signer: Vec::new(),
             local: LocalConsent::default(),
@@ -84,6 +88,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             "--detach needs a running worker, and this journal has none",
             "start `windlass serve` first, or leave out --detach",
         ));
+    }
+    if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
+        return fleet::run(app, fleet, &args.consent).await;
     }
     let starter = app.runner.starter(&app.cluster_access()).await?;
     let ProposedRun { prepared, drift } = propose(app, args, &starter).await?;
@@ -117,20 +124,27 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         replica: args.consent.replica.options(),
     };
     let (run, begun) = starter.start(&prepared, options).await?;
-    app.ui.info(&format!("run {run:#}"));
-    let exit = match begun {
-        Started::Here(session) => drive(app, *session).await?.conclude_one(app, run)?,
-        Started::HandedOver => follow_handed_over(app, run, args.consent.detach).await?,
-        Started::Recorded => {
-            app.ui.notice("the worker stopped before it took the run");
-            app.ui.notice(&format!("next: windlass resume {run:#}"));
-            Exit::NeedsPerson
-        }
-    };
+    let exit = args.consent.follow(app, run, begun).await?;
     if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
     }
     Ok(exit)
+}
+
+impl Consent {
+    /// Drives a run that has just started, or follows it in its worker.
+    async fn follow(&self, app: &App, run: RunId, begun: Started) -> Outcome {
+        app.ui.info(&format!("run {run:#}"));
+        Ok(match begun {
+            Started::Here(session) => drive(app, *session).await?.conclude_one(app, run)?,
+            Started::HandedOver => follow_handed_over(app, run, self.detach).await?,
+            Started::Recorded => {
+                app.ui.notice("the worker stopped before it took the run");
+                app.ui.notice(&format!("next: windlass resume {run:#}"));
+                Exit::NeedsPerson
+            }
+        })
+    }
 }
 
 /// The work to run, and any drift since it was planned.
@@ -143,7 +157,7 @@ struct ProposedRun {
 async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRun, Failure> {
     let planner = starter.planner();
     match (&args.plan, &args.workflow) {
-        (None, Some(workflow)) => {
+        (None, Some(CommandTarget::Cluster(workflow))) => {
             starter.refuse_open_run(&workflow.input()?)?;
             let _reading = ReadProgress::of(planner.cluster(), &app.ui);
             Ok(ProposedRun {
@@ -173,10 +187,10 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             let drift = file.plan.drift(&prepared.plan);
             Ok(ProposedRun { prepared, drift })
         }
-        (Some(_), Some(workflow)) => {
+        (_, Some(subject)) => {
             let message = format!(
                 "--plan already names the workflow; {} can't be given as well",
-                workflow.name()
+                subject.name()
             );
             Err(Failure::usage(message, "leave out the workflow or --plan"))
         }

@@ -1,2 +1,4 @@
 //! Fleets: many clusters in waves.
 #![cfg(test)]
+
+mod rollout;

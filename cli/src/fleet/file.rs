@@ -1,0 +1,333 @@
+//! The file that describes a fleet. docs/fleet.md has its format.
+
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::time::Duration;
+
+use windlass_cluster::{Connection, HubInventory};
+use windlass_runner::Failure;
+use windlass_runner::report::format;
+use windlass_runner::rollout::{
+    ClusterSelection, ClusterSource, HUB_WAVE, LAST_WAVE, LabelQuery, Labels, NamePattern,
+    SourceKind, WaveRule,
+};
+use windlass_workflows::fleet::{ClusterCount, RolloutStrategy};
+
+use super::options::{FileOption, FileProcedure, overlay};
+use super::yaml::{FilePlace, YamlNode};
+use crate::files::text_file;
+
+/// Names become part of gates and commands.
+const LONGEST_NAME: usize = 63;
+
+/// Longer times are typing mistakes.
+const LONGEST_TIME: Duration = Duration::from_secs(366 * 86_400);
+
+pub(crate) struct FleetFile {
+    pub(crate) name: String,
+    pub(crate) procedure: FileProcedure,
+    pub(crate) options: Vec<FileOption>,
+    pub(crate) sources: Vec<(FilePlace, ClusterSource)>,
+    pub(crate) exclude: Vec<(FilePlace, NamePattern)>,
+    pub(crate) overrides: Vec<(FilePlace, ClusterSelection, Vec<FileOption>)>,
+    pub(crate) waves: Vec<(FilePlace, WaveRule)>,
+    pub(crate) strategy: RolloutStrategy,
+}
+
+impl FleetFile {
+    /// `kubeconfig` is for the sources that name none.
+    pub(crate) fn read(path: &Path, kubeconfig: Option<&Path>) -> Result<Self, Failure> {
+        Self::parse(path, &text_file::read(path, "the fleet")?, kubeconfig)
+    }
+
+    pub(crate) fn parse(path: &Path, text: &str, own: Option<&Path>) -> Result<Self, Failure> {
+        let root = YamlNode::parse(path, text)?;
+        let [
+            name,
+            procedure,
+            options,
+            clusters,
+            exclude,
+            overrides,
+            waves,
+            strategy,
+        ] = root.fields([
+            "name",
+            "procedure",
+            "options",
+            "clusters",
+            "exclude",
+            "overrides",
+            "waves",
+            "strategy",
+        ])?;
+        let procedure = FileProcedure::read(procedure.ok_or_else(|| needs(&root, "procedure"))?)?;
+        let clusters = clusters.ok_or_else(|| needs(&root, "clusters"))?;
+        let overrides = each(overrides, |node| {
+            let [clusters, selector, options] = node.fields(["clusters", "selector", "options"])?;
+            if clusters.is_none() && selector.is_none() {
+                return Err(needs(node, "clusters or selector"));
+            }
+            let options =
+                procedure.options(Some(options.ok_or_else(|| needs(node, "options"))?))?;
+            Ok((node.place.clone(), selection(clusters, selector)?, options))
+        })?;
+        Ok(Self {
+            name: name.map_or_else(|| Ok(procedure.name().to_owned()), plain_name)?,
+            options: procedure.options(options)?,
+            sources: each(Some(clusters), |n| Ok((n.place.clone(), source(n, own)?)))?,
+            exclude: each(exclude, |node| Ok((node.place.clone(), pattern(node)?)))?,
+            overrides,
+            waves: wave_rules(waves)?,
+            strategy: strategy.map_or_else(|| Ok(RolloutStrategy::default()), rollout_strategy)?,
+            procedure,
+        })
+    }
+
+    /// The options of one cluster.
+    pub(crate) fn options_of(&self, name: &str, labels: &Labels) -> Vec<FileOption> {
+        let mut options = self.options.clone();
+        for (_, selection, own) in &self.overrides {
+            if selection.matches(name, labels) {
+                overlay(&mut options, own);
+            }
+        }
+        options
+    }
+}
+
+fn needs(node: &YamlNode, key: &str) -> Failure {
+    node.wrong(&format!("needs the key {key}"))
+}
+
+fn each<T>(
+    list: Option<&YamlNode>,
+    read: impl Fn(&YamlNode) -> Result<T, Failure>,
+) -> Result<Vec<T>, Failure> {
+    let items = list.map_or(Ok(&[][..]), YamlNode::items)?;
+    items.iter().map(read).collect()
+}
+
+fn text(node: Option<&YamlNode>) -> Result<Option<String>, Failure> {
+    node.map(|node| node.text().map(str::to_owned)).transpose()
+}
+
+fn flag(node: Option<&YamlNode>) -> Result<bool, Failure> {
+    node.map_or(Ok(false), YamlNode::flag)
+}
+
+fn pattern(node: &YamlNode) -> Result<NamePattern, Failure> {
+    Ok(NamePattern(node.text()?.to_owned()))
+}
+
+fn plain_name(node: &YamlNode) -> Result<String, Failure> {
+    node.parsed("europe-1", |text| {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if text.len() <= LONGEST_NAME && text.chars().all(is_plain) {
+            return Ok(text.to_owned());
+        }
+        Err(format!(
+            "{text:?} is not a name of at most {LONGEST_NAME} letters, digits, dots and dashes"
+        ))
+    })
+}
+
+fn label_selector(node: Option<&YamlNode>) -> Result<Option<LabelQuery>, Failure> {
+    let parse = |node: &YamlNode| node.parsed("env=prod,region in (eu,us)", str::parse);
+    node.map(parse).transpose()
+}
+
+fn selection(
+    clusters: Option<&YamlNode>,
+    selector: Option<&YamlNode>,
+) -> Result<ClusterSelection, Failure> {
+    Ok(ClusterSelection {
+        names: each(clusters, pattern)?,
+        selector: label_selector(selector)?,
+    })
+}
+
+/// The keys that name a kind of source, each with the further keys that apply to it.
+const SOURCE_KINDS: [(&str, &[&str]); 5] = [
+    ("contexts", &["kubeconfig"]),
+    ("folder", &[]),
+    ("acm", &["kubeconfig", "selector", "serviceAccount"]),
+    ("hive", &["kubeconfig", "selector", "namespace"]),
+    ("clusterApi", &["kubeconfig", "selector", "namespace"]),
+];
+
+fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure> {
+    let [
+        labels,
+        prefix,
+        kubeconfig,
+        selector,
+        account,
+        namespace,
+        kinds @ ..,
+    ] = node.fields([
+        "labels",
+        "prefix",
+        "kubeconfig",
+        "selector",
+        "serviceAccount",
+        "namespace",
+        "contexts",
+        "folder",
+        "acm",
+        "hive",
+        "clusterApi",
+    ])?;
+    let mut named = kinds
+        .into_iter()
+        .zip(SOURCE_KINDS)
+        .filter_map(|(n, k)| Some((n?, k.1)));
+    let (Some((main, keys)), None) = (named.next(), named.next()) else {
+        return Err(node.wrong("needs one of contexts, folder, acm, hive, clusterApi in each item"));
+    };
+    let mut given = [kubeconfig, selector, account, namespace]
+        .into_iter()
+        .flatten();
+    if let Some(other) = given.find(|one| !keys.contains(&one.key.as_str())) {
+        return Err(other.wrong(&format!("does not apply to {}", main.key)));
+    }
+    let kubeconfig = text(kubeconfig)?.map(|path| node.place.beside(&path));
+    let kubeconfig = kubeconfig.or(own.map(Path::to_owned));
+    let hub = |inventory| {
+        Ok::<_, Failure>(SourceKind::Hub {
+            hub: Connection {
+                kubeconfig: kubeconfig.clone(),
+                context: text(Some(main))?,
+            },
+            inventory,
+            namespace: namespace.map(plain_name).transpose()?,
+            selector: label_selector(selector)?,
+        })
+    };
+    let kind = match main.key.as_str() {
+        "contexts" => SourceKind::Contexts {
+            kubeconfig: kubeconfig.clone(),
+            names: each(Some(main), pattern)?,
+        },
+        "folder" => SourceKind::Folder(node.place.beside(main.text()?)),
+        "acm" => hub(HubInventory::Acm {
+            account: plain_name(account.ok_or_else(|| needs(main, "serviceAccount"))?)?,
+        })?,
+        "hive" => hub(HubInventory::Hive)?,
+        _ => hub(HubInventory::ClusterApi)?,
+    };
+    let labels = labels.map_or(Ok(&[][..]), YamlNode::entries)?.iter();
+    let labels = labels.map(|label| Ok((label.key.clone(), label.text()?.to_owned())));
+    Ok(ClusterSource {
+        kind,
+        labels: labels.collect::<Result<_, Failure>>()?,
+        prefix: prefix.map(plain_name).transpose()?.unwrap_or_default(),
+    })
+}
+
+fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Failure> {
+    let waves = each(list, |node| {
+        let [name, canary, clusters, selector, percentage, count] = node.fields([
+            "name",
+            "canary",
+            "clusters",
+            "selector",
+            "percentage",
+            "count",
+        ])?;
+        let number = |node: &YamlNode| {
+            let wrong = |text: &str| format!("{text:?} is not a number from 1 up");
+            node.parsed("3", |text| {
+                text.parse().map(NonZeroUsize::get).map_err(|_| wrong(text))
+            })
+        };
+        let share = |node: &YamlNode| node.parsed("25%", |text| percent(text, 1));
+        let rule = WaveRule {
+            name: plain_name(name.ok_or_else(|| needs(node, "name in each item"))?)?,
+            canary: flag(canary)?,
+            selection: selection(clusters, selector)?,
+            percentage: percentage.map(share).transpose()?,
+            at_most: count.map(number).transpose()?,
+        };
+        Ok((node.place.clone(), rule))
+    })?;
+    for (index, (place, rule)) in waves.iter().enumerate() {
+        let name = &rule.name;
+        let earlier = || waves[..index].iter().map(|(_, earlier)| earlier);
+        let takes_all = rule.selection == ClusterSelection::default()
+            && rule.percentage.is_none()
+            && rule.at_most.is_none();
+        let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
+        let is_reserved = stem == HUB_WAVE || (name == LAST_WAVE && !takes_all);
+        if is_reserved || earlier().any(|earlier| earlier.name == *name) {
+            return Err(place.refuse(format!("the wave name {name} is taken"), "rename the wave"));
+        }
+        if rule.canary && earlier().any(|earlier| !earlier.canary) {
+            let fault = format!("the canary wave {name} follows another wave");
+            return Err(place.refuse(fault, "put the canary waves first"));
+        }
+        if takes_all && index + 1 < waves.len() {
+            let fault = format!("wave {name} leaves no cluster for the waves after it");
+            return Err(place.refuse(
+                fault,
+                "give it clusters, a selector, a percentage or a count",
+            ));
+        }
+    }
+    Ok(waves)
+}
+
+fn rollout_strategy(node: &YamlNode) -> Result<RolloutStrategy, Failure> {
+    let [concurrency, failures, soak, deadline, soft, approve] = node.fields([
+        "maxConcurrency",
+        "maxFailures",
+        "minSuccessTime",
+        "progressDeadline",
+        "softFailureLimit",
+        "approveWaves",
+    ])?;
+    let count = |node: Option<&YamlNode>, least| {
+        let parse = |node: &YamlNode| node.parsed("5", |text| cluster_count(text, least));
+        node.map(parse).transpose()
+    };
+    let time = |node: Option<&YamlNode>| {
+        let parse = |node: &YamlNode| node.parsed("12h", seconds);
+        node.map(parse).transpose().map(Option::flatten)
+    };
+    Ok(RolloutStrategy {
+        max_concurrency: count(concurrency, 1)?,
+        max_failures: count(failures, 0)?.unwrap_or_default(),
+        min_success_seconds: time(soak)?.unwrap_or_default(),
+        progress_deadline_seconds: time(deadline)?,
+        soft_failure_limit: flag(soft)?,
+        approve_waves: flag(approve)?,
+    })
+}
+
+/// Parses `5` or `10%`.
+pub(crate) fn cluster_count(text: &str, least: u32) -> Result<ClusterCount, String> {
+    if text.ends_with('%') {
+        return percent(text, least).map(ClusterCount::Percent);
+    }
+    let number = text.parse().ok().filter(|number| *number >= least);
+    number
+        .map(ClusterCount::Number)
+        .ok_or_else(|| format!("{text:?} is not a number from {least} up, or a percentage"))
+}
+
+fn percent(text: &str, least: u32) -> Result<u32, String> {
+    let number = text.strip_suffix('%').unwrap_or(text).trim().parse().ok();
+    number
+        .filter(|number| (least..=100).contains(number))
+        .ok_or_else(|| format!("{text:?} is not a whole percentage from {least} to 100"))
+}
+
+fn seconds(text: &str) -> Result<Option<u64>, String> {
+    if ["none", "0", "0s", "0m", "0h"].contains(&text.to_lowercase().as_str()) {
+        return Ok(None);
+    }
+    match format::parse_duration(text)? {
+        time if time > LONGEST_TIME => Err(format!("{text} is longer than a year")),
+        time => Ok(Some(time.as_secs())),
+    }
+}

@@ -1,0 +1,14 @@
+//! Describing, planning and rehearsing a fleet.
+
+mod file;
+mod options;
+mod plan;
+mod rehearsal;
+pub(crate) mod render;
+mod subject;
+mod survey;
+mod yaml;
+
+pub(crate) use plan::FleetPlan;
+pub(crate) use rehearsal::{FleetRehearsalArgs, rehearse};
+pub(crate) use subject::{CommandTarget, FleetArgs};

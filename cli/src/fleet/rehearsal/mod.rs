@@ -1,0 +1,11 @@
+//! `windlass rehearse fleet`
+//!
+//! The clusters of a fleet don't affect each other. So their runs are simulated first, each on a
+//! clock of its own, and the real fleet workflow then gets their durations and outcomes.
+
+mod command;
+mod model;
+mod report;
+mod sample;
+
+pub(crate) use command::{FleetRehearsalArgs, rehearse};

@@ -1,0 +1,202 @@
+//! The plan of a fleet as text and as JSON.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_activities::windows::Calendar;
+use windlass_runner::local_time;
+use windlass_runner::report::columns::columns;
+use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::rollout::WaveEstimate;
+use windlass_workflows::Plan;
+use windlass_workflows::fleet::{FleetInput, FleetWave};
+
+use super::plan::FleetPlan;
+
+/// How many clusters are named beside a line that they share.
+const NAMED: usize = 3;
+
+pub(crate) fn time(seconds: u64) -> String {
+    format::duration(Duration::from_secs(seconds))
+}
+
+pub(crate) fn text(plan: &FleetPlan) -> String {
+    let input = &plan.input;
+    let mut text = String::new();
+    text.line(format!(
+        "fleet {}: {} on {} in {}",
+        input.name,
+        input.workflow,
+        format::count(plan.members.len(), "cluster"),
+        format::count(input.waves.len(), "wave"),
+    ));
+    for line in strategy(input) {
+        text.line(format!("  {line}"));
+    }
+    if let Some((first, last)) = plan.estimates.first().zip(plan.estimates.last()) {
+        text.line(format!(
+            "  expected to end {}, after {}, if gates are answered at once",
+            local_time::minute(last.ends),
+            format::duration(last.ends.since(first.begins))
+        ));
+    }
+    for (wave, estimate) in input.waves.iter().zip(&plan.estimates) {
+        text.push('\n');
+        text.line(wave_title(input, wave, estimate));
+        text += &wave_table(plan, wave, estimate);
+    }
+    let gates = plan.cluster_gates().into_iter();
+    let gates = gates.map(|(gate, count)| format!("{gate} on {}", format::count(count, "cluster")));
+    section(&mut text, "gates", gates.chain(plan.wave_gates()));
+    section(&mut text, "on this machine", shared(plan, |one| &one.local));
+    let warnings = shared(plan, |one| &one.warnings);
+    section(
+        &mut text,
+        "warnings",
+        plan.warnings.iter().cloned().chain(warnings),
+    );
+    let blocked = plan.blocked.iter().flat_map(|one| {
+        let lines = one.blockers.iter().flat_map(|blocker| blocker.lines());
+        std::iter::once(one.name.clone()).chain(lines.map(|line| format!("  {line}")))
+    });
+    section(&mut text, "blocked, and in no wave", blocked);
+    text.push('\n');
+    text.line(format!("digest {}", plan.digest()));
+    text
+}
+
+pub(crate) fn strategy(input: &FleetInput) -> Vec<String> {
+    let strategy = &input.strategy;
+    let most = input.max_concurrency();
+    let failures = input.max_failures();
+    let at_once = if strategy.soft_failure_limit || most <= failures + 1 {
+        format!("at most {most} at once")
+    } else {
+        format!(
+            "at most {} at once: the failures still allowed, plus one (softFailureLimit: true \
+             allows {most})",
+            failures + 1
+        )
+    };
+    let stop = format!("stops when more than {failures} have failed");
+    let soak = Some(strategy.min_success_seconds).filter(|seconds| *seconds > 0);
+    let soak = soak.map(|soak| format!("each is checked again after a soak of {}", time(soak)));
+    let deadline = strategy.progress_deadline_seconds;
+    let deadline = deadline.map(|limit| format!("each must finish within {}", time(limit)));
+    [at_once, stop]
+        .into_iter()
+        .chain(soak)
+        .chain(deadline)
+        .collect()
+}
+
+fn wave_title(input: &FleetInput, wave: &FleetWave, estimate: &WaveEstimate) -> String {
+    let canary = if wave.canary { ", none may fail" } else { "" };
+    let windows = match estimate.stretch.as_secs() {
+        0 => String::new(),
+        seconds => format!(", of which windows add {}", time(seconds)),
+    };
+    format!(
+        "wave {}: {}, {} at once{canary}; takes {}{windows}",
+        wave.name,
+        format::count(wave.clusters.len(), "cluster"),
+        input.at_once(wave, 0).min(wave.clusters.len()),
+        format::duration(estimate.ends.since(estimate.begins)),
+    )
+}
+
+fn wave_table(plan: &FleetPlan, wave: &FleetWave, estimate: &WaveEstimate) -> String {
+    let titles = ["  CLUSTER", "FROM", "TO", "WORK", "ENDS", "WINDOWS"];
+    let mut rows = vec![titles.map(str::to_owned)];
+    for (member, (_, ends)) in wave.clusters.iter().zip(&estimate.runs) {
+        let planned = &plan.members[&member.id];
+        let outline = &planned.prepared.outline;
+        let calendar = planned.prepared.plan.calendar.as_ref();
+        let or_dash = |text: Option<&String>| text.map_or("-", String::as_str).to_owned();
+        rows.push([
+            format!("  {}", planned.candidate.names.join(" = ")),
+            or_dash(outline.from.as_ref()),
+            or_dash(outline.updates.last()),
+            time(member.expected_seconds),
+            or_dash(ends.map(local_time::minute).as_ref()),
+            calendar.map_or_else(|| "any time".to_owned(), Calendar::summary),
+        ]);
+    }
+    columns(&rows, None)
+}
+
+/// The lines of the clusters' plans, each once, with the clusters that have it.
+fn shared(plan: &FleetPlan, lines: fn(&Plan) -> &Vec<String>) -> Vec<String> {
+    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (_, member) in plan.input.members() {
+        for line in lines(&plan.members[&member.id].prepared.plan) {
+            names.entry(line).or_default().push(&member.name);
+        }
+    }
+    let line = |(line, names): (&str, Vec<&str>)| match names.len() {
+        count if count > NAMED => format!("{count} clusters: {line}"),
+        _ => format!("{}: {line}", names.join(", ")),
+    };
+    names.into_iter().map(line).collect()
+}
+
+fn section(text: &mut String, title: &str, lines: impl IntoIterator<Item = String>) {
+    for (index, line) in lines.into_iter().enumerate() {
+        if index == 0 {
+            text.push('\n');
+            text.line(title);
+        }
+        text.line(format!("  {}", line.replace('\n', " ")));
+    }
+}
+
+pub(crate) fn value(plan: &FleetPlan) -> Value {
+    let input = &plan.input;
+    let waves = input
+        .waves
+        .iter()
+        .zip(&plan.estimates)
+        .map(|(wave, estimate)| {
+            let clusters = wave.clusters.iter().zip(&estimate.runs);
+            let clusters = clusters.map(|(member, (turn, ends))| {
+                let planned = &plan.members[&member.id];
+                json!({
+                    "name": member.name,
+                    "other_names": planned.candidate.names[1..],
+                    "id": member.id,
+                    "login": member.login,
+                    "labels": planned.candidate.labels,
+                    "digest": member.plan,
+                    "from": planned.prepared.outline.from,
+                    "to": planned.prepared.outline.updates.last(),
+                    "gates": planned.prepared.plan.gates(),
+                    "calendar": planned.prepared.plan.calendar,
+                    "local": planned.prepared.plan.local,
+                    "warnings": planned.prepared.plan.warnings,
+                    "expected_seconds": member.expected_seconds,
+                    "turn": format::rfc3339(*turn),
+                    "ends": ends.map(format::rfc3339),
+                })
+            });
+            json!({
+                "name": wave.name,
+                "canary": wave.canary,
+                "at_once": input.at_once(wave, 0).min(wave.clusters.len()),
+                "begins": format::rfc3339(estimate.begins),
+                "ends": format::rfc3339(estimate.ends),
+                "added_by_windows_seconds": estimate.stretch.as_secs(),
+                "clusters": clusters.collect::<Vec<_>>(),
+            })
+        });
+    json!({
+        "name": input.name,
+        "workflow": input.workflow,
+        "strategy": input.strategy,
+        "waves": waves.collect::<Vec<_>>(),
+        "gates": plan.wave_gates(),
+        "warnings": plan.warnings,
+        "blocked": plan.blocked,
+        "digest": plan.digest(),
+    })
+}

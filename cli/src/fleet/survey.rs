@@ -1,0 +1,173 @@
+//! Finds a fleet's clusters and plans each one. Changes nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use tokio::sync::Semaphore;
+use windlass_runner::report::format;
+use windlass_runner::rollout::{ClusterSelection, DiscoveredCluster, MOST_CLUSTERS, NamePattern};
+use windlass_runner::{Failure, FailureClass, PreparedRun};
+
+use super::file::FleetFile;
+use super::yaml::{FilePlace, suggestion};
+use crate::app::App;
+use crate::args::config::Config;
+use crate::procedure::Procedure;
+
+/// Connections under way or waiting for their plan. Many systems allow 1,024 open files.
+const CONNECTING: usize = 128;
+
+/// A plan holds a cluster's pods in memory. A cluster that does not answer takes none of these.
+const PLANNING: usize = 8;
+
+/// A login plugin and three calls of 30 s.
+const CONNECT_LIMIT: Duration = Duration::from_secs(2 * 60);
+
+/// A cluster of 500 nodes is read in under a minute.
+const PLAN_LIMIT: Duration = Duration::from_secs(10 * 60);
+
+pub(crate) struct FleetSurvey {
+    pub(crate) clusters: Vec<SurveyedCluster>,
+    /// The ids of the hubs that the clusters come from.
+    pub(crate) hubs: Vec<String>,
+}
+
+pub(crate) struct SurveyedCluster {
+    pub(crate) found: DiscoveredCluster,
+    /// Its options as a command line.
+    pub(crate) words: Vec<String>,
+    pub(crate) plan: Result<PreparedRun, Failure>,
+}
+
+pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, Failure> {
+    let (clusters, hubs) = discover(app, file).await?;
+    let config = Config::load()?;
+    let mut procedures = BTreeMap::new();
+    let mut wanted = Vec::new();
+    for cluster in clusters {
+        let options = file.options_of(&cluster.name, &cluster.labels);
+        let words: Vec<String> = options.iter().flat_map(|one| one.words.clone()).collect();
+        if !procedures.contains_key(&words) {
+            let procedure = file.procedure.parse(&options, &config)?;
+            let checked = procedure.input();
+            checked.map_err(|failure| file.procedure.locate(&options, &failure))?;
+            procedures.insert(words.clone(), procedure);
+        }
+        wanted.push((cluster, words));
+    }
+    let count = format::count(wanted.len(), "cluster");
+    app.ui.info(&format!("planning {count}"));
+    let turns = Semaphore::new(PLANNING);
+    let planned = wanted
+        .into_iter()
+        .enumerate()
+        .map(async |(index, (found, words))| {
+            let plan = plan_one(app, &found, &procedures[&words], &turns).await;
+            (index, SurveyedCluster { found, words, plan })
+        });
+    let planned = futures::stream::iter(planned).buffer_unordered(CONNECTING);
+    let planned: BTreeMap<usize, SurveyedCluster> = planned.collect().await;
+    Ok(FleetSurvey {
+        clusters: planned.into_values().collect(),
+        hubs,
+    })
+}
+
+async fn discover(
+    app: &App,
+    file: &FleetFile,
+) -> Result<(Vec<DiscoveredCluster>, Vec<String>), Failure> {
+    let mut clusters = Vec::new();
+    let mut hubs = Vec::new();
+    let allow_http = &app.global.allow_http;
+    let access = |endpoint| crate::app::access_to(endpoint, allow_http);
+    for (place, source) in &file.sources {
+        let found = app.runner.discover(source, &access).await;
+        let found = found.map_err(|failure| place.locate(&failure))?;
+        clusters.extend(found.clusters);
+        hubs.extend(found.hub);
+    }
+    // A misspelt name would leave a cluster without its windows, or in the wrong wave.
+    let overrides = file.overrides.iter().map(|(place, one, _)| (place, one));
+    let waves = file
+        .waves
+        .iter()
+        .map(|(place, rule)| (place, &rule.selection));
+    for (place, selection) in overrides.chain(waves) {
+        refuse_unmatched(place, selection, &clusters)?;
+    }
+    for (place, pattern) in &file.exclude {
+        refuse_unknown(place, pattern, &clusters)?;
+    }
+    clusters.retain(|one| !file.exclude.iter().any(|(_, name)| name.matches(&one.name)));
+    match clusters.len() {
+        1..=MOST_CLUSTERS => Ok((clusters, hubs)),
+        count => Err(Failure::usage(
+            format!("the fleet has {count} clusters; it needs 1 to {MOST_CLUSTERS}"),
+            "change its selectors or exclude",
+        )),
+    }
+}
+
+fn refuse_unknown(
+    place: &FilePlace,
+    pattern: &NamePattern,
+    clusters: &[DiscoveredCluster],
+) -> Result<(), Failure> {
+    let names: Vec<&str> = clusters.iter().map(|one| one.name.as_str()).collect();
+    if names.iter().any(|name| pattern.matches(name)) {
+        return Ok(());
+    }
+    let fault = format!("the fleet has no cluster {}", pattern.0);
+    Err(place.refuse(fault, suggestion(&pattern.0, &names)))
+}
+
+fn refuse_unmatched(
+    place: &FilePlace,
+    selection: &ClusterSelection,
+    clusters: &[DiscoveredCluster],
+) -> Result<(), Failure> {
+    for pattern in &selection.names {
+        refuse_unknown(place, pattern, clusters)?;
+    }
+    let is_selected = |one: &DiscoveredCluster| selection.matches(&one.name, &one.labels);
+    match &selection.selector {
+        Some(selector) if !clusters.iter().any(is_selected) => Err(place.refuse(
+            format!("no cluster matches {selector}"),
+            "correct the selector, or give a source these labels",
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Makes the checks of `windlass start`.
+async fn plan_one(
+    app: &App,
+    cluster: &DiscoveredCluster,
+    procedure: &Procedure,
+    turns: &Semaphore,
+) -> Result<PreparedRun, Failure> {
+    if let Some(obstacle) = &cluster.obstacle {
+        let next = format!("check its {}", cluster.login);
+        return Err(Failure::new(FailureClass::Unavailable, obstacle, next));
+    }
+    let access = crate::app::access_to(cluster.endpoint.clone(), &app.global.allow_http);
+    let starter = within(CONNECT_LIMIT, app.runner.starter(&access)).await?;
+    starter.refuse_open_run(&procedure.input()?)?;
+    // The semaphore is never closed.
+    let _turn = turns.acquire().await;
+    let prepared = within(PLAN_LIMIT, procedure.prepare(starter.planner())).await?;
+    starter.refuse_plain_http(&prepared)?;
+    Ok(prepared)
+}
+
+async fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::time::timeout(limit, work).await.map_err(|_| {
+        let message = format!("no answer within {}", format::duration(limit));
+        Failure::new(FailureClass::Unavailable, message, "check it, then retry")
+    })?
+}

@@ -1,0 +1,248 @@
+//! YAML as text with line numbers. Values stay as they were typed: `4.20` is not the number 4.2.
+
+use std::fmt;
+use std::path::Path;
+use std::rc::Rc;
+
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::Spanned;
+use windlass_runner::{Failure, FailureClass};
+
+/// A line of a file.
+#[derive(Clone, Debug)]
+pub(crate) struct FilePlace {
+    file: Rc<Path>,
+    line: u64,
+}
+
+impl FilePlace {
+    pub(crate) fn refuse(&self, fault: impl Into<String>, next: impl Into<String>) -> Failure {
+        self.locate(&Failure::usage(fault, next))
+    }
+
+    pub(crate) fn locate(&self, failure: &Failure) -> Failure {
+        let file = self.file.display();
+        Failure {
+            message: format!("{file} line {}: {}", self.line, failure.message),
+            ..failure.clone()
+        }
+    }
+
+    /// Resolves a path that the file names.
+    pub(crate) fn beside(&self, path: &str) -> std::path::PathBuf {
+        match path.strip_prefix("~/").zip(std::env::home_dir()) {
+            Some((rest, home)) => home.join(rest),
+            None => self.file.parent().unwrap_or(Path::new("")).join(path),
+        }
+    }
+}
+
+/// A value, with the key that it stands under.
+#[derive(Clone, Debug)]
+pub(crate) struct YamlNode {
+    pub(crate) key: String,
+    pub(crate) place: FilePlace,
+    value: YamlValue,
+}
+
+#[derive(Clone, Debug)]
+enum YamlValue {
+    Empty,
+    Text(String),
+    List(Vec<YamlNode>),
+    Map(Vec<YamlNode>),
+}
+
+impl YamlNode {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
+        // Non-breaking spaces get pasted from web pages and email.
+        let text = text.replace("\r\n", "\n").replace('\u{a0}', " ");
+        let raw = serde_saphyr::from_str::<Spanned<RawYaml>>(&text).map_err(|error| {
+            let error = error.to_string();
+            let fault = error.lines().next().unwrap_or_default();
+            let message = format!(
+                "{}: {}",
+                path.display(),
+                fault.trim_start_matches("error: ")
+            );
+            let next = "correct it; a value that starts with * or ! needs quotes";
+            Failure::new(FailureClass::Usage, message, next)
+        })?;
+        let place = FilePlace {
+            file: path.into(),
+            line: 1,
+        };
+        let lines: Vec<&str> = text.lines().collect();
+        Ok(Self::of("the file".to_owned(), place, raw, &lines))
+    }
+
+    fn of(key: String, place: FilePlace, raw: Spanned<RawYaml>, lines: &[&str]) -> Self {
+        let at = |line| FilePlace {
+            file: place.file.clone(),
+            line,
+        };
+        let value = match raw.value {
+            RawYaml::Empty => YamlValue::Empty,
+            RawYaml::Text(text) => YamlValue::Text(text),
+            RawYaml::Typed(read) => {
+                let typed = word_at(lines, raw.defined.line(), raw.defined.column());
+                YamlValue::Text(typed.unwrap_or(read))
+            }
+            RawYaml::List(items) => {
+                let node = |item: Spanned<RawYaml>| {
+                    Self::of(key.clone(), at(item.referenced.line()), item, lines)
+                };
+                YamlValue::List(items.into_iter().map(node).collect())
+            }
+            RawYaml::Map(entries) => {
+                let node = |(key, value): (Spanned<String>, _)| {
+                    Self::of(key.value, at(key.referenced.line()), value, lines)
+                };
+                YamlValue::Map(entries.into_iter().map(node).collect())
+            }
+        };
+        Self { key, place, value }
+    }
+
+    pub(crate) fn text(&self) -> Result<&str, Failure> {
+        match &self.value {
+            YamlValue::Text(text) if !text.trim().is_empty() => Ok(text.trim()),
+            YamlValue::Text(_) | YamlValue::Empty => Err(self.wrong("has no value")),
+            YamlValue::List(_) | YamlValue::Map(_) => Err(self.wrong("takes a single value")),
+        }
+    }
+
+    /// Reads the value with `parse`. `example` shows a valid one.
+    pub(crate) fn parsed<T>(
+        &self,
+        example: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<T, Failure> {
+        let next = format!("write it as in: {}: {example}", self.key);
+        parse(self.text()?).map_err(|fault| self.place.refuse(fault, next))
+    }
+
+    pub(crate) fn flag(&self) -> Result<bool, Failure> {
+        self.parsed("true", |text| match text.to_lowercase().as_str() {
+            "true" | "yes" | "on" => Ok(true),
+            "false" | "no" | "off" => Ok(false),
+            _ => Err(format!("{text:?} is neither true nor false")),
+        })
+    }
+
+    /// A single value counts as a list of one.
+    pub(crate) fn items(&self) -> Result<&[Self], Failure> {
+        match &self.value {
+            YamlValue::List(items) if !items.is_empty() => Ok(items),
+            YamlValue::List(_) | YamlValue::Empty => Err(self.wrong("is empty")),
+            YamlValue::Text(_) | YamlValue::Map(_) => Ok(std::slice::from_ref(self)),
+        }
+    }
+
+    pub(crate) fn entries(&self) -> Result<&[Self], Failure> {
+        match &self.value {
+            YamlValue::Map(entries) => Ok(entries),
+            YamlValue::Empty => Ok(&[]),
+            YamlValue::Text(_) | YamlValue::List(_) => Err(self.wrong("takes `key: value` lines")),
+        }
+    }
+
+    /// The entries under these keys, in their order. Any other key is refused.
+    pub(crate) fn fields<const N: usize>(
+        &self,
+        keys: [&str; N],
+    ) -> Result<[Option<&Self>; N], Failure> {
+        let entries = self.entries()?;
+        if let Some(other) = entries.iter().find(|one| !keys.contains(&&*one.key)) {
+            let fault = format!("there is no key {} in {}", other.key, self.key);
+            return Err(other.place.refuse(fault, suggestion(&other.key, &keys)));
+        }
+        Ok(keys.map(|key| entries.iter().find(|entry| entry.key == key)))
+    }
+
+    pub(crate) fn wrong(&self, fault: &str) -> Failure {
+        let fault = format!("{} {fault}", self.key);
+        self.place.refuse(fault, "docs/fleet.md describes the file")
+    }
+}
+
+/// What to type instead of `word`.
+pub(crate) fn suggestion(word: &str, known: &[&str]) -> String {
+    let plain = |text: &str| text.to_lowercase().replace(['-', '_'], "");
+    let slips = |name: &str| strsim::damerau_levenshtein(&plain(word), &plain(name));
+    match known.iter().min_by_key(|name| slips(name)) {
+        Some(name) if slips(name) * 3 <= word.len() => format!("did you mean {name}?"),
+        _ if known.len() > 40 => "correct the name".to_owned(),
+        _ => format!("use one of: {}", known.join(", ")),
+    }
+}
+
+fn word_at(lines: &[&str], line: u64, column: u64) -> Option<String> {
+    let index = |number: u64| usize::try_from(number.checked_sub(1)?).ok();
+    let rest = lines.get(index(line)?)?.chars().skip(index(column)?);
+    let is_part = |c: &char| c.is_ascii_alphanumeric() || "+-._".contains(*c);
+    Some(rest.take_while(is_part).collect::<String>()).filter(|word| !word.is_empty())
+}
+
+enum RawYaml {
+    Empty,
+    Text(String),
+    /// A number or a truth value, as the parser understood it.
+    Typed(String),
+    List(Vec<Spanned<Self>>),
+    Map(Vec<(Spanned<String>, Spanned<Self>)>),
+}
+
+impl<'de> Deserialize<'de> for RawYaml {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(RawYamlVisitor)
+    }
+}
+
+struct RawYamlVisitor;
+
+impl<'de> Visitor<'de> for RawYamlVisitor {
+    type Value = RawYaml;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("text, a list or `key: value` lines")
+    }
+
+    fn visit_unit<E>(self) -> Result<RawYaml, E> {
+        Ok(RawYaml::Empty)
+    }
+
+    fn visit_none<E>(self) -> Result<RawYaml, E> {
+        Ok(RawYaml::Empty)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<RawYaml, E> {
+        Ok(RawYaml::Typed(value.to_string()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<RawYaml, E> {
+        Ok(RawYaml::Typed(value.to_string()))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<RawYaml, E> {
+        Ok(RawYaml::Typed(value.to_string()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<RawYaml, E> {
+        Ok(RawYaml::Typed(value.to_string()))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<RawYaml, E> {
+        Ok(RawYaml::Text(value.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<RawYaml, A::Error> {
+        let items = std::iter::from_fn(|| seq.next_element().transpose());
+        items.collect::<Result<_, _>>().map(RawYaml::List)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<RawYaml, A::Error> {
+        let entries = std::iter::from_fn(|| map.next_entry().transpose());
+        entries.collect::<Result<_, _>>().map(RawYaml::Map)
+    }
+}

@@ -1,0 +1,9 @@
+//! Describing, planning, starting and rehearsing a fleet.
+
+mod file;
+mod hubs;
+mod mock_hub;
+mod plan;
+mod rehearse;
+mod support;
+mod waves;

@@ -1,0 +1,131 @@
+use serde_json::Value;
+use windlass_engine::{Event, RunId};
+use windlass_tests::served::Served;
+
+use super::support::{UPDATE, plan_with, simulated, stderr, waves_of, write};
+
+const START: [&str; 4] = ["start", "fleet", "--file", "fleet.yaml"];
+
+/// The position of a run's first and last event among all, by time.
+fn span(served: &Served, run: RunId) -> (i64, i64) {
+    let records = served.records(run);
+    assert!(matches!(
+        records.last().unwrap().event,
+        Event::RunCompleted { .. }
+    ));
+    (
+        records[0].at.as_micros(),
+        records.last().unwrap().at.as_micros(),
+    )
+}
+
+#[test]
+fn the_example_of_the_manual_updates_its_clusters_in_waves() {
+    let page = include_str!("../../../../docs/fleet.md");
+    let example = page.split("```yaml\n").nth(1).unwrap();
+    let served = simulated(3);
+    write(&served, "fleet.yaml", example.split("```").next().unwrap());
+    let plan = plan_with(&served, 0);
+    assert_eq!(waves_of(&plan), "canary: sim-1; rest: sim-2 sim-3");
+
+    let unasked = served.run(&START);
+    assert_eq!(unasked.status.code(), Some(3), "{}", stderr(&unasked));
+    let digest = plan["digest"].as_str().unwrap();
+    assert!(stderr(&unasked).contains(&format!("--digest {digest}")));
+    let other = served.run(&[&START[..], &["--digest", "0123"]].concat());
+    assert_eq!(other.status.code(), Some(2));
+    assert_eq!(served.runs(), []);
+
+    let table = served.succeed(&[&START[..], &["--yes", "--digest", digest]].concat());
+    assert!(table.contains("sim-3"), "{table}");
+    let spans: Vec<_> = served
+        .runs()
+        .into_iter()
+        .map(|run| span(&served, run))
+        .collect();
+    let [_fleet, canary, second, third] = spans[..] else {
+        panic!("{} runs", spans.len());
+    };
+    assert!(canary.1 < second.0 && canary.1 < third.0);
+    for cluster in 0..3 {
+        let is_update = |write: &&Value| write["body"].to_string().contains("desiredUpdate");
+        assert_eq!(served.audit(cluster).iter().filter(is_update).count(), 1);
+    }
+}
+
+const SOURCES: &str = "\
+clusters:
+- contexts: sim-*
+  labels: {env: prod}
+- folder: logins
+overrides:
+- clusters: sim-2
+  options: {window: 'Sat 01:00-23:00 UTC', blackout: 2020-01-02}
+waves:
+- {name: first, clusters: twin}
+strategy: {progressDeadline: 10m, approveWaves: true}
+";
+
+#[test]
+fn a_plan_names_twins_windows_and_what_blocks() {
+    let served = simulated(2);
+    let login = std::fs::read_to_string(served.path("sim/sim-1/kubeconfig")).unwrap();
+    write(&served, "logins/twin.yaml", &login);
+    write(
+        &served,
+        "logins/stale/auth/kubeconfig",
+        &login.replace("token: ", "token: old"),
+    );
+    write(
+        &served,
+        ".config/windlass/config.yaml",
+        "blackout: 2020-01-01\n",
+    );
+    write(&served, "fleet.yaml", &format!("{UPDATE}{SOURCES}"));
+    let plan = plan_with(&served, 1);
+    assert_eq!(waves_of(&plan), "first: sim-1; rest: sim-2");
+    assert_eq!(plan["waves"][0]["clusters"][0]["other_names"][0], "twin");
+    assert_eq!(plan["blocked"][0]["name"], "stale");
+    assert_eq!(plan["gates"][0], "wave-rest");
+    let calendar = &plan["waves"][1]["clusters"][0]["calendar"];
+    assert_eq!(calendar["slots"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        calendar["blackouts"].as_array().unwrap().len(),
+        2,
+        "{calendar}"
+    );
+    assert!(
+        plan["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("miss progressDeadline")
+    );
+
+    let refused = served.run(&[&START[..], &["--yes"]].concat());
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(
+        stderr(&refused).contains("--yes --leave-out-blocked"),
+        "{}",
+        stderr(&refused)
+    );
+    assert_eq!(served.runs(), []);
+    let text = served.succeed(&["plan", "fleet", "-f", "fleet.yaml", "--leave-out-blocked"]);
+    assert!(text.contains("sim-1 = twin"), "{text}");
+
+    let sunday = SOURCES.replace("Sat", "Sun");
+    write(&served, "fleet.yaml", &format!("{UPDATE}{sunday}"));
+    assert_ne!(
+        plan_with(&served, 1)["digest"],
+        plan["digest"],
+        "a cluster's plan has changed"
+    );
+
+    let lost = SOURCES.replace("clusters: twin", "canary: true, clusters: stale");
+    write(&served, "fleet.yaml", &format!("{UPDATE}{lost}"));
+    let refused = served.run(&[&START[..], &["--yes", "--leave-out-blocked"]].concat());
+    assert!(
+        stderr(&refused).contains("no cluster of the canary wave"),
+        "{}",
+        stderr(&refused)
+    );
+}

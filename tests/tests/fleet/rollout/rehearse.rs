@@ -1,0 +1,51 @@
+use serde_json::Value;
+use windlass_tests::served::Served;
+
+use super::support::{UPDATE, write};
+
+fn rehearse(strategy: &str, args: &[&str]) -> Value {
+    let served = Served::new();
+    write(
+        &served,
+        "fleet.yaml",
+        &format!("{UPDATE}clusters: {{contexts: none}}\n{strategy}"),
+    );
+    let command = [
+        "rehearse",
+        "fleet",
+        "-f",
+        "fleet.yaml",
+        "--nodes",
+        "3+2",
+        "-o",
+        "json",
+    ];
+    serde_json::from_str(&served.succeed(&[&command, args].concat())).unwrap()
+}
+
+fn sum(report: &Value, key: &str) -> u64 {
+    let waves = report["waves"].as_array().unwrap();
+    waves.iter().map(|wave| wave[key].as_u64().unwrap()).sum()
+}
+
+#[test]
+fn a_rehearsal_shows_where_the_strategy_stops() {
+    let strategy = "strategy: {maxConcurrency: 5, maxFailures: 3, minSuccessTime: 1h}";
+    let report = rehearse(strategy, &["--clusters", "200", "--fail", "10%"]);
+    assert_eq!(report["state"], "stopped");
+    assert_eq!(report["simulated"], 8);
+    assert_eq!(report["waves"][0]["most_at_once"], 4);
+    assert_eq!(sum(&report, "failed"), 4);
+    assert!(sum(&report, "not_started") > 0);
+    assert_eq!(sum(&report, "done") + sum(&report, "not_started"), 196);
+}
+
+#[test]
+fn a_rehearsal_goes_on_past_its_stops_and_repeats_with_its_seed() {
+    let strategy = "waves: {name: a, canary: true, clusters: x}\nstrategy: {approveWaves: true}";
+    let args = ["--clusters", "2", "--fail", "1", "--go-on", "--seed", "3"];
+    let report = rehearse(strategy, &args);
+    assert_eq!(report["state"], "ended with failures");
+    assert_eq!((sum(&report, "done"), sum(&report, "failed")), (1, 1));
+    assert_eq!(report, rehearse(strategy, &args));
+}

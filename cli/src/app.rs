@@ -6,7 +6,8 @@ use std::sync::Arc;
 use windlass_cluster::{Connection, PlainHttp, Settings};
 use windlass_engine::Clock;
 use windlass_runner::{
-    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, KnownContext, Planner, Runner,
+    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, JournalLocation, KnownContext, Planner,
+    Runner,
 };
 
 use crate::args::global::Global;
@@ -24,7 +25,7 @@ pub(crate) struct App {
 }
 
 impl App {
-    /// The journal directory; defaults to one under the XDG state directory.
+    /// The journal directory. With etcd, it holds only this machine's own files.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
         self.runner.journal_dir().map(Path::to_owned)
     }
@@ -57,8 +58,13 @@ impl App {
 
 /// A runner that prints its events.
 pub(crate) fn new_runner(ui: &Ui, journal_dir: Option<PathBuf>) -> Runner {
+    runner_at(ui, journal_dir.map(JournalLocation::Folder))
+}
+
+/// Like [`new_runner`], for a journal of either kind.
+pub(crate) fn runner_at(ui: &Ui, location: Option<JournalLocation>) -> Runner {
     let ui = ui.clone();
-    Runner::new(journal_dir, move |event| render::event::print(&ui, event))
+    Runner::at(location, move |event| render::event::print(&ui, event))
 }
 
 /// Lets a runner find each run's cluster by the context that was last used for it.

@@ -2,16 +2,15 @@
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
-use std::path::Path;
 use std::process::ExitCode;
 
-use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
-use windlass_runner::{Failure, FailureClass, find_worker, has_replica};
+use clap::{ArgMatches, FromArgMatches as _};
+use windlass_runner::{Failure, FailureClass, JournalLocation, Runner, find_worker, has_replica};
 
-use crate::app::{App, locating, new_runner};
+use crate::app::{App, locating, runner_at};
 use crate::args::config::{self, Config};
-use crate::args::global::journal_dir;
+use crate::args::global::journal_location;
 use crate::args::root::Cli;
 use crate::args::{completion, usage};
 use crate::commands::CliCommand;
@@ -22,13 +21,12 @@ use crate::output::ui::{Detail, Format, Ui};
 pub(crate) fn main() -> ExitCode {
     completion::answer();
     let words: Vec<OsString> = std::env::args_os().collect();
-    let (cli, notify) = match parse(&words) {
+    let (cli, runner, notify) = match parse(&words) {
         Ok(parsed) => parsed,
         Err(exit) => return exit,
     };
     log_to_stderr(cli.global.verbose);
     let ui = cli.global.ui();
-    let runner = new_runner(&ui, journal_dir(cli.global.journal.clone()));
     let app = App {
         ui,
         runner: locating(runner, &cli.global),
@@ -46,10 +44,14 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// Parses the command line and merges in the config file.
-fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
+fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
     let matches = usage::parse(words).map_err(|error| refuse(&error, words))?;
     let cli = Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, words))?;
     let ui = cli.global.ui();
+    let fail = |failure: Failure| {
+        ui.fail(&failure);
+        ExitCode::from(exit_code(failure.kind))
+    };
     let config = match Config::load() {
         Ok(config) => config,
         // The `config` command reports the error itself.
@@ -59,14 +61,11 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
             ui.info(&format!("ignoring the config file: {}", failure.message));
             Config::default()
         }
-        Err(failure) => {
-            ui.fail(&failure);
-            return Err(ExitCode::from(exit_code(failure.kind)));
-        }
+        Err(failure) => return Err(fail(failure)),
     };
-    let journal = journal_dir(cli.global.journal.clone());
+    let journal = journal_location(cli.global.journal.as_deref()).map_err(fail)?;
     let added = config.applicable(&matches, || {
-        journal.as_deref().is_some_and(has_replica_or_worker)
+        journal.as_ref().is_some_and(ignores_default_mirror)
     });
     let is_typed = !added
         .iter()
@@ -101,8 +100,11 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         .ok()
         .flatten()
         .cloned();
+    let runner = runner_at(&cli.global.ui(), journal);
+    refuse_mirror_of_etcd(&runner, config::innermost(&matches)).map_err(fail)?;
     Ok((
         cli,
+        runner,
         Channels {
             command,
             is_typed,
@@ -111,8 +113,24 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
     ))
 }
 
-/// Whether a journal has a replica, or a worker that would have to be notified of one.
-fn has_replica_or_worker(dir: &Path) -> bool {
+fn refuse_mirror_of_etcd(runner: &Runner, options: &ArgMatches) -> Result<(), Failure> {
+    let is_named = matches!(options.try_get_one::<String>("mirror"), Ok(Some(_)));
+    let is_required = matches!(options.try_get_one("mirror_required"), Ok(Some(&true)));
+    if is_named || is_required {
+        runner.require_folder(
+            "a mirror",
+            "leave it out: each member of etcd has every record",
+        )?;
+    }
+    Ok(())
+}
+
+/// Whether a journal is in etcd, has a replica, or has a worker that would have to be notified of
+/// one.
+fn ignores_default_mirror(journal: &JournalLocation) -> bool {
+    let JournalLocation::Folder(dir) = journal else {
+        return true;
+    };
     has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
 }
 

@@ -71,6 +71,10 @@ impl Runner {
         approver: &'a dyn LocalUseApprover,
     ) -> RunnerFuture<'a, Adopted> {
         Box::pin(async move {
+            self.require_folder(
+                "`windlass adopt`",
+                "`windlass resume` continues the runs of a lost worker from any machine",
+            )?;
             let source = if options.from == IN_CLUSTER {
                 ReplicaSource::Cluster(self.connect(access).await?)
             } else {

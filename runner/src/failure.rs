@@ -7,6 +7,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::{JournalError, private};
 use windlass_engine::remote::RemoteError;
+use windlass_etcd::EtcdError;
 
 use crate::local_time;
 
@@ -92,8 +93,13 @@ impl std::fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
+const VERIFY: &str = "run `windlass verify`, then retry";
+
 impl From<JournalError> for Failure {
     fn from(error: JournalError) -> Self {
+        if let Some(cause) = etcd_cause(&error) {
+            return cause.clone().into();
+        }
         let (kind, next) = match &error {
             JournalError::Corrupt { .. } => (
                 FailureClass::Damaged,
@@ -139,10 +145,7 @@ impl From<JournalError> for Failure {
                 "check the disk (dmesg), then `windlass resume`, which checks what was written"
                     .to_owned(),
             ),
-            JournalError::Conflict { .. } => (
-                FailureClass::Failed,
-                "run `windlass verify`, then retry".to_owned(),
-            ),
+            JournalError::Conflict { .. } => (FailureClass::Failed, VERIFY.to_owned()),
             JournalError::TooLarge { .. } => (
                 FailureClass::Usage,
                 "make the input smaller, then retry".to_owned(),
@@ -162,6 +165,33 @@ impl From<JournalError> for Failure {
             ),
         };
         Self::new(kind, error.to_string(), next)
+    }
+}
+
+fn etcd_cause(error: &JournalError) -> Option<&EtcdError> {
+    let (JournalError::Io { source, .. } | JournalError::SyncFailed { source, .. }) = error else {
+        return None;
+    };
+    source.get_ref()?.downcast_ref()
+}
+
+impl From<EtcdError> for Failure {
+    fn from(error: EtcdError) -> Self {
+        let kind = match &error {
+            EtcdError::Address(_) | EtcdError::Settings(_) => FailureClass::Usage,
+            EtcdError::NewerFormat { .. }
+            | EtcdError::UnknownEvent { .. }
+            | EtcdError::Damaged { .. }
+            | EtcdError::Restored(_) => FailureClass::Damaged,
+            EtcdError::Unavailable(_)
+            | EtcdError::Unsettled(_)
+            | EtcdError::Compacted
+            | EtcdError::LeaseGone => FailureClass::Unavailable,
+            EtcdError::Refused(_) | EtcdError::NoSpace | EtcdError::Rejected(_) => {
+                FailureClass::Failed
+            }
+        };
+        Self::with_advice(kind, &error.to_string(), "fix this, then retry")
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use windlass_cluster::shell::quote;
-use windlass_engine::archive::ImportError;
+use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock, Record, RunId};
 
@@ -21,6 +21,18 @@ impl Runner {
         records: Vec<Record>,
         clock: &Arc<dyn Clock>,
     ) -> Result<usize, Failure> {
+        if let Some(store) = self.etcd_or_create()? {
+            // All at once, so that no worker sees an open run.
+            if store.import(&records)? {
+                return Ok(records.len());
+            }
+            return import_run(&mut store.journal()?, records).map_err(|error| match error {
+                ImportError::Journal(error) => error.into(),
+                ImportError::Empty
+                | ImportError::NoHistory { .. }
+                | ImportError::Differs { .. } => refused(file, run, &error),
+            });
+        }
         let dir = self.journal_dir()?;
         let mut journal = open_for_writing(dir, clock)?;
         let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());

@@ -69,8 +69,9 @@ pub use failure::{Failure, FailureClass};
 pub use fleet::FleetStart;
 pub use identity::current_user;
 pub use journal::{
-    JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run,
-    plan_in, short_ids,
+    EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
+    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted, no_such_run, plan_in,
+    short_ids,
 };
 pub use plan::{BlockingRun, Planner, PreparedRun, WorkflowInput, refuse_missing_programs};
 pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, has_replica};

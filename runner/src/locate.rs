@@ -1,14 +1,18 @@
 //! Finding the cluster of a run.
 
 use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
 
 use windlass_cluster::Cluster;
 use windlass_engine::{Clock, RunId, SystemClock};
 
 use crate::access::ClusterAccess;
-use crate::contexts::KnownContext;
-use crate::failure::Failure;
+use crate::contexts::{self, KnownContext};
+use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
+
+/// Pages ask for each cluster's name, which rarely changes.
+const SHARED_CONTEXT_AGE: Duration = Duration::from_secs(30);
 
 /// A connection, and how it was made.
 pub(crate) struct ReachedCluster {
@@ -47,8 +51,43 @@ impl Runner {
         clocks.insert(cluster.to_owned(), clock.clone());
     }
 
+    /// What was last used on this machine, or else on any that shares the journal.
     pub(crate) fn known_context(&self, cluster: &str) -> Option<KnownContext> {
         KnownContext::read(self.unchecked_dir().ok()?, cluster)
+            .or_else(|| self.shared_context(cluster))
+    }
+
+    /// A context is only a hint, so an outage of etcd is left for the journal to report.
+    fn shared_context(&self, cluster: &str) -> Option<KnownContext> {
+        let cache = || {
+            let locked = self.shared_contexts.lock();
+            locked.unwrap_or_else(PoisonError::into_inner)
+        };
+        let cached = cache().get(cluster).cloned();
+        if let Some((at, known)) = &cached
+            && at.elapsed() < SHARED_CONTEXT_AGE
+        {
+            return Some(known.clone());
+        }
+        let store = self.etcd().ok()??;
+        let value = store.value(&contexts::key(cluster)).ok().flatten();
+        let stored = value.and_then(|value| serde_json::from_str(&value.text).ok());
+        let known: KnownContext = stored.or(cached.map(|(_, known)| known))?;
+        cache().insert(cluster.to_owned(), (Instant::now(), known.clone()));
+        Some(known)
+    }
+
+    /// Records how a cluster is reached, for every machine that uses the journal.
+    pub(crate) fn remember_context(&self, known: &KnownContext) -> Result<(), Failure> {
+        known.save(self.unchecked_dir()?)?;
+        let Some(store) = self.etcd_or_create()? else {
+            return Ok(());
+        };
+        let text = serde_json::to_string(known).map_err(|error| {
+            let message = format!("context {} can't be recorded: {error}", known.context);
+            Failure::new(FailureClass::Usage, message, "rename the kubeconfig file")
+        })?;
+        Ok(store.put_value(&contexts::key(&known.cluster), &text)?)
     }
 
     /// The ways that may lead to a cluster, best first.
@@ -68,7 +107,10 @@ impl Runner {
         let Some(connection) = access.connection() else {
             return Ok(());
         };
-        KnownContext::remember(self.unchecked_dir()?, cluster.id().as_str(), connection)
+        let dir = self.unchecked_dir()?;
+        KnownContext::remember(dir, cluster.id().as_str(), connection)?;
+        let known = KnownContext::read(dir, cluster.id().as_str());
+        known.map_or(Ok(()), |known| self.remember_context(&known))
     }
 
     /// Connects to the first candidate that is the wanted cluster. Failing that, the result is the

@@ -1,19 +1,23 @@
 //! The entry point. Each operation is in the file of its name.
 
 use std::collections::BTreeMap;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, Once};
+use std::time::Instant;
 
 use windlass_cluster::lease::HeldLeases;
 use windlass_engine::Clock;
-use windlass_engine::journal::{JournalError, private};
+use windlass_engine::journal::{JournalError, JournalReader, private};
+use windlass_etcd::EtcdStore;
 
 use crate::access::ClusterAccess;
 use crate::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::journal::JournalView;
+use crate::journal::{JournalLocation, JournalView, LazyEtcd};
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
@@ -24,10 +28,13 @@ pub(crate) type ClusterLocator =
 /// Operates on the runs of one journal. It holds no lock and is cheap to clone.
 #[derive(Clone)]
 pub struct Runner {
-    dir: Option<PathBuf>,
+    location: Option<JournalLocation>,
+    etcd: Arc<LazyEtcd>,
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,
+    /// By cluster id: what etcd knew, and when.
+    pub(crate) shared_contexts: Arc<Mutex<BTreeMap<String, (Instant, KnownContext)>>>,
     pub(crate) leases: HeldLeases,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
@@ -39,11 +46,21 @@ impl Runner {
         journal_dir: Option<PathBuf>,
         on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
     ) -> Self {
+        Self::at(journal_dir.map(JournalLocation::Folder), on_event)
+    }
+
+    /// Like [`new`](Self::new), for a journal of either kind. It connects to etcd at the first use.
+    pub fn at(
+        location: Option<JournalLocation>,
+        on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
+    ) -> Self {
         Self {
-            dir: journal_dir,
+            location,
+            etcd: Arc::default(),
             on_event: Arc::new(on_event),
             permissions_checked: Arc::new(Once::new()),
             locator: None,
+            shared_contexts: Arc::default(),
             leases: HeldLeases::default(),
             clocks: Arc::default(),
         }
@@ -72,9 +89,63 @@ impl Runner {
         }
     }
 
-    /// The first call reports a directory that other users have access to.
+    pub fn journal_location(&self) -> Result<&JournalLocation, Failure> {
+        self.location.as_ref().ok_or_else(|| {
+            Failure::usage(
+                "there is no home directory to keep the journal in",
+                "name a directory with --journal DIR",
+            )
+        })
+    }
+
+    /// Whether the journal is in etcd.
+    pub fn is_shared(&self) -> bool {
+        matches!(self.location, Some(JournalLocation::Etcd(_)))
+    }
+
+    /// The journal in etcd, which must exist; `None` for a directory.
+    pub fn etcd(&self) -> Result<Option<EtcdStore>, Failure> {
+        let Some(JournalLocation::Etcd(location)) = &self.location else {
+            return Ok(None);
+        };
+        let missing = || {
+            Failure::not_found(
+                format!("there is no journal at {}", location.address),
+                "check the prefix in the address; `windlass start` or `windlass serve` creates one",
+            )
+        };
+        self.etcd.existing(location)?.ok_or_else(missing).map(Some)
+    }
+
+    /// Like [`etcd`](Self::etcd), but creates a missing journal.
+    pub fn etcd_or_create(&self) -> Result<Option<EtcdStore>, Failure> {
+        match &self.location {
+            Some(JournalLocation::Etcd(location)) => self.etcd.created(location).map(Some),
+            Some(JournalLocation::Folder(_)) | None => Ok(None),
+        }
+    }
+
+    /// Refuses `what` for a journal in etcd.
+    pub fn require_folder(&self, what: &str, next: &str) -> Result<(), Failure> {
+        match &self.location {
+            Some(location @ JournalLocation::Etcd(_)) => Err(Failure::usage(
+                format!("{what} is for a journal in a directory, not for {location}"),
+                next,
+            )),
+            Some(JournalLocation::Folder(_)) | None => Ok(()),
+        }
+    }
+
+    /// The journal's directory. For a journal in etcd it holds only this machine's own files, and
+    /// is created. The first call reports a directory that other users have access to.
     pub fn journal_dir(&self) -> Result<&Path, Failure> {
         let dir = self.unchecked_dir()?;
+        if self.is_shared() {
+            private::check(dir)?;
+            let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+            created.map_err(|error| Failure::io("creating", dir, &error))?;
+            return Ok(dir);
+        }
         // Reading a colleague's journal is allowed; writing to it is refused when it is opened.
         self.permissions_checked
             .call_once(|| match private::check(dir) {
@@ -92,16 +163,34 @@ impl Runner {
 
     /// Opens the journal for reading, without its lock.
     pub fn view(&self) -> Result<JournalView, Failure> {
-        JournalView::open(self.journal_dir()?)
+        match self.etcd()? {
+            Some(store) => Ok(JournalView::in_etcd(store, self.unchecked_dir()?)),
+            None => JournalView::open(self.journal_dir()?),
+        }
+    }
+
+    /// `None` if there is no journal yet.
+    pub fn view_if_present(&self) -> Result<Option<JournalView>, Failure> {
+        let is_missing = match self.journal_location()? {
+            JournalLocation::Etcd(location) => self.etcd.existing(location)?.is_none(),
+            JournalLocation::Folder(_) => matches!(
+                JournalReader::open(self.journal_dir()?),
+                Err(JournalError::Missing { .. })
+            ),
+        };
+        (!is_missing).then(|| self.view()).transpose()
     }
 
     pub(crate) fn unchecked_dir(&self) -> Result<&Path, Failure> {
-        self.dir.as_deref().ok_or_else(|| {
-            Failure::usage(
-                "there is no home directory to keep the journal in",
-                "name a directory with --journal DIR",
-            )
-        })
+        match self.journal_location()? {
+            JournalLocation::Folder(dir) => Ok(dir),
+            JournalLocation::Etcd(etcd) => etcd.local_dir.as_deref().ok_or_else(|| {
+                Failure::usage(
+                    "there is no home directory for this machine's signing key and token",
+                    "set XDG_STATE_HOME to a directory",
+                )
+            }),
+        }
     }
 
     pub(crate) fn report(&self, event: RunnerEvent<'_>) {

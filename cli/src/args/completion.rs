@@ -3,19 +3,24 @@
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
 use windlass_cluster::Connection;
 use windlass_engine::OpenRun;
-use windlass_runner::{JournalView, LATEST, local_time};
+use windlass_etcd::EtcdOptions;
+use windlass_runner::{JournalLocation, JournalView, LATEST, Runner, local_time};
 
-use crate::args::global::journal_dir;
+use crate::args::global::journal_location;
 use crate::args::help;
 
 /// Set by the shell script to request completions.
 const VARIABLE: &str = "WINDLASS_COMPLETE";
+
+/// The shell hangs while it waits.
+const ETCD_LIMIT: Duration = Duration::from_secs(2);
 
 /// Commands that accept any run; the others need an open one.
 const ABOUT_ANY_RUN: [&str; 4] = ["status", "history", "explain", "export"];
@@ -100,7 +105,13 @@ fn value_of(typed: &[String], option: &str) -> Option<PathBuf> {
 fn journal(typed: &[String]) -> Option<JournalView> {
     let named = value_of(typed, "--journal")
         .or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
-    JournalView::open(&journal_dir(named)?).ok()
+    let mut location = journal_location(named.as_deref()).ok()??;
+    if let JournalLocation::Etcd(etcd) = &mut location {
+        let mut options = EtcdOptions::from_env().ok()?;
+        options.patience = ETCD_LIMIT;
+        etcd.options = Some(Box::new(options));
+    }
+    Runner::at(Some(location), |_| {}).view().ok()
 }
 
 /// The candidates that match the typed prefix.

@@ -1,15 +1,17 @@
 //! The options that every command takes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use windlass_runner::{Failure, JournalLocation};
 
 use crate::output::ui::{Detail, Format, Ui};
 
 /// Options that every command takes.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Global {
-    /// Journal directory [env: WINDLASS_JOURNAL] [default: windlass under the XDG state directory]
+    /// Journal directory, or etcd://HOST:2379/PREFIX [env: WINDLASS_JOURNAL] [default: windlass
+    /// under the XDG state directory]
     #[arg(long, value_name = "DIR", env = "WINDLASS_JOURNAL", hide_env = true, global = true, help_heading = GLOBAL)]
     pub(crate) journal: Option<PathBuf>,
     /// Kubeconfig file [default: the one that kubectl uses]
@@ -50,16 +52,10 @@ impl Global {
     }
 }
 
-/// The journal directory; defaults to one under the XDG state directory.
-pub(crate) fn journal_dir(named: Option<PathBuf>) -> Option<PathBuf> {
-    let absolute = |name: &str| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|path| path.is_absolute())
-    };
-    let state = || {
-        absolute("XDG_STATE_HOME")
-            .or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
-    };
-    named.or_else(|| state().map(|state| state.join("windlass")))
+/// The named journal; defaults to a directory under the XDG state directory.
+pub(crate) fn journal_location(named: Option<&Path>) -> Result<Option<JournalLocation>, Failure> {
+    match named {
+        Some(named) => JournalLocation::parse(named.as_os_str()).map(Some),
+        None => Ok(JournalLocation::standard()),
+    }
 }

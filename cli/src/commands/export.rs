@@ -7,9 +7,9 @@ use tempfile::NamedTempFile;
 use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{self, Export, ExportError, Exported, Redactor, export};
-use windlass_engine::journal::{JournalReader, refuse_newer};
+use windlass_engine::journal::refuse_newer;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, JournalView, no_such_run};
+use windlass_runner::{Failure, FailureClass, RunLog, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -44,8 +44,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let dir = app.journal()?;
-    let journal = JournalView::open(&dir)?;
+    let journal = app.runner.view()?;
     let run = journal.resolve(&args.run)?;
     // A run that starts after the damage is unreadable.
     journal
@@ -74,9 +73,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         Some(Redactor::new(&named).map_err(|e| refused(e, None))?)
     };
     let source = ExportSource {
-        reader: JournalReader::open(&dir)?,
+        log: journal.log_of(run)?,
         run,
-        key: key_of(&dir)?,
+        key: key_of(&app.journal()?)?,
     };
     if let Some(path) = &args.html {
         return write_html(app, &source, redactor, path);
@@ -149,7 +148,7 @@ fn key_of(dir: &Path) -> Result<SigningKey, Failure> {
 
 /// A run in its journal, and the key that signs its export.
 struct ExportSource {
-    reader: JournalReader,
+    log: RunLog,
     run: RunId,
     key: SigningKey,
 }
@@ -164,7 +163,7 @@ impl ExportSource {
         let build = env!("CARGO_PKG_VERSION");
         let key = self.key.public();
         export(
-            &self.reader,
+            &self.log.reader,
             Export {
                 run: self.run,
                 build,

@@ -1,7 +1,6 @@
 //! `windlass leftovers`
 
 use windlass_engine::OpenRun;
-use windlass_engine::journal::{JournalError, JournalReader};
 use windlass_runner::JournalView;
 
 use crate::app::App;
@@ -15,12 +14,10 @@ use crate::render::leftovers::{Leftover, text};
 pub(crate) struct Args {}
 
 pub(crate) fn run(app: &App, _: &Args) -> Outcome {
-    let dir = app.journal()?;
-    let (leftovers, damage) =
-        if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
-            (Vec::new(), None)
-        } else {
-            let journal = JournalView::open(&dir)?;
+    let (leftovers, damage) = match app.runner.view_if_present()? {
+        // A mistyped prefix must not pass for a clean slate.
+        None => app.runner.etcd().map(|_| (Vec::new(), None))?,
+        Some(journal) => {
             let mut read = journal.runs();
             if read
                 .runs
@@ -33,7 +30,8 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
                 read.runs.iter().flat_map(Leftover::of_run).collect(),
                 read.damage,
             )
-        };
+        }
+    };
     match app.ui.format {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_engine::journal::{JournalError, JournalReader, LockOwner};
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::report::list::{Item, table};
 use windlass_runner::report::printable::visible;
-use windlass_runner::{JournalView, ReadRuns, is_interrupted};
+use windlass_runner::{Failure, JournalView, JournalWorkers, ReadRuns, is_interrupted};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -35,22 +34,20 @@ const RECENT: usize = 10;
 const REFRESH: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let dir = app.journal()?;
-    if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
+    let Some(journal) = app.runner.view_if_present()? else {
         if app.ui.format != Format::Table {
             app.ui.value(&Vec::<Item>::new())?;
         }
         app.ui.info(&format!(
             "there is no journal at {} yet; `windlass start` creates one",
-            dir.display()
+            app.runner.journal_location()?
         ));
         return Ok(Exit::Done);
-    }
-    let journal = JournalView::open(&dir)?;
+    };
     if args.watch {
         return watch(app, args, &journal).await;
     }
-    let list = RunList::read(app, args, &journal).await;
+    let list = RunList::read(app, args, &journal).await?;
     match app.ui.format {
         Format::Table => {
             app.ui.data(&list.table(app.ui.out_width()))?;
@@ -71,7 +68,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
             .then(Screen::new);
     let mut printed = String::new();
     loop {
-        let list = RunList::read(app, args, journal).await;
+        let list = RunList::read(app, args, journal).await?;
         let text = match app.ui.format {
             Format::Table => list.table(app.ui.out_width()),
             Format::Json | Format::Yaml => serde_json::to_string(&list.rows()).unwrap_or_default(),
@@ -106,12 +103,12 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
 
 struct RunList {
     read: ReadRuns,
-    worker: Option<LockOwner>,
+    workers: JournalWorkers,
     folded: usize,
 }
 
 impl RunList {
-    async fn read(app: &App, args: &Args, journal: &JournalView) -> Self {
+    async fn read(app: &App, args: &Args, journal: &JournalView) -> Result<Self, Failure> {
         let mut read = journal.runs();
         read.runs.retain(|run| !args.open || run.ended.is_none());
         // Programs and files get everything.
@@ -121,22 +118,22 @@ impl RunList {
         } else {
             0
         };
-        Self {
+        Ok(Self {
             read,
-            worker: journal.worker().await,
+            workers: journal.workers().await?,
             folded,
-        }
+        })
     }
 
     fn table(&self, width: Option<usize>) -> String {
-        table(&self.read.runs, self.worker.as_ref(), width)
+        table(&self.read.runs, &self.workers, width)
     }
 
     fn rows(&self) -> Vec<Item> {
         self.read
             .runs
             .iter()
-            .map(|run| Item::of(run, self.worker.as_ref()))
+            .map(|run| Item::of(run, self.workers.of(run)))
             .collect()
     }
 
@@ -149,14 +146,12 @@ impl RunList {
             ));
         }
         let open = self.read.runs.iter().any(|run| run.ended.is_none());
-        match &self.worker {
-            Some(owner) if open => {
-                notes.push(format!("worker: pid {} on {}", owner.pid, owner.host));
-            }
-            None if self.read.runs.iter().any(|run| is_interrupted(run, None)) => {
-                notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
-            }
-            Some(_) | None => {}
+        for owner in self.workers.all().into_iter().filter(|_| open) {
+            notes.push(format!("worker: pid {} on {}", owner.pid, owner.host));
+        }
+        let has_no_worker = |run| self.workers.of(run).is_none() && is_interrupted(run, None);
+        if self.read.runs.iter().any(has_no_worker) {
+            notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
         }
         notes
     }

@@ -128,6 +128,10 @@ async fn rehearse(
 fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     let named = std::env::args().any(|word| word == "--journal" || word.starts_with("--journal="));
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {
+        app.runner.require_folder(
+            "a rehearsal",
+            "leave out --journal, or name a directory: other workers would see its run",
+        )?;
         return Ok(dir.clone());
     }
     let scratch = tempfile::Builder::new()

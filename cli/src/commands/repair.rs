@@ -23,6 +23,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    app.runner.require_folder(
+        "`windlass repair`",
+        "`windlass verify` names damaged runs; restore a snapshot of etcd to get them back",
+    )?;
     let dir = app.journal()?;
     let clock = app.clock();
     let repair = match examine(&dir, clock.now())? {

@@ -71,7 +71,8 @@ impl StatusSources {
         let run = journal.resolve(run)?;
         let read = journal.run(run)?;
         let undriven = app.runner.undriven().await.remove(&run);
-        let worker = journal.worker().await.filter(|_| undriven != Some(None));
+        let worker = journal.workers().await?.of(&read.view.state).cloned();
+        let worker = worker.filter(|_| undriven != Some(None));
         let now = app.runner.clock_of_run(&read.view.state).now();
         let fleet = app.runner.fleet_table(run)?;
         let progress = if worker.is_some() {

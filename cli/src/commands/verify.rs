@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::journal::{Damage, verify};
+use windlass_etcd::EtcdStore;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass};
 
@@ -92,7 +93,55 @@ fn proof(archive: &Archive, trust: ExportTrust) -> String {
     text
 }
 
+/// In etcd, each run has a hash chain of its own.
+fn verify_etcd(app: &App, store: &EtcdStore) -> Outcome {
+    let report = store.verify()?;
+    let count =
+        |number: u64, what| format::count(usize::try_from(number).unwrap_or(usize::MAX), what);
+    let damaged = format::count(report.damage.len(), "run");
+    if app.ui.format == Format::Table {
+        let verdict = if report.damage.is_empty() {
+            "all valid".to_owned()
+        } else {
+            format!("{damaged} damaged")
+        };
+        let mut text = String::new();
+        text.line(format!(
+            "{} of {} in {}, {verdict}",
+            count(report.events, "record"),
+            count(report.runs, "run"),
+            store.address()
+        ));
+        for (run, detail) in &report.damage {
+            text.line(format!("run {run:#}: {detail}"));
+        }
+        app.ui.data(&text)?;
+    } else {
+        let runs = report.damage.iter();
+        let runs: Vec<Value> = runs
+            .map(|(run, detail)| json!({"run": run.to_string(), "detail": detail}))
+            .collect();
+        app.ui.value(&json!({
+            "records": report.events,
+            "runs": report.runs,
+            "damage": runs.first(),
+            "damaged_runs": runs,
+        }))?;
+    }
+    if report.damage.is_empty() {
+        return Ok(Exit::Done);
+    }
+    Err(Failure::new(
+        FailureClass::Damaged,
+        format!("{damaged} in {} can't be read to the end", store.address()),
+        "find out who else writes under this prefix, then restore a snapshot of etcd",
+    ))
+}
+
 fn verify_journal(app: &App) -> Outcome {
+    if let Some(store) = app.runner.etcd()? {
+        return verify_etcd(app, &store);
+    }
     let dir = app.journal()?;
     let report = verify(&dir)?;
     match app.ui.format {

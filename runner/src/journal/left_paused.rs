@@ -1,18 +1,12 @@
 //! Pools that ended runs left paused, for a follow-up run to take over.
 
-use std::path::Path;
-
 use windlass_cluster::{ClusterId, PoolName};
 use windlass_workflows::paused_pool;
 
 use super::view::JournalView;
 
 /// The pools that runs of this journal left paused and that no later run took over.
-pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
-    // No journal means no leftovers. Damage is reported when it is opened for writing.
-    let Ok(journal) = JournalView::open(dir) else {
-        return Vec::new();
-    };
+pub(crate) fn left_paused(journal: &JournalView, cluster: &ClusterId) -> Vec<PoolName> {
     let runs = journal.runs().runs;
     let cluster = cluster.to_string();
     let has_left = |run: &&windlass_engine::OpenRun| {

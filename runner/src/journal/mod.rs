@@ -1,17 +1,24 @@
 //! Reading and opening the journal, and the files beside it.
 
+mod etcd_connection;
+mod etcd_reader;
 mod import_marker;
 mod left_paused;
+mod location;
 mod open;
 mod start_lock;
 mod view;
+mod workers;
 
+pub(crate) use etcd_connection::LazyEtcd;
 pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
 pub(crate) use left_paused::left_paused;
+pub use location::{EtcdLocation, JournalLocation};
 pub(crate) use open::open_for_writing;
 pub(crate) use start_lock::StartLock;
 pub(crate) use view::matches_id;
 pub use view::{
-    JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run,
-    plan_in, short_ids,
+    JournalRecords, JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker,
+    is_interrupted, no_such_run, plan_in, short_ids,
 };
+pub use workers::JournalWorkers;

@@ -2,20 +2,46 @@
 //! is readable.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use windlass_engine::journal::{JournalError, JournalReader, LockOwner, Records};
+use tempfile::TempDir;
+use windlass_engine::archive::import_run;
+use windlass_engine::journal::{
+    Journal as _, JournalError, JournalReader, LockOwner, ReadableRuns,
+};
 use windlass_engine::remote::Remote;
 use windlass_engine::view::RunView;
-use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
+use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock, Timestamp};
+use windlass_etcd::EtcdStore;
 use windlass_workflows::Plan;
 
-use crate::failure::Failure;
+use super::etcd_reader::{self, EtcdRecords};
+use super::open::open_for_writing;
+use super::workers::JournalWorkers;
+use crate::failure::{Failure, FailureClass};
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
+    /// For a journal in etcd: the directory of this machine's own files.
     pub dir: PathBuf,
-    reader: JournalReader,
+    source: RecordSource,
+}
+
+enum RecordSource {
+    Folder(JournalReader),
+    Etcd(EtcdStore),
+}
+
+/// Records, oldest first. An error ends them.
+pub type JournalRecords = Box<dyn Iterator<Item = Result<Record, JournalError>> + Send>;
+
+/// A log on disk that has a run's records.
+pub struct RunLog {
+    pub reader: JournalReader,
+    _scratch: Option<TempDir>,
 }
 
 /// The readable runs, oldest first, and any error that stopped the read.
@@ -41,34 +67,49 @@ impl JournalView {
     pub fn open(dir: &Path) -> Result<Self, Failure> {
         Ok(Self {
             dir: dir.to_owned(),
-            reader: JournalReader::open(dir)?,
+            source: RecordSource::Folder(JournalReader::open(dir)?),
         })
+    }
+
+    pub(crate) fn in_etcd(store: EtcdStore, local_dir: &Path) -> Self {
+        Self {
+            dir: local_dir.to_owned(),
+            source: RecordSource::Etcd(store),
+        }
+    }
+
+    fn heads(&self) -> ReadableRuns {
+        match &self.source {
+            RecordSource::Folder(reader) => reader.runs(),
+            RecordSource::Etcd(store) => etcd_reader::heads(store),
+        }
     }
 
     /// All runs, each reduced to its outstanding state.
     pub fn runs(&self) -> ReadRuns {
-        let mut runs: BTreeMap<RunId, OpenRun> = BTreeMap::new();
-        let mut damage = None;
-        for record in self.reader.records() {
-            match record {
-                Ok(record) => fold_into(&mut runs, &record),
-                Err(error) => damage = Some(error),
-            }
-        }
-        let mut runs: Vec<OpenRun> = runs.into_values().collect();
+        let (mut runs, damage) = match &self.source {
+            RecordSource::Folder(reader) => fold_all(reader),
+            RecordSource::Etcd(store) => etcd_reader::states(store),
+        };
         runs.sort_by_key(|run| (run.started_at, run.run));
         ReadRuns { runs, damage }
     }
 
     /// The last run to own each temporary change, by cluster and key. A later run may take over an
-    /// earlier one's.
+    /// earlier one's. In etcd, it covers only the changes that ended runs left behind.
     pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
         let clusters: BTreeMap<RunId, Option<String>> = runs
             .iter()
             .map(|run| (run.run, run.cluster.clone()))
             .collect();
         let mut holders = BTreeMap::new();
-        for record in self.reader.records().map_while(Result::ok) {
+        let records: Box<dyn Iterator<Item = Record>> = match &self.source {
+            RecordSource::Folder(reader) => Box::new(reader.records().map_while(Result::ok)),
+            RecordSource::Etcd(store) => {
+                Box::new(etcd_reader::records_since_leftovers(store, runs).into_iter())
+            }
+        };
+        for record in records {
             if let Event::ChangeHeld { key, .. } = record.event {
                 holders.insert(
                     (clusters.get(&record.run).cloned().flatten(), key),
@@ -100,13 +141,7 @@ impl JournalView {
     /// The count and first timestamp of readable records after `global`. With a cluster, counts
     /// only its runs and unbound ones.
     pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
-        let last: u64 = self
-            .reader
-            .runs()
-            .runs
-            .iter()
-            .map(|head| head.last_seq)
-            .sum();
+        let last: u64 = self.heads().runs.iter().map(|head| head.last_seq).sum();
         if last <= global {
             return (0, None);
         }
@@ -126,7 +161,6 @@ impl JournalView {
             None => BTreeSet::new(),
         };
         let records_after = self
-            .reader
             .records()
             .map_while(Result::ok)
             .filter(|record| record.global > global);
@@ -139,14 +173,31 @@ impl JournalView {
         (count, since)
     }
 
-    /// All records, oldest first.
-    pub fn records(&self) -> Records {
-        self.reader.records()
+    /// All records. From etcd, this loads every history into memory.
+    pub fn records(&self) -> JournalRecords {
+        match &self.source {
+            RecordSource::Folder(reader) => Box::new(reader.records()),
+            RecordSource::Etcd(store) => Box::new(etcd_reader::all_records(store).into_iter()),
+        }
     }
 
-    /// The records of one run.
-    pub fn records_of(&self, run: RunId) -> Records {
-        self.reader.records_of(run)
+    /// The records of one run. After `None`, later calls yield those appended since.
+    pub fn records_of(&self, run: RunId) -> JournalRecords {
+        match &self.source {
+            RecordSource::Folder(reader) => Box::new(reader.records_of(run)),
+            RecordSource::Etcd(store) => Box::new(EtcdRecords::of(store, run)),
+        }
+    }
+
+    /// What an export reads. A run in etcd is first copied to a private temporary directory.
+    pub fn log_of(&self, run: RunId) -> Result<RunLog, Failure> {
+        match &self.source {
+            RecordSource::Folder(reader) => Ok(RunLog {
+                reader: reader.clone(),
+                _scratch: None,
+            }),
+            RecordSource::Etcd(store) => scratch_log(store.history(run)?),
+        }
     }
 
     /// The plan last sent to the run.
@@ -159,7 +210,7 @@ impl JournalView {
 
     /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
-        let readable = self.reader.runs();
+        let readable = self.heads();
         let open: Vec<RunId> = readable
             .runs
             .iter()
@@ -203,19 +254,17 @@ impl JournalView {
             return Ok(run);
         }
         if text == LATEST {
-            return self
-                .reader
-                .runs()
-                .runs
-                .last()
-                .map(|head| head.run)
-                .ok_or_else(no_run_yet);
+            let ReadableRuns { runs, damage } = self.heads();
+            let is_shared = matches!(self.source, RecordSource::Etcd(_));
+            let unreadable = damage.filter(|_| is_shared);
+            let latest = runs.last().map(|head| head.run);
+            return latest.ok_or_else(|| unreadable.map_or_else(no_run_yet, Failure::from));
         }
         let part = text.to_ascii_lowercase();
         if part.len() < SHORTEST_PART || !part.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
             return Err(no_such_run(text));
         }
-        let readable = self.reader.runs();
+        let readable = self.heads();
         let all = readable.runs.iter().map(|head| head.run);
         let found: Vec<RunId> = all.filter(|run| matches_id(*run, &part)).collect();
         match (found.as_slice(), readable.damage) {
@@ -237,6 +286,32 @@ impl JournalView {
     pub async fn worker(&self) -> Option<LockOwner> {
         find_worker(&self.dir).await
     }
+
+    pub async fn workers(&self) -> Result<JournalWorkers, Failure> {
+        Ok(match &self.source {
+            RecordSource::Folder(_) => JournalWorkers::Single(find_worker(&self.dir).await),
+            RecordSource::Etcd(store) => JournalWorkers::Claims(store.claims()?),
+        })
+    }
+}
+
+fn scratch_log(records: Vec<Record>) -> Result<RunLog, Failure> {
+    let scratch = tempfile::Builder::new()
+        .prefix("windlass-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir();
+    let scratch = scratch
+        .map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
+    let dir = scratch.path().join("journal");
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+    let mut journal = open_for_writing(&dir, &clock)?;
+    import_run(&mut journal, records)
+        .map_err(|e| Failure::new(FailureClass::Failed, e.to_string(), "windlass verify"))?;
+    Box::new(journal).close()?;
+    Ok(RunLog {
+        reader: JournalReader::open(&dir)?,
+        _scratch: Some(scratch),
+    })
 }
 
 /// The worker that holds a directory's journal, if it responds.
@@ -292,6 +367,18 @@ pub fn plan_in(event: &Event) -> Option<Plan> {
     } else {
         None
     }
+}
+
+fn fold_all(reader: &JournalReader) -> (Vec<OpenRun>, Option<JournalError>) {
+    let mut runs: BTreeMap<RunId, OpenRun> = BTreeMap::new();
+    let mut damage = None;
+    for record in reader.records() {
+        match record {
+            Ok(record) => fold_into(&mut runs, &record),
+            Err(error) => damage = Some(error),
+        }
+    }
+    (runs.into_values().collect(), damage)
 }
 
 fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {

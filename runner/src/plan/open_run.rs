@@ -71,6 +71,10 @@ impl Runner {
         &self,
         access: &ClusterAccess,
     ) -> Result<(Arc<Cluster>, Vec<BlockingRun>), Failure> {
+        if self.is_shared() {
+            // An etcd that does not answer must not pass for a journal without open runs.
+            self.view_if_present()?;
+        }
         let cluster = self.connect(access).await.inspect_err(|_| {
             for run in &open_runs(self) {
                 self.report(RunnerEvent::OpenRunUnreachable {
@@ -79,8 +83,9 @@ impl Runner {
                 });
             }
         })?;
-        if let Ok(dir) = self.journal_dir() {
-            cluster.remember_left_paused(left_paused(dir, cluster.id()));
+        // No journal means no leftovers. Damage is reported when it is opened for writing.
+        if let Ok(journal) = self.view() {
+            cluster.remember_left_paused(left_paused(&journal, cluster.id()));
         }
         let blocking = self.blocking_runs(&cluster).await?;
         Ok((cluster, blocking))

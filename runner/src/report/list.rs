@@ -9,7 +9,7 @@ use windlass_workflows::hosted::hosted_cluster;
 
 use crate::report::columns::columns;
 use crate::report::format;
-use crate::{is_interrupted, local_time, short_ids};
+use crate::{JournalWorkers, is_interrupted, local_time, short_ids};
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
@@ -110,7 +110,7 @@ pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
 const STEP_WIDTH: usize = 60;
 
 /// The runs as a table, newest last. Lines never exceed the terminal width.
-pub fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
+pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -> String {
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
     let zones: Vec<String> = runs
         .iter()
@@ -141,7 +141,7 @@ pub fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>)
         [
             name,
             subject(run),
-            state(run, worker).to_owned(),
+            state(run, workers.of(run)).to_owned(),
             started,
             step,
         ]

@@ -64,7 +64,7 @@ impl Runner {
             let message = format!("the kubeconfig of cluster {id} has changed since the plan");
             Failure::usage(message, "plan again")
         })?;
-        known.save(self.unchecked_dir()?)
+        self.remember_context(&known)
     }
 
     /// Lists a source's clusters without contacting them. A source without any is an error.

@@ -8,7 +8,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::lease::AcquireMode;
 use windlass_cluster::shell::quote;
 use windlass_engine::archive::ImportError;
-use windlass_engine::journal::{DiskJournal, Journal as _};
+use windlass_engine::journal::Journal;
 use windlass_engine::replica::Adoptable;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
@@ -171,7 +171,7 @@ impl RunAdoption<'_> {
             reason,
             force: self.options.force,
         };
-        let id = session.journal.id();
+        let id = session.id;
         let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs).await?;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
@@ -234,12 +234,12 @@ impl RunAdoption<'_> {
         let replicated = records.len() as u64;
         let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
         let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
-        let new = marker.import(&mut session.journal, records, &|error| {
+        let new = marker.import(session.journal.as_mut(), records, &|error| {
             import_refused(run, error)
         })?;
-        let history = history(&mut session.journal, run)?;
+        let history = history(session.journal.as_mut(), run)?;
 
-        let started_here = new == 0 && origin == session.journal.id().to_string();
+        let started_here = new == 0 && origin == session.id.to_string();
         let is_adoption = |record: &Record| {
             record.seq > replicated && matches!(record.event, Event::RunAdopted { .. })
         };
@@ -265,7 +265,7 @@ impl RunAdoption<'_> {
         }
         if !events.is_empty() {
             // One commit, so that a crash can't leave the run adopted but not paused.
-            append(&mut session.journal, &history, events, &session.clock)?;
+            append(session.journal.as_mut(), &history, events, &session.clock)?;
         }
         marker.end()?;
         self.runner.report(if already_ours {
@@ -336,7 +336,7 @@ fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
 
 /// Appends events to a run's history.
 fn append(
-    journal: &mut DiskJournal,
+    journal: &mut dyn Journal,
     history: &[Record],
     events: Vec<Event>,
     clock: &Arc<dyn Clock>,
@@ -353,7 +353,7 @@ fn append(
     Ok(journal.append(&events.collect::<Vec<_>>())?)
 }
 
-fn history(journal: &mut DiskJournal, run: RunId) -> Result<Vec<Record>, Failure> {
+fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Record>, Failure> {
     let mut history = Vec::new();
     journal.replay(run, &mut |record| {
         history.push(record);

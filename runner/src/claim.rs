@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::AcquireMode;
-use windlass_engine::journal::JournalId;
+use windlass_engine::journal::{JournalId, LockOwner};
 use windlass_engine::{Clock, OpenRun, Registry, RunId};
 
 use crate::failure::{Failure, FailureClass};
@@ -13,11 +12,14 @@ use crate::locate::{ReachedCluster, no_context};
 use crate::ownership::{self, Ownership};
 use crate::reconnect::Reconnect;
 use crate::replica::{ClusterReplication, Replicas};
-use crate::runner::Runner;
+use crate::runner::{Runner, RunnerFuture};
+use crate::shared::{JournalMember, UnitClaim};
 
 pub(crate) struct ClusterClaim {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) clock: Arc<dyn Clock>,
+    /// The claim in a shared journal.
+    pub(crate) unit: Option<UnitClaim>,
     /// `None` in a rehearsal, and while only the replica is updated.
     pub(crate) ownership: Option<Ownership>,
     pub(crate) replication: ClusterReplication,
@@ -26,14 +28,21 @@ pub(crate) struct ClusterClaim {
 }
 
 impl ClusterClaim {
-    /// Finds a cluster and takes its lease, waiting out an outage. `open` are its runs.
+    /// Finds a cluster and takes its lease, waiting out an outage. `open` are its runs. The inner
+    /// error is the worker of a shared journal that has it.
     pub(crate) async fn take(
         runner: &Runner,
         journal: JournalId,
+        member: Option<&JournalMember>,
         replicas: &Replicas,
         id: &str,
         open: &[OpenRun],
-    ) -> Result<Self, Failure> {
+    ) -> Result<Result<Self, LockOwner>, Failure> {
+        if let Some(member) = member
+            && let Some(holder) = member.holder_of(id).await
+        {
+            return Ok(Err(holder));
+        }
         let first = runner.candidates(id).into_iter().next();
         let reconnect = Reconnect {
             runner,
@@ -51,12 +60,31 @@ impl ClusterClaim {
             if is_guess { no_context(id) } else { failure }
         })?;
         cluster.check_identity(id).map_err(|_| no_context(id))?;
-        let mode = AcquireMode::IfFree;
-        let ownership = reconnect
-            .retry(|| Box::pin(ownership::acquire(runner, &cluster, journal, &mode, &[])))
-            .await?;
+        runner.refuse_own_etcd(&cluster, &access).await?;
+        // An attempt that fails drops its claim, so that another worker may try.
+        let attempt = || -> RunnerFuture<'_, _> {
+            Box::pin(async {
+                let unit = match claim_unit(member, id).await? {
+                    Ok(unit) => unit,
+                    Err(holder) => return Ok(Err(holder)),
+                };
+                let lease = ownership::acquire_under(runner, &cluster, journal, unit.as_ref());
+                let ownership = lease.await?;
+                Ok(Ok((unit, ownership)))
+            })
+        };
+        let (unit, ownership) = match reconnect.retry(attempt).await? {
+            Ok(taken) => taken,
+            Err(holder) => return Ok(Err(holder)),
+        };
         let clock = access.settings.clock;
-        Self::replicated(runner, replicas, cluster, clock, Some(ownership)).await
+        let claim = Self::replicated(runner, replicas, cluster, clock, Some(ownership)).await?;
+        Ok(Ok(claim.under(unit)))
+    }
+
+    #[must_use]
+    pub(crate) fn under(self, unit: Option<UnitClaim>) -> Self {
+        Self { unit, ..self }
     }
 
     /// A fleet's run needs neither a connection nor a lease.
@@ -64,6 +92,7 @@ impl ClusterClaim {
         Self {
             cluster: Arc::new(Cluster::absent()),
             clock: fleet.clock.clone(),
+            unit: None,
             ownership: None,
             replication: ClusterReplication::default(),
             fleet: Some(fleet),
@@ -89,6 +118,7 @@ impl ClusterClaim {
             Ok(replication) => Ok(Self {
                 cluster,
                 clock,
+                unit: None,
                 ownership,
                 replication,
                 fleet: None,
@@ -111,7 +141,36 @@ impl ClusterClaim {
     /// the lease had been lost.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Failure> {
         self.replication.finish(runner).await;
-        let lost = self.ownership?.release(runner).await?;
-        Some(ownership::lease_lost(&lost))
+        let lost = match self.ownership {
+            Some(ownership) => ownership.release(runner).await,
+            None => None,
+        };
+        if let Some(unit) = self.unit {
+            if unit.is_lost() {
+                return Some(ownership::claim_lost());
+            }
+            // Last, so that the next worker finds the lease free.
+            unit.release().await;
+        }
+        lost.as_ref().map(ownership::lease_lost)
     }
+}
+
+/// A folder needs no claim.
+pub(crate) async fn claim_unit(
+    member: Option<&JournalMember>,
+    unit: &str,
+) -> Result<Result<Option<UnitClaim>, LockOwner>, Failure> {
+    match member {
+        Some(member) => Ok(member.claim(unit).await?.map(Some)),
+        None => Ok(Ok(None)),
+    }
+}
+
+pub(crate) fn claimed_by(unit: &str, holder: &LockOwner) -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        format!("another worker of this journal drives {unit}: {holder}"),
+        "`windlass list` shows its runs",
+    )
 }

@@ -20,6 +20,18 @@ pub enum RunnerEvent<'a> {
         error: &'a std::io::Error,
     },
     JournalRecovered(&'a RecoveryNote),
+    /// etcd does not answer, so the worker begins nothing new.
+    JournalStalled {
+        journal: &'a str,
+        cause: Option<&'a str>,
+    },
+    JournalAnswers {
+        journal: &'a str,
+    },
+    /// A call to etcd failed beside the runs, for instance for a request. The worker goes on.
+    JournalCallFailed(&'a Failure),
+    /// Something about the etcd server that its operator should know.
+    JournalWarning(&'a str),
 
     /// The kubeconfig skips TLS verification or uses plain HTTP.
     ServerUnverified,

@@ -17,6 +17,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{current_user, hostname};
 use crate::runner::Runner;
+use crate::shared::UnitClaim;
 
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
@@ -36,6 +37,38 @@ pub(crate) async fn acquire(
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
     let holder = holder(runner.journal_dir()?, journal)?;
+    take(runner, cluster, holder, taking, adopting).await
+}
+
+/// Acquires the lease if it is free. Under a claim in a shared journal, it is also taken at once
+/// from a worker with an earlier claim. That worker's writes are waited out all the same.
+pub(crate) async fn acquire_under(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    journal: JournalId,
+    claim: Option<&UnitClaim>,
+) -> Result<Ownership, Failure> {
+    let Some(claim) = claim else {
+        return acquire(runner, cluster, journal, &AcquireMode::IfFree, &[]).await;
+    };
+    // Each claim is a holder of its own: an earlier one may have ended before its wait was over.
+    let home = format!("{}.{}.{}", hostname(), std::process::id(), claim.revision());
+    let id = cluster.id().as_str();
+    let holder = Holder::with_claim(home, journal.to_string(), id, claim.revision());
+    tokio::select! {
+        biased;
+        () = claim.lost() => Err(claim_lost()),
+        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[]) => taken,
+    }
+}
+
+async fn take(
+    runner: &Runner,
+    cluster: &Arc<Cluster>,
+    holder: Holder,
+    taking: &AcquireMode,
+    adopting: &[RunId],
+) -> Result<Ownership, Failure> {
     let claim = Claim {
         holder,
         who: current_user(),
@@ -50,12 +83,8 @@ pub(crate) async fn acquire(
 }
 
 /// Fails before any prompt if another worker drives the cluster.
-pub(crate) async fn refuse_if_held(
-    runner: &Runner,
-    cluster: &Cluster,
-    dir: &Path,
-) -> Result<(), Failure> {
-    let us = existing_holder(dir)?;
+pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster) -> Result<(), Failure> {
+    let us = existing_holder(runner)?;
     Ok(lease::check_available(cluster, us.as_ref(), &|text| {
         runner.report(RunnerEvent::LeaseProgress(text));
     })
@@ -63,7 +92,17 @@ pub(crate) async fn refuse_if_held(
 }
 
 /// Our lease holder identity, if the journal was ever written.
-pub(crate) fn existing_holder(dir: &Path) -> Result<Option<Holder>, Failure> {
+pub(crate) fn existing_holder(runner: &Runner) -> Result<Option<Holder>, Failure> {
+    if runner.is_shared() {
+        let store = match runner.etcd() {
+            Err(failure) if failure.kind == FailureClass::NotFound => None,
+            store => store?,
+        };
+        let id = store.map(|store| store.journal_id()).transpose()?.flatten();
+        // It only tells this journal's workers from others, and never holds the lease.
+        return Ok(id.map(|id| Holder::with_claim(hostname(), id.to_string(), "", 0)));
+    }
+    let dir = runner.journal_dir()?;
     let id = JournalId::read(dir)?;
     id.map(|id| holder(dir, id)).transpose()
 }
@@ -147,6 +186,14 @@ impl Ownership {
         }
         None
     }
+}
+
+pub(crate) fn claim_lost() -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        "this worker has lost its claim in etcd; it has stopped and changed nothing since",
+        "`windlass list` shows whether another worker has taken over; if not, `windlass resume`",
+    )
 }
 
 /// The error for losing the lease to another worker.

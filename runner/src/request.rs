@@ -1,22 +1,22 @@
 //! Sends a request to a run through its worker, or writes it under the journal lock if there is
 //! none.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, JournalError};
 use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
-use windlass_engine::{Clock, Registry, RunId};
+use windlass_engine::{Clock, RunId};
 
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::open_for_writing;
 use crate::runner::{Runner, RunnerFuture};
+use crate::shared;
+use crate::workers::offline_registry;
 
 /// How the request was delivered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,17 +59,21 @@ impl Runner {
         request: Request,
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
-        Box::pin(async move { deliver(self.journal_dir()?, clock, request).await })
-    }
-
-    /// The open runs that the journal's worker does not drive, with the obstacle if it is trying.
-    /// Empty if no worker answers.
-    pub async fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
-        let asked = async {
-            let mut remote = Remote::connect(self.unchecked_dir().ok()?).await.ok()?;
-            remote.undriven().await.ok()
-        };
-        asked.await.unwrap_or_default()
+        Box::pin(async move {
+            let Some(store) = self.etcd()? else {
+                return deliver(self.journal_dir()?, clock, request).await;
+            };
+            let mut rules = self.request_rules();
+            let clock = clock.clone();
+            rules.clock_of = Arc::new(move |_| clock.clone());
+            shared::deliver(&store, &rules, None, &request).await??;
+            let is_left_alone = self.undriven().await.get(&request.run) == Some(&None);
+            Ok(if is_left_alone {
+                Delivery::Offline
+            } else {
+                Delivery::Worker
+            })
+        })
     }
 }
 
@@ -126,9 +130,4 @@ fn no_answer() -> Failure {
         "the worker on this journal has just stopped",
         "retry",
     )
-}
-
-/// This binary's workflows and activities, without a cluster.
-pub fn offline_registry() -> Registry {
-    windlass_workflows::register(Registry::new(), &Arc::new(Cluster::absent()))
 }

@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::AcquireMode;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
-use windlass_engine::remote::Remote;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
 use windlass_workflows::{FLEET, Override, WINDOW_SIGNAL};
@@ -19,7 +17,6 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::locate::{ReachedCluster, unlocated};
-use crate::ownership;
 use crate::reconnect::Reconnect;
 use crate::replica::{self, ReplicaOptions};
 use crate::request::{Delivery, user_request};
@@ -55,7 +52,7 @@ pub enum Resumed {
     HandedOver(RunId),
     /// All of these runs are paused or parked.
     Suspended(Vec<OpenRun>),
-    /// The runs that could continue now belong to other journals.
+    /// The runs that could continue now belong to other journals, or other workers drive them.
     AdoptedElsewhere,
 }
 
@@ -116,7 +113,8 @@ impl Resumption<'_> {
         let request = overridden
             .map(|run| window_override(&self.journal, run, self.options))
             .transpose()?;
-        let Some(owner) = self.journal.worker().await else {
+        let Some(owner) = self.runner.rival_of(self.only.map(|_| first)).await else {
+            let open = self.runner.leave_claimed(open).await;
             return self.claim(&open, request).await;
         };
         if self.only.is_none() || self.options.replica.changes_anything() {
@@ -157,12 +155,7 @@ impl Resumption<'_> {
         {
             self.runner.send(request, &clock).await?;
         }
-        let mut worker = Remote::connect(&self.journal.dir).await?;
-        worker.offer(run.run).await?;
-        if worker.undriven().await?.get(&run.run) == Some(&None) {
-            let message = "the worker on this journal is stopping";
-            return Err(Failure::new(FailureClass::Busy, message, "retry"));
-        }
+        self.runner.offer(run).await?;
         Ok(Resumed::HandedOver(run.run))
     }
 
@@ -194,6 +187,9 @@ impl Resumption<'_> {
         open: &[OpenRun],
         window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
+        if open.is_empty() {
+            return Ok(Resumed::AdoptedElsewhere);
+        }
         let can_continue = |run: &&OpenRun| self.only.is_some() || !run.is_suspended();
         let bound = open
             .iter()
@@ -267,12 +263,8 @@ impl Resumption<'_> {
             self.update_replica(session, &cluster).await?;
             return Ok(Resumed::Suspended(runs));
         }
-        let id = session.journal.id();
-        let mode = AcquireMode::IfFree;
-        let ownership = reconnect
-            .retry(|| Box::pin(ownership::acquire(runner, &cluster, id, &mode, &[])))
-            .await?;
-        session.attach_replica(&cluster, Some(ownership)).await?;
+        runner.refuse_own_etcd(&cluster, &access).await?;
+        session.claim_in_outage(&cluster, &reconnect).await?;
         let ours = runs.iter().map(|run| run.run);
         session.runs = ours
             .filter(|run| session.refusal_to_drive(*run).is_none())

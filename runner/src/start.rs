@@ -16,7 +16,7 @@ use crate::connect::COPIES;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
-use crate::journal::{PLAN_SIGNAL, StartLock, find_worker};
+use crate::journal::{PLAN_SIGNAL, StartLock};
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
 use crate::replica::{ClusterReplication, ReplicaOptions};
@@ -82,7 +82,8 @@ impl Runner {
             if let Some(blocking) = planner.open.iter().find(|run| !run.allows_any()) {
                 return Err(blocking.refusal());
             }
-            ownership::refuse_if_held(self, &planner.cluster, dir).await?;
+            self.refuse_own_etcd(&planner.cluster, access).await?;
+            ownership::refuse_if_held(self, &planner.cluster).await?;
             Ok(Starter {
                 runner: self.clone(),
                 planner,
@@ -158,13 +159,11 @@ impl Starter {
             let run = RunId::generate(clock.now());
             let requests = self.requests(run, prepared, &options)?;
             let dir = self.runner.journal_dir()?;
-            let session = match find_worker(dir).await {
-                None => Some(Session::open(
-                    &self.runner,
-                    clock,
-                    Some(run),
-                    &options.replica,
-                )?),
+            let session = match self.runner.worker().await {
+                None => {
+                    let session = Session::open(&self.runner, clock, Some(run), &options.replica)?;
+                    session.reserving(cluster.id().as_str()).await?.ok()
+                }
                 Some(_) if options.replica.changes_anything() => return Err(mirror_is_taken()),
                 Some(_) => None,
             };
@@ -178,7 +177,8 @@ impl Starter {
                 if uses.check_transport(&PlainHttp::default()).is_err() {
                     self.runner.report(RunnerEvent::WorkerNeedsPlainHttp);
                 }
-                return Ok((run, self.hand_over(requests).await?));
+                let started = self.hand_over(requests).await;
+                return Ok((run, self.naming_rival(started, run, &input).await?));
             };
             // Before the run is created, so a refusal leaves nothing behind.
             session.claim(&self.planner.cluster).await?;
@@ -199,6 +199,24 @@ impl Starter {
         Ok(started)
     }
 
+    /// In a shared journal, the holder of the cluster's claim refuses the second of two runs that
+    /// start at once.
+    async fn naming_rival(
+        &self,
+        started: Result<Started, Failure>,
+        run: RunId,
+        input: &WorkflowInput,
+    ) -> Result<Started, Failure> {
+        if started.is_err() && self.runner.is_shared() {
+            let open = self.runner.blocking_runs(&self.planner.cluster).await?;
+            let mut others = open.iter().filter(|other| other.id() != run);
+            if let Some(rival) = others.find(|other| !other.allows(input)) {
+                return Err(rival.refusal());
+            }
+        }
+        started
+    }
+
     fn rehearse(
         &self,
         seed: u64,
@@ -211,6 +229,7 @@ impl Starter {
         session.claim = Some(ClusterClaim {
             cluster: cluster.clone(),
             clock: clock.clone(),
+            unit: None,
             ownership: None,
             replication: ClusterReplication::default(),
             fleet: None,

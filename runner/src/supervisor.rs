@@ -5,32 +5,26 @@
 //! a cluster that is away delays only its own runs.
 
 mod fleets;
+mod holding;
+mod obstacles;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
-use windlass_engine::journal::JournalId;
+use windlass_engine::journal::{JournalError, JournalId, LockOwner};
 use windlass_engine::{
-    GroupEvent, Metric, OpenRun, RunId, Until, Worker, WorkerError, WorkerGroup, WorkerHandle,
-    WorkerOptions,
+    GroupEvent, Metric, OpenRun, RunId, Until, WorkerError, WorkerGroup, WorkerHandle,
 };
 
 use crate::claim::ClusterClaim;
-use crate::event::RunnerEvent;
-use crate::failure::{Failure, FailureClass};
+use crate::failure::Failure;
 use crate::fleet::{awaits_plan, fleet_key};
-use crate::identity::{BUILD, hostname};
-use crate::locate::{no_context, unlocated};
-use crate::ownership::Ownership;
 use crate::replica::Replicas;
 use crate::runner::Runner;
-
-/// How long a server leaves a cluster alone that refused it: its login plugin runs each time.
-const REST: Duration = Duration::from_secs(30);
+use crate::shared::JournalMember;
 
 /// Receives the engine's measurements, on the worker's thread. It must not block.
 pub type MetricSink = Arc<dyn Fn(Metric<'_>) + Send + Sync>;
@@ -45,6 +39,7 @@ pub struct DrivenRun {
 pub(crate) struct SupervisorSetup {
     pub(crate) runner: Runner,
     pub(crate) journal: JournalId,
+    pub(crate) member: Option<JournalMember>,
     /// Reaches all runs of the journal.
     pub(crate) handle: WorkerHandle,
     pub(crate) replicas: Arc<Replicas>,
@@ -60,6 +55,8 @@ pub(crate) struct Supervisor {
     clusters: BTreeMap<String, ClusterPhase>,
     /// What keeps a cluster's runs from being driven.
     obstacles: BTreeMap<String, String>,
+    /// The clusters with a run that was offered since their claim was last asked for.
+    offered: BTreeSet<String>,
     tasks: JoinSet<Option<(String, ClusterNews)>>,
     waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
     report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
@@ -75,17 +72,30 @@ struct WantedRun {
 
 enum ClusterPhase {
     Claiming(AbortHandle),
-    /// With the task that stops the worker if the lease is lost.
-    Driving(Box<ClusterClaim>, Option<AbortHandle>),
+    /// With the tasks that end with its worker.
+    Driving(Box<ClusterClaim>, Vec<AbortHandle>),
     Releasing,
     Resting(AbortHandle),
+    /// Another worker of a shared journal has it. The end of that claim is an offer.
+    StandingBy(AbortHandle),
 }
 
 enum ClusterNews {
     Claimed(Result<Box<ClusterClaim>, Failure>),
+    Taken(LockOwner),
     /// With a failure if the lease had been lost.
     Released(Option<Failure>),
     Rested,
+}
+
+impl ClusterNews {
+    fn of(claim: Result<Result<ClusterClaim, LockOwner>, Failure>) -> Self {
+        match claim {
+            Ok(Ok(claim)) => Self::Claimed(Ok(Box::new(claim))),
+            Ok(Err(holder)) => Self::Taken(holder),
+            Err(failure) => Self::Claimed(Err(failure)),
+        }
+    }
 }
 
 impl Supervisor {
@@ -97,6 +107,7 @@ impl Supervisor {
             runs: BTreeMap::new(),
             clusters: BTreeMap::new(),
             obstacles: BTreeMap::new(),
+            offered: BTreeSet::new(),
             tasks: JoinSet::new(),
             waits,
             report_wait,
@@ -133,7 +144,9 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
-                    Ok(Some((cluster, news))) => self.on_news(&cluster, news),
+                    Ok(Some((cluster, news))) => if let Err(error) = self.on_news(&cluster, news) {
+                        return Err(self.abandon(error.into()).await);
+                    },
                     Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                     Ok(None) | Err(_) => {}
                 },
@@ -174,20 +187,17 @@ impl Supervisor {
             GroupEvent::Changed(state)
                 if !self.is_server() && !self.runs.contains_key(&state.run) => {}
             GroupEvent::Offered(state) | GroupEvent::Changed(state) => {
-                let cluster = self.want(*state, None);
-                // A person has acted, and may have removed the obstacle.
-                if let Some(ClusterPhase::Resting(rest)) = self.clusters.get(&cluster) {
-                    rest.abort();
-                    self.clusters.remove(&cluster);
-                }
-                self.reconcile(&cluster);
+                self.on_offer(*state);
             }
             GroupEvent::WorkerEnded { name, report } => self.on_worker_ended(&name, report.runs),
             GroupEvent::WorkerFenced { name } => self.on_worker_ended(&name, Vec::new()),
             GroupEvent::Stopping => {
                 self.is_stopping = true;
                 for phase in self.clusters.values() {
-                    if let ClusterPhase::Claiming(task) | ClusterPhase::Resting(task) = phase {
+                    if let ClusterPhase::Claiming(task)
+                    | ClusterPhase::Resting(task)
+                    | ClusterPhase::StandingBy(task) = phase
+                    {
                         task.abort();
                     }
                 }
@@ -195,21 +205,27 @@ impl Supervisor {
         }
     }
 
-    /// A server also reports a cluster that is away while its runs wait, maybe for days.
-    fn on_wait(&mut self, cluster: &str, why: Option<String>) {
-        let is_current = match self.clusters.get(cluster) {
-            Some(ClusterPhase::Claiming(_)) => true,
-            Some(ClusterPhase::Driving(..)) => self.is_server(),
-            Some(ClusterPhase::Releasing | ClusterPhase::Resting(_)) | None => false,
-        };
-        match why {
-            _ if !is_current => {}
-            Some(why) => self.set_obstacle(cluster, why),
-            None => {
-                self.obstacles.remove(cluster);
-                self.publish_obstacle(cluster);
+    fn on_offer(&mut self, state: OpenRun) {
+        // A person has acted, and may have removed the obstacle. In a shared journal an offer of an
+        // unchanged run may only mean that another worker has failed too.
+        let known = self.runs.get(&state.run);
+        let has_changed = known.is_none_or(|known| known.run.state.next_seq != state.next_seq);
+        let ends_rest = has_changed || self.setup.member.is_none();
+        let cluster = self.want(state, None);
+        let pause = match self.clusters.get(&cluster) {
+            Some(ClusterPhase::Resting(pause)) if ends_rest => Some(pause),
+            Some(ClusterPhase::StandingBy(pause)) => Some(pause),
+            Some(ClusterPhase::Claiming(_)) => {
+                self.offered.insert(cluster.clone());
+                None
             }
+            Some(_) | None => None,
+        };
+        if let Some(pause) = pause {
+            pause.abort();
+            self.clusters.remove(&cluster);
         }
+        self.reconcile(&cluster);
     }
 
     fn on_worker_ended(&mut self, cluster: &str, runs: Vec<OpenRun>) {
@@ -231,24 +247,49 @@ impl Supervisor {
         self.reconcile(cluster);
     }
 
-    fn on_news(&mut self, cluster: &str, news: ClusterNews) {
-        if matches!(news, ClusterNews::Rested)
-            && !matches!(self.clusters.get(cluster), Some(ClusterPhase::Resting(_)))
-        {
-            return;
+    fn on_news(&mut self, cluster: &str, news: ClusterNews) -> Result<(), JournalError> {
+        let is_pausing = matches!(
+            self.clusters.get(cluster),
+            Some(ClusterPhase::Resting(_) | ClusterPhase::StandingBy(_))
+        );
+        if matches!(news, ClusterNews::Rested) && !is_pausing {
+            return Ok(());
         }
         self.clusters.remove(cluster);
+        let was_offered = self.offered.remove(cluster);
+        self.read_again(cluster)?;
         match news {
             ClusterNews::Claimed(Ok(claim)) if self.is_stopping => {
                 self.release(cluster, claim, false);
             }
             ClusterNews::Claimed(Ok(claim)) => self.drive(cluster, claim),
             ClusterNews::Claimed(Err(failure)) | ClusterNews::Released(Some(failure)) => {
-                self.give_up(cluster, &failure);
+                self.on_failure(cluster, &failure);
             }
-            ClusterNews::Released(None) | ClusterNews::Rested => {}
+            ClusterNews::Taken(holder) if !was_offered => self.stand_by(cluster, &holder),
+            ClusterNews::Taken(_) | ClusterNews::Released(None) | ClusterNews::Rested => {}
         }
         self.reconcile(cluster);
+        Ok(())
+    }
+
+    /// In a shared journal the cluster's runs may have moved or ended elsewhere.
+    fn read_again(&mut self, cluster: &str) -> Result<(), JournalError> {
+        if self.setup.member.is_none() || self.is_stopping {
+            return Ok(());
+        }
+        for run in self.open_ids(cluster) {
+            let state = self.group.state(run)?;
+            let state = state.filter(|state| state.ended.is_none() || !self.is_server());
+            match state.zip(self.runs.get_mut(&run)) {
+                Some((state, wanted)) => {
+                    wanted.is_due |= state.next_seq != wanted.run.state.next_seq;
+                    wanted.run.state = state;
+                }
+                None => drop(self.runs.remove(&run)),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the run's cluster.
@@ -305,182 +346,6 @@ impl Supervisor {
         }
         self.publish_obstacle(cluster);
     }
-
-    fn claim(&mut self, cluster: &str) {
-        let id = cluster.to_owned();
-        let open: Vec<OpenRun> = self
-            .open_on(cluster)
-            .map(|one| one.run.state.clone())
-            .collect();
-        if let Some(fleet) = open.iter().find(|run| fleet_key(run).is_some()) {
-            return self.claim_fleet(cluster, fleet.clone());
-        }
-        let runner = self.reporting_waits(cluster);
-        let journal = self.setup.journal;
-        let replicas = self.setup.replicas.clone();
-        let task = self.tasks.spawn(async move {
-            let claim = ClusterClaim::take(&runner, journal, &replicas, &id, &open).await;
-            Some((id, ClusterNews::Claimed(claim.map(Box::new))))
-        });
-        self.clusters
-            .insert(cluster.to_owned(), ClusterPhase::Claiming(task));
-    }
-
-    /// A runner whose waits for the cluster become obstacles.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other events are passed on"
-    )]
-    fn reporting_waits(&self, cluster: &str) -> Runner {
-        let outer = self.setup.runner.clone();
-        let waits = self.report_wait.clone();
-        let cluster = cluster.to_owned();
-        self.setup.runner.reporting_to(move |event| match event {
-            RunnerEvent::ApiUnavailable { cause, .. } | RunnerEvent::LeaseProgress(cause) => {
-                // The supervisor may have ended.
-                let _ = waits.send((cluster.clone(), Some(cause.to_owned())));
-            }
-            other => outer.report(other),
-        })
-    }
-
-    fn drive(&mut self, cluster: &str, mut claim: Box<ClusterClaim>) {
-        self.obstacles.remove(cluster);
-        self.skip(self.refusals(cluster, &claim));
-        let runs = self.open_ids(cluster);
-        let SupervisorSetup {
-            runner,
-            until,
-            metrics,
-            ..
-        } = &self.setup;
-        runner.set_clock(cluster, &claim.clock);
-        for wanted in self.open_on(cluster).filter(|_| claim.fleet.is_none()) {
-            runner.warn_of_plain_http(&wanted.run.state, &claim.cluster);
-        }
-        let options = WorkerOptions {
-            build: BUILD.to_owned(),
-            host: hostname(),
-            until: if *until == Until::Settled {
-                Until::Settled
-            } else {
-                Until::Ended
-            },
-            cluster: Some(cluster.to_owned()),
-            epoch: claim.ownership.as_ref().map(Ownership::epoch),
-            barrier: claim.replication.barrier.clone(),
-            ..WorkerOptions::default()
-        };
-        let registry = claim.registry();
-        let worker = self.group.spawn(cluster, &runs, |journal| {
-            let worker = Worker::new(journal, registry, claim.clock.clone(), options);
-            match metrics.clone() {
-                Some(sink) => worker.with_metrics(move |metric| sink(metric)),
-                None => worker,
-            }
-        });
-        let watch = claim.ownership.as_ref().map(|ownership| {
-            let waits = self.report_wait.clone();
-            let id = cluster.to_owned();
-            let lost = ownership.watch(
-                worker,
-                Box::new(move |why| drop(waits.send((id.clone(), why)))),
-            );
-            self.tasks.spawn(async move {
-                lost.await;
-                None
-            })
-        });
-        let watch = watch.or_else(|| Some(self.follow_fleet(cluster, claim.fleet.as_mut()?)));
-        self.clusters
-            .insert(cluster.to_owned(), ClusterPhase::Driving(claim, watch));
-    }
-
-    fn release(&mut self, cluster: &str, claim: Box<ClusterClaim>, was_fenced: bool) {
-        let id = cluster.to_owned();
-        let runner = self.setup.runner.clone();
-        self.tasks.spawn(async move {
-            let lost = claim.release(&runner).await;
-            Some((
-                id,
-                ClusterNews::Released(lost.or_else(|| was_fenced.then(fenced))),
-            ))
-        });
-        self.clusters
-            .insert(cluster.to_owned(), ClusterPhase::Releasing);
-    }
-
-    /// The runs that other journals have adopted.
-    fn refusals(&self, cluster: &str, claim: &ClusterClaim) -> Vec<(RunId, Failure)> {
-        let refusal = |run| Some((run, claim.refusal_to_drive(run)?));
-        self.open_ids(cluster)
-            .into_iter()
-            .filter_map(refusal)
-            .collect()
-    }
-
-    fn skip(&mut self, refusals: Vec<(RunId, Failure)>) {
-        for (run, failure) in refusals {
-            self.setup.runner.report(RunnerEvent::RunSkipped(&failure));
-            self.group.expect(run, Some(failure.message));
-            self.runs.remove(&run);
-        }
-    }
-
-    /// A server tries again later; any other worker leaves the cluster's runs.
-    fn give_up(&mut self, cluster: &str, failure: &Failure) {
-        let runs = self.open_ids(cluster);
-        let why = format!("{}; {}", failure.message, failure.next);
-        if runs.is_empty() {
-            // Losing the lease after the last step does no harm.
-        } else if self.is_server() {
-            self.set_obstacle(cluster, why);
-            self.rest(cluster);
-        } else if *failure == no_context(cluster) {
-            let skipped = |run| (run, unlocated(run, cluster));
-            self.skip(runs.into_iter().map(skipped).collect());
-        } else {
-            if self.runs.values().any(|wanted| wanted.cluster != cluster) {
-                self.set_obstacle(cluster, why.clone());
-            }
-            for run in runs {
-                self.group.expect(run, Some(why.clone()));
-                self.runs
-                    .entry(run)
-                    .and_modify(|one| one.run.failure = Some(failure.clone()));
-            }
-        }
-    }
-
-    fn rest(&mut self, cluster: &str) {
-        if self.is_stopping {
-            return;
-        }
-        let id = cluster.to_owned();
-        let task = self.tasks.spawn(async move {
-            tokio::time::sleep(REST).await;
-            Some((id, ClusterNews::Rested))
-        });
-        self.clusters
-            .insert(cluster.to_owned(), ClusterPhase::Resting(task));
-    }
-
-    fn set_obstacle(&mut self, cluster: &str, why: String) {
-        if self.obstacles.get(cluster) != Some(&why) {
-            self.setup.runner.report(RunnerEvent::ClusterNotDriven {
-                cluster: &self.setup.runner.cluster_label(Some(cluster)),
-                cause: &why,
-            });
-            self.obstacles.insert(cluster.to_owned(), why);
-            self.publish_obstacle(cluster);
-        }
-    }
-
-    fn publish_obstacle(&mut self, cluster: &str) {
-        for run in self.open_ids(cluster) {
-            self.group.expect(run, self.obstacles.get(cluster).cloned());
-        }
-    }
 }
 
 /// Whether a worker had nothing more to do for the run.
@@ -489,12 +354,4 @@ fn is_settled(state: &OpenRun, until: Until) -> bool {
         Until::Settled => state.needs_input(),
         Until::Ended | Until::Stopped => state.ended.is_some() || state.is_suspended(),
     }
-}
-
-fn fenced() -> Failure {
-    Failure::new(
-        FailureClass::Busy,
-        "a lease that the run needs was lost; this worker has stopped and changed nothing since",
-        "wait until its new holder is done, then `windlass resume`",
-    )
 }

@@ -3,22 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 use windlass_engine::control::{Action, Request, text_digest};
-use windlass_engine::journal::{Journal as _, RecoveryNote};
-use windlass_engine::remote::Listener;
+use windlass_engine::journal::RecoveryNote;
 use windlass_engine::{
     Clock, Event, OpenRun, SystemClock, Until, Update, WorkerGroup, WorkerHandle,
 };
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::front::WorkerFront;
 use crate::journal::refuse_unfinished_import;
 use crate::replica::ReplicaOptions;
-use crate::request::offline_registry;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
+use crate::shared::{JournalMember, on_own_thread};
 use crate::supervisor::{DrivenRun, MetricSink, Supervisor, SupervisorSetup};
+use crate::workers::offline_registry;
 
 /// What the worker does when a run waits for approval.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,6 +42,7 @@ pub struct ServeOptions {
 #[must_use = "`finish` waits until the replica is flushed and the leases are released"]
 pub struct ActiveWorker {
     handle: WorkerHandle,
+    member: Option<JournalMember>,
     task: JoinHandle<Result<Vec<DrivenRun>, Failure>>,
     outcome: Option<Result<Vec<DrivenRun>, Failure>>,
 }
@@ -85,45 +87,59 @@ impl Session {
     }
 
     fn supervise(
-        self,
+        mut self,
         until: Until,
         metrics: Option<MetricSink>,
         approves: bool,
     ) -> Result<ActiveWorker, Failure> {
         self.report_recovery();
-        let dir = self.runner.unchecked_dir()?;
-        let listener =
-            Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
-        let journal = self.journal.id();
         let runner = self.runner.clone();
         let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
-        let group = WorkerGroup::new(Box::new(self.journal), offline_registry(), clock_of)?;
-        let handle = group.handle();
+        let group = WorkerGroup::new(self.journal, offline_registry(), clock_of)?;
+        let member = self.member;
+        let mut front = match &member {
+            None => WorkerFront::of_folder(&self.runner, group.handle())?,
+            Some(member) => {
+                let is_server = until == Until::Stopped;
+                let runs = &mut self.runs;
+                WorkerFront::of_member(&self.runner, member, group.handle(), runs, is_server)?
+            }
+        };
+        let handle = front.handle.clone();
         let setup = SupervisorSetup {
             runner: self.runner,
-            journal,
+            journal: self.id,
+            member: member.clone(),
             handle: handle.clone(),
             replicas: self.replicas.clone(),
             until,
             metrics,
         };
-        let mut background = JoinSet::new();
         if approves {
-            background.spawn(approve_all(handle.clone(), self.clock));
+            let approving = approve_all(handle.clone(), self.clock);
+            front.background.spawn(approving);
         }
-        background.spawn(listener.serve(handle.clone(), None));
         let mut supervisor = Supervisor::new(setup, group);
-        let task = tokio::spawn(async move {
+        let work = async move {
             let runs = match supervisor.begin(&self.runs, self.claim) {
                 Ok(()) => supervisor.run().await,
-                Err(failure) => Err(failure),
+                Err(failure) => {
+                    drop(supervisor);
+                    Err(failure)
+                }
             };
-            drop(background);
+            let closed = front.close().await;
             self.replicas.finish().await;
-            runs
-        });
+            closed.and(runs)
+        };
+        // An append may wait for etcd without end, while the caller must still see signals.
+        let task = match member {
+            Some(_) => tokio::spawn(on_own_thread("worker", work)?),
+            None => tokio::spawn(work),
+        };
         Ok(ActiveWorker {
             handle,
+            member,
             task,
             outcome: None,
         })
@@ -144,6 +160,11 @@ impl ActiveWorker {
     /// Watches the runs, sends them requests, and stops the worker.
     pub fn handle(&self) -> &WorkerHandle {
         &self.handle
+    }
+
+    /// With a journal in etcd.
+    pub fn member(&self) -> Option<&JournalMember> {
+        self.member.as_ref()
     }
 
     /// Waits until the worker has stopped. Cancel safe.

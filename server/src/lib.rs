@@ -5,6 +5,7 @@
 
 mod api;
 mod call;
+mod drivers;
 mod http;
 mod metrics;
 pub mod notify;

@@ -10,8 +10,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::LocalSet;
 use windlass_engine::WorkerHandle;
 use windlass_engine::journal::LockOwner;
-use windlass_runner::{Failure, FailureClass, Runner};
+use windlass_runner::{Failure, FailureClass, JournalMember, Runner};
 
+use crate::drivers::RunDrivers;
 use crate::http::{AccessTokens, BoundListener, HttpOptions, PublicUrl, Site, accept};
 use crate::metrics::WorkerMetrics;
 use crate::notify::{self, NotifyTargets};
@@ -30,6 +31,8 @@ pub struct ServedWorker {
     pub runner: Runner,
     pub handle: WorkerHandle,
     pub owner: LockOwner,
+    /// With a journal in etcd.
+    pub member: Option<JournalMember>,
     pub metrics: WorkerMetrics,
     pub targets: NotifyTargets,
     pub log: LogSink,
@@ -113,8 +116,12 @@ impl BoundServer {
     }
 
     async fn run(self, worker: ServedWorker) -> Result<(), Failure> {
+        let drivers = RunDrivers {
+            own: worker.owner,
+            member: worker.member,
+        };
         let (tracker, inbox) =
-            Tracker::load(worker.runner, worker.handle, worker.owner, worker.log).await?;
+            Tracker::load(worker.runner, worker.handle, drivers, worker.log).await?;
         let tracker = Arc::new(tracker);
         let (running, stopping) = watch::channel(());
         let url = self.url.as_str().to_owned();

@@ -23,6 +23,7 @@ use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
 use windlass_workflows::fleet::FleetHistory;
 
+use crate::drivers::RunDrivers;
 use crate::redact::RunRedactor;
 
 /// How many log lines of all runs are kept for the first screen.
@@ -46,7 +47,7 @@ pub type LogSink = Box<dyn Fn(&str) + Send + Sync>;
 pub(crate) struct Tracker {
     runner: Runner,
     worker: WorkerHandle,
-    owner: LockOwner,
+    pub(crate) drivers: RunDrivers,
     registry: Registry,
     runs: Mutex<TrackedRuns>,
     changes: broadcast::Sender<RunChange>,
@@ -86,8 +87,8 @@ pub(crate) struct TrackedRun {
     pub(crate) cluster: String,
     /// Why the worker can't drive it although it could continue: the cluster is away, or taken.
     pub(crate) obstacle: Option<String>,
-    /// Whether the worker leaves it alone, as it does while the run is parked or paused.
-    is_set_aside: bool,
+    /// `None` if workers leave it alone, as they do while the run is parked or paused.
+    driver: Option<LockOwner>,
     /// The digest of each gate's text as it was recorded, before redaction.
     pub(crate) gate_digests: BTreeMap<String, String>,
     pub(crate) fleet: Option<FleetHistory>,
@@ -134,7 +135,7 @@ impl Tracker {
     pub(crate) async fn load(
         runner: Runner,
         worker: WorkerHandle,
-        owner: LockOwner,
+        drivers: RunDrivers,
         log: LogSink,
     ) -> Result<(Self, TrackerInbox), Failure> {
         // Subscribe first, so that no event falls between the journal and the updates.
@@ -143,7 +144,7 @@ impl Tracker {
         let tracker = Self {
             runner,
             worker,
-            owner,
+            drivers,
             registry: offline_registry(),
             runs: Mutex::default(),
             changes: broadcast::Sender::new(BACKLOG),
@@ -191,7 +192,10 @@ impl Tracker {
                 let _ = waiting.send(());
             }
         }
-        // The last events of a worker that stops are not announced.
+        // The last events of a worker that stops are not announced. With etcd, others show them.
+        if self.drivers.member.is_some() {
+            return Ok(());
+        }
         self.catch_up()
     }
 
@@ -206,7 +210,8 @@ impl Tracker {
 
     pub(crate) fn is_worker_responsive(&self) -> bool {
         let answered_at = self.lock().answered_at;
-        !self.refreshes.is_closed() && answered_at.is_some_and(|at| at.elapsed() < LONGEST_SILENCE)
+        let has_answered = answered_at.is_some_and(|at| at.elapsed() < LONGEST_SILENCE);
+        has_answered && !self.refreshes.is_closed() && !self.drivers.is_stalled()
     }
 
     pub(crate) fn log(&self, line: &str) {
@@ -215,10 +220,6 @@ impl Tracker {
 
     pub(crate) fn runner(&self) -> &Runner {
         &self.runner
-    }
-
-    pub(crate) fn owner(&self) -> &LockOwner {
-        &self.owner
     }
 
     pub(crate) fn worker(&self) -> &WorkerHandle {
@@ -275,7 +276,7 @@ impl Tracker {
     pub(crate) fn details<'a>(&'a self, run: &'a TrackedRun) -> RunDetails<'a> {
         RunDetails {
             view: &run.watched.view,
-            worker: (!run.is_set_aside).then_some(&self.owner),
+            worker: run.driver.as_ref(),
             obstacle: run.obstacle.as_deref(),
             progress: &run.watched.progress,
             planned: &run.watched.planned,
@@ -349,7 +350,7 @@ impl Tracker {
             clock: self.runner.clock_of_run(&view.state),
             fleet: FleetHistory::begin(first),
             obstacle: None,
-            is_set_aside: false,
+            driver: self.drivers.of(&view.state),
             gate_digests: BTreeMap::new(),
             watched: WatchedRun::new(view),
         })
@@ -459,15 +460,16 @@ impl Tracker {
             if let Some(text) = &mut obstacle {
                 followed.redactor.text(text);
             }
-            let is_set_aside = undriven.get(run) == Some(&None);
             let known = &followed.tracked;
-            if obstacle != known.obstacle || is_set_aside != known.is_set_aside {
+            let driver = self.drivers.of(known.state());
+            let driver = driver.filter(|_| undriven.get(run) != Some(&None));
+            if obstacle != known.obstacle || driver != known.driver {
                 let tracked = Arc::make_mut(&mut followed.tracked);
                 // The obstacle may have been that the cluster's context was unknown.
                 tracked.cluster = self.runner.run_label(tracked.state());
                 tracked.clock = self.runner.clock_of_run(tracked.state());
                 tracked.obstacle = obstacle;
-                tracked.is_set_aside = is_set_aside;
+                tracked.driver = driver;
                 self.announce(*run, followed.tracked.state().next_seq - 1, None);
             }
         }

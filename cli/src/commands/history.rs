@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
+use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
-use windlass_engine::{Record, Timestamp};
+use windlass_engine::{Record, RunId, Timestamp, Update, WorkerHandle};
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::logbook::{LogEntry, Logbook};
-use windlass_runner::{Failure, JournalView, LATEST, no_such_run};
+use windlass_runner::{Failure, LATEST, no_such_run};
 
 use crate::app::App;
 use crate::args::since;
@@ -84,7 +85,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             return Ok(Exit::NeedsPerson);
         }
         tokio::select! {
-            driven = news.wait(&journal) => is_driven = driven,
+            driven = news.wait(app, run) => is_driven = driven?,
             _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
         }
     }
@@ -111,11 +112,33 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
 #[derive(Default)]
 struct WorkerWatch {
     watch: Option<Watch>,
+    /// For a shared journal.
+    relay: Option<(WorkerHandle, Receiver<Update>)>,
 }
 
 impl WorkerWatch {
     /// Waits for an update; `false` if there is no worker.
-    async fn wait(&mut self, journal: &JournalView) -> bool {
+    async fn wait(&mut self, app: &App, run: RunId) -> Result<bool, Failure> {
+        if self.relay.is_none() {
+            self.relay = app.runner.follow()?.map(|all| (all.clone(), all.watch()));
+        }
+        let Some((all, updates)) = &mut self.relay else {
+            return Ok(self.wait_on_socket(&app.journal()?).await);
+        };
+        let news = async {
+            while let Ok(update) = updates.recv().await {
+                if matches!(update, Update::Recorded(record) if record.run == run) {
+                    break;
+                }
+            }
+        };
+        // Either way the journal is read next.
+        drop(tokio::time::timeout(POLL_INTERVAL, news).await);
+        let undriven = all.undriven().await;
+        Ok(undriven.is_ok_and(|undriven| undriven.get(&run) != Some(&None)))
+    }
+
+    async fn wait_on_socket(&mut self, dir: &Path) -> bool {
         if let Some(watch) = &mut self.watch {
             match tokio::time::timeout(POLL_INTERVAL, watch.next()).await {
                 Ok(Ok(Some(_))) | Err(_) => {}
@@ -123,7 +146,7 @@ impl WorkerWatch {
             }
             return true;
         }
-        let Ok(remote) = Remote::connect(&journal.dir).await else {
+        let Ok(remote) = Remote::connect(dir).await else {
             return false;
         };
         self.watch = remote.watch().await.ok();

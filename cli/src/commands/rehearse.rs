@@ -116,7 +116,8 @@ async fn rehearse(
     } else {
         GatePolicy::AutoApprove
     };
-    let mut live = LiveView::new(&ui, dir, session.clock().clone(), session.only_run());
+    let journal = windlass_runner::JournalView::open(dir).ok();
+    let mut live = LiveView::new(&ui, journal, session.clock().clone(), session.only_run());
     if args.speed.is_none() {
         live = live.virtual_time();
     }

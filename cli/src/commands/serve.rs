@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rustix::fs::{FileType, fstat};
 use windlass_cluster::PlainHttp;
-use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions, find_worker};
+use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions};
 use windlass_server::{
     BoundServer, DEFAULT_ADDRESS, HttpOptions, NotifyTargets, ProxyOptions, RunningServer,
     ServedWorker, TlsFiles, WorkerMetrics,
@@ -119,7 +119,10 @@ async fn start_server(
     metrics: WorkerMetrics,
     targets: NotifyTargets,
 ) -> Result<RunningServer, Failure> {
-    let owner = find_worker(&app.journal()?).await;
+    let owner = match worker.member() {
+        Some(member) => Some(member.owner().clone()),
+        None => app.runner.worker().await,
+    };
     let summary = bound.summary();
     let link = bound.link(!args.hide_token && !is_stdout_a_socket());
     let ui = app.ui.clone();
@@ -127,6 +130,7 @@ async fn start_server(
         runner: app.runner.clone(),
         handle: worker.handle().clone(),
         owner: owner.ok_or_else(|| failed("the worker does not answer on its socket"))?,
+        member: worker.member().cloned(),
         metrics,
         targets,
         log: Box::new(move |line| ui.info(line)),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use windlass_engine::RunId;
 use windlass_runner::report::format;
 use windlass_runner::{
-    Failure, FailureClass, PreparedRun, StartOptions, Started, Starter, WorkflowInput, find_worker,
+    Failure, FailureClass, PreparedRun, StartOptions, Started, Starter, WorkflowInput,
 };
 use windlass_workflows::Plan;
 
@@ -82,8 +82,17 @@ impl Args {
     }
 }
 
+/// Fails if there is no place for a journal, or if its etcd does not answer.
+async fn has_worker(app: &App) -> Result<bool, Failure> {
+    app.journal()?;
+    match app.runner.etcd() {
+        Err(failure) if failure.kind != FailureClass::NotFound => Err(failure),
+        Ok(_) | Err(_) => Ok(app.runner.worker().await.is_some()),
+    }
+}
+
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    if args.consent.detach && find_worker(&app.journal()?).await.is_none() {
+    if args.consent.detach && !has_worker(app).await? {
         return Err(Failure::usage(
             "--detach needs a running worker, and this journal has none",
             "start `windlass serve` first, or leave out --detach",

@@ -1,9 +1,6 @@
 //! `windlass status`
 
-use std::path::Path;
-
 use windlass_engine::journal::LockOwner;
-use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
@@ -76,7 +73,7 @@ impl StatusSources {
         let now = app.runner.clock_of_run(&read.view.state).now();
         let fleet = app.runner.fleet_table(run)?;
         let progress = if worker.is_some() {
-            progress_of(&journal.dir, run).await
+            progress_of(app, run).await
         } else {
             Vec::new()
         };
@@ -123,11 +120,8 @@ impl StatusSources {
 }
 
 /// Empty if the worker has just exited.
-async fn progress_of(dir: &Path, run: RunId) -> Vec<Progress> {
-    let Ok(mut remote) = Remote::connect(dir).await else {
-        return Vec::new();
-    };
-    let mut progress = remote.progress().await.unwrap_or_default();
+async fn progress_of(app: &App, run: RunId) -> Vec<Progress> {
+    let mut progress = app.runner.progress().await;
     progress.retain(|progress| progress.run == run);
     progress
 }

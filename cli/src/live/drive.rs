@@ -1,16 +1,12 @@
 //! Showing runs while a worker drives them, and their final status.
 
-use std::path::Path;
-
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::format;
 use windlass_runner::report::result::{follow_up, result, split_next_command};
 use windlass_runner::report::{change, logbook};
-use windlass_runner::{
-    ActiveWorker, DrivenRun, Failure, GatePolicy, Session, find_worker, local_time,
-};
+use windlass_runner::{ActiveWorker, DrivenRun, Failure, GatePolicy, Session, local_time};
 use windlass_workflows::FLEET;
 
 use crate::app::App;
@@ -59,8 +55,14 @@ impl DriveOutcome {
 /// Drives until every run has ended, is parked, or waits for input that is not available here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
-    let live = LiveView::new(&app.ui, &dir, session.clock().clone(), session.only_run())
-        .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
+    let journal = app.runner.view().ok();
+    let live = LiveView::new(
+        &app.ui,
+        journal,
+        session.clock().clone(),
+        session.only_run(),
+    )
+    .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
     show(live, session.drive(gate_policy(&app.ui))?).await
 }
 
@@ -94,36 +96,39 @@ pub(crate) async fn show(
 
 /// Follows a run that was just given to the worker of another process.
 pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> Outcome {
-    let dir = app.journal()?;
-    let Some(owner) = find_worker(&dir).await else {
+    let state = app.runner.view()?.run(run)?.view.state;
+    let Some(owner) = app.runner.driver_of(&state).await else {
         // It has ended or stopped already.
         let state = app.runner.view()?.run(run)?.view.state;
         return Ok(conclude(app, &[state], WatchEnd::Interrupted));
     };
-    app.ui.info(&format!(
-        "run {run:#} is driven by the running worker, pid {}",
-        owner.pid
-    ));
+    let pid = owner.pid;
+    app.ui.info(&if app.runner.is_shared() {
+        format!("run {run:#} is handed to the running workers")
+    } else {
+        format!("run {run:#} is driven by the running worker, pid {pid}")
+    });
     if detach {
         app.ui
             .info(&format!("next: windlass status --watch {run:#}"));
         return Ok(Exit::Done);
     }
-    follow(app, &dir, run).await
+    follow(app, run).await
 }
 
 /// Follows a run that the worker of another process drives.
-pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
-    let (ending, run) = watch_remote(app, dir, run).await?;
-    Ok(conclude_watched(app, dir, run, ending).await)
+pub(crate) async fn follow(app: &App, run: RunId) -> Outcome {
+    let (ending, run) = watch_remote(app, run).await?;
+    Ok(conclude_watched(app, run, ending).await)
 }
 
 /// Reports the status of a run driven by another process. Detaching does not stop it.
-async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: WatchEnd) -> Exit {
+async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> Exit {
     let Some(run) = run else {
         return Exit::NeedsPerson;
     };
-    if ending == WatchEnd::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
+    let is_open = ending == WatchEnd::Interrupted && run.ended.is_none();
+    if is_open && app.runner.driver_of(&run).await.is_some() {
         app.ui
             .info(&format!("run {:#} continues in its worker", run.run));
         app.ui
@@ -137,10 +142,11 @@ async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: W
 pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
     let journal = app.runner.view()?;
     let run = journal.resolve(run)?;
-    if journal.worker().await.is_none() || journal.run(run)?.view.state.ended.is_some() {
+    let state = journal.run(run)?.view.state;
+    if state.ended.is_some() || app.runner.driver_of(&state).await.is_none() {
         return Ok(false);
     }
-    follow(app, &journal.dir, run).await.map(|_| true)
+    follow(app, run).await.map(|_| true)
 }
 
 /// Prints each run's status and next command. The worst status sets the exit code.

@@ -10,7 +10,7 @@ use windlass_engine::{Clock, Update, WorkerHandle};
 use windlass_runner::{Failure, Runner};
 
 pub(crate) enum Feed {
-    /// The worker of this process.
+    /// The worker of this process, or all workers of a shared journal.
     Local(Receiver<Update>),
     /// The worker of another process.
     Remote(Watch),
@@ -36,6 +36,8 @@ pub(crate) enum RequestSink {
     Local(WorkerHandle),
     /// The process that holds the journal.
     Remote(Runner, Arc<dyn Clock>),
+    /// The workers of a shared journal, none of which is in this process.
+    Shared(WorkerHandle),
 }
 
 /// Signals the local worker to stop; `true` if there is none to wait for.
@@ -45,17 +47,19 @@ pub(super) fn stop(sink: &RequestSink) -> bool {
             handle.stop();
             false
         }
-        RequestSink::Remote(..) => true,
+        RequestSink::Remote(..) | RequestSink::Shared(_) => true,
     }
 }
 
 /// Forwards a request.
 pub(super) async fn deliver(sink: &RequestSink, request: Request) -> Result<(), Failure> {
     match sink {
-        RequestSink::Local(handle) => match handle.send(request).await {
-            // Another user just decided the gate.
-            Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
-        },
+        RequestSink::Local(handle) | RequestSink::Shared(handle) => {
+            match handle.send(request).await {
+                // Another user just decided the gate.
+                Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
+            }
+        }
         RequestSink::Remote(runner, clock) => runner.send(request, clock).await.map(drop),
     }
 }

@@ -1,7 +1,5 @@
 //! Watching a run that another process drives.
 
-use std::path::Path;
-
 use windlass_engine::remote::Remote;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::Failure;
@@ -15,22 +13,26 @@ use crate::live::view::{LiveView, WatchEnd};
 /// its last state, or `None` if the journal has no such run.
 ///
 /// # Errors
-/// When no worker holds the journal in `dir`.
+/// When no worker holds a journal that is a folder.
 pub(crate) async fn watch_remote(
     app: &App,
-    dir: &Path,
     run: RunId,
 ) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
     let cluster = app.runner.view()?.run(run)?.view.state.cluster;
     let clock = app.runner.clock_of(cluster.as_deref());
-    let watch = Remote::connect(dir).await?.watch().await?;
+    let (feed, sink) = if let Some(handle) = app.runner.follow()? {
+        (Feed::Local(handle.watch()), RequestSink::Shared(handle))
+    } else {
+        let watch = Remote::connect(&app.journal()?).await?.watch().await?;
+        let sink = RequestSink::Remote(app.runner.clone(), clock.clone());
+        (Feed::Remote(watch), sink)
+    };
     // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.
-    let progress = Remote::connect(dir).await?.progress().await?;
-    let mut live = LiveView::new(&app.ui, dir, clock.clone(), Some(run))
+    let progress = app.runner.progress().await;
+    let mut live = LiveView::new(&app.ui, app.runner.view().ok(), clock, Some(run))
         .with_progress(progress)
         .notifying(Notifier::following(&app.ui, &app.notify));
-    let sink = RequestSink::Remote(app.runner.clone(), clock);
-    let ending = live.watch(Feed::Remote(watch), &sink, None).await?;
+    let ending = live.watch(feed, &sink, None).await?;
     live.notified().await;
     Ok((ending, live.view(run).map(|view| view.state.clone())))
 }

@@ -78,16 +78,16 @@ pub(crate) struct LiveView<'a> {
 }
 
 impl<'a> LiveView<'a> {
-    /// `dir` is the journal, for reading missed records.
+    /// Missed records are read from `journal`.
     pub(crate) fn new(
         ui: &'a Ui,
-        dir: &std::path::Path,
+        journal: Option<JournalView>,
         clock: Arc<dyn Clock>,
         focus: Option<RunId>,
     ) -> Self {
         Self {
             ui,
-            journal: JournalView::open(dir).ok(),
+            journal,
             clock,
             focus,
             boards: BTreeMap::new(),
@@ -235,7 +235,11 @@ impl<'a> LiveView<'a> {
                 _ = ticks.tick(), if self.ticks => {
                     self.drawn_at = None;
                     self.flag_needed_input();
-                    self.report_obstacle(sink).await;
+                    if !self.check_worker(sink).await {
+                        self.catch_up();
+                        if !self.settled() { ending = WatchEnd::Interrupted }
+                        break;
+                    }
                 }
             }
         }
@@ -371,16 +375,24 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// Says why the worker of another process can't drive the run, whenever that changes.
-    async fn report_obstacle(&mut self, sink: &RequestSink) {
-        let (RequestSink::Remote(runner, _), Some(run)) = (sink, self.focus) else {
-            return;
+    /// Says why the worker of another process can't drive the run, whenever that changes. Returns
+    /// `false` once no worker of a shared journal is left for the run.
+    async fn check_worker(&mut self, sink: &RequestSink) -> bool {
+        let Some(run) = self.focus else { return true };
+        let undriven = match sink {
+            RequestSink::Local(_) => return true,
+            RequestSink::Remote(runner, _) => runner.undriven().await.remove(&run),
+            RequestSink::Shared(handle) => match handle.undriven().await {
+                Ok(undriven) if undriven.get(&run) == Some(&None) => return false,
+                undriven => undriven.unwrap_or_default().remove(&run),
+            },
         };
-        let obstacle = runner.undriven().await.remove(&run).flatten();
+        let obstacle = undriven.flatten();
         if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.obstacle) {
             self.print(&format!("the worker waits for the cluster: {why}"));
         }
         self.obstacle = obstacle;
+        true
     }
 
     fn draw(&mut self) {

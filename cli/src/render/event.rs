@@ -29,16 +29,15 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
 
 fn lines(event: RunnerEvent<'_>) -> Vec<String> {
     let line = match event {
-        RunnerEvent::JournalReadableByOthers { dir } => {
-            format!(
-                "warning: other users can read the journal; fix it with: chmod -R go= {}",
-                quote(dir.display())
-            )
-        }
+        RunnerEvent::JournalReadableByOthers { dir } => readable_by_others(&quote(dir.display())),
         RunnerEvent::JournalNotPrivate { path, error } => {
             format!("warning: {}: {error}", path.display())
         }
         RunnerEvent::JournalRecovered(note) => return recovery(note).into_iter().collect(),
+        RunnerEvent::JournalStalled { journal, cause } => stalled(journal, cause),
+        RunnerEvent::JournalAnswers { journal } => format!("{journal} answers again"),
+        RunnerEvent::JournalCallFailed(failure) => format!("warning: {}", failure.message),
+        RunnerEvent::JournalWarning(text) => format!("warning: {text}"),
         RunnerEvent::ServerUnverified => SERVER_UNVERIFIED.to_owned(),
         RunnerEvent::OpenRunUnreachable { run, title } => open_run(run, title),
         RunnerEvent::ApiUnavailable {
@@ -93,6 +92,15 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         }
     };
     vec![line]
+}
+
+fn readable_by_others(dir: &str) -> String {
+    format!("warning: other users can read the journal; fix it with: chmod -R go= {dir}")
+}
+
+fn stalled(journal: &str, cause: Option<&str>) -> String {
+    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+    format!("{journal} does not answer, so no step begins{cause}")
 }
 
 fn other_cluster(run: RunId, bound_to: &str, connected_to: &str) -> String {

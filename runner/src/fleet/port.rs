@@ -92,7 +92,10 @@ impl WorkerPort {
         let reached = self.reach(member).await?;
         let dir = self.runner.journal_dir()?;
         let planner = self.planner(&reached, member, run, &input).await?;
-        ownership::refuse_if_held(&self.runner, &planner.cluster, dir).await?;
+        self.runner
+            .refuse_own_etcd(&planner.cluster, &reached.access)
+            .await?;
+        ownership::refuse_if_held(&self.runner, &planner.cluster).await?;
         let prepared = planner.replan(input.clone()).await?;
         prepared.refuse_blocked()?;
         refuse_drift(member, &prepared)?;

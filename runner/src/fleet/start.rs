@@ -10,7 +10,6 @@ use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
 use crate::failure::Failure;
 use crate::identity::BUILD;
-use crate::journal::find_worker;
 use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
@@ -57,7 +56,7 @@ impl Runner {
             let dir = self.journal_dir()?;
             refuse_newer(dir)?;
             private::check(dir)?;
-            if find_worker(dir).await.is_none() {
+            if self.worker().await.is_none() {
                 let mut session = Session::open(self, clock, Some(run), &replica)?;
                 session.replicas.attach_directory(clock).await?;
                 session.record(&request)?;

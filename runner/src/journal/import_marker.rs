@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::archive::{ImportError, import_run};
-use windlass_engine::journal::{DiskJournal, private};
+use windlass_engine::journal::{Journal, private};
 use windlass_engine::{Record, RunId};
 
 use crate::failure::{Failure, FailureClass};
@@ -68,7 +68,7 @@ impl ImportMarker {
     /// [`Self::end`].
     pub(crate) fn import(
         &self,
-        journal: &mut DiskJournal,
+        journal: &mut dyn Journal,
         records: Vec<Record>,
         refused: &dyn Fn(&ImportError) -> Failure,
     ) -> Result<usize, Failure> {

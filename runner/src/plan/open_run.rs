@@ -18,7 +18,7 @@ use super::input::WorkflowInput;
 use crate::access::ClusterAccess;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::journal::{find_worker, left_paused};
+use crate::journal::left_paused;
 use crate::runner::Runner;
 use crate::{local_time, ownership};
 
@@ -96,13 +96,16 @@ impl Runner {
         &self,
         cluster: &Cluster,
     ) -> Result<Vec<BlockingRun>, Failure> {
-        let mut open = open_runs(self);
+        let mut open = if self.is_shared() {
+            open_in_etcd(self)?
+        } else {
+            open_runs(self)
+        };
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
         if open.is_empty() {
             return Ok(Vec::new());
         }
-        let dir = self.journal_dir()?;
-        let elsewhere = match ownership::existing_holder(dir)? {
+        let elsewhere = match ownership::existing_holder(self)? {
             // If the lease is unreadable, trust the journal.
             Some(holder) => lease::adopted_by_others(cluster, &holder)
                 .await
@@ -110,9 +113,9 @@ impl Runner {
             None => BTreeSet::new(),
         };
         open.retain(|run| !elsewhere.contains(&run.run));
-        let worker = find_worker(dir).await;
+        let workers = self.view()?.workers().await?;
         let undriven = self.undriven().await;
-        let driver = |run: &OpenRun| worker.as_ref().filter(|_| !undriven.contains_key(&run.run));
+        let driver = |run: &OpenRun| workers.of(run).filter(|_| !undriven.contains_key(&run.run));
         let newest_first = open.iter().rev();
         let blocking = newest_first.map(|run| BlockingRun::of(run, driver(run)));
         Ok(blocking.collect())
@@ -127,6 +130,16 @@ fn open_runs(runner: &Runner) -> Vec<OpenRun> {
         .map(|journal| journal.runs().runs)
         .unwrap_or_default();
     runs.into_iter().filter(|run| run.ended.is_none()).collect()
+}
+
+/// An etcd that does not answer is no proof that the cluster is free.
+fn open_in_etcd(runner: &Runner) -> Result<Vec<OpenRun>, Failure> {
+    let Some(journal) = runner.view_if_present()? else {
+        return Ok(Vec::new());
+    };
+    let mut read = journal.runs();
+    read.runs.retain(|run| run.ended.is_none());
+    read.damage.map_or(Ok(read.runs), |error| Err(error.into()))
 }
 
 /// `run 8a91c0de (eus-update to 4.18)`
@@ -146,7 +159,7 @@ fn title(run: &OpenRun) -> String {
 }
 
 impl BlockingRun {
-    fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
+    pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
         let id = run.run;
         let title = title(run);
         let last_active = local_time::moment(run.last_at);
@@ -200,7 +213,7 @@ impl BlockingRun {
 
     /// Whether a run with this input may start although this one is open: on another hosted
     /// cluster, or to repair a hosted etcd while an update is paused for that.
-    pub(super) fn allows(&self, input: &WorkflowInput) -> bool {
+    pub(crate) fn allows(&self, input: &WorkflowInput) -> bool {
         let WorkflowInput::Hosted(workflow, input) = input else {
             return false;
         };

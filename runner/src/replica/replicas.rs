@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use windlass_cluster::Cluster;
 use windlass_engine::Clock;
-use windlass_engine::journal::{DiskJournal, LogTail};
+use windlass_engine::journal::{JournalId, LogTail};
 use windlass_engine::replica::Barrier;
 
 use super::attached::{AttachedReplica, ReplicaLag, needs_lease};
@@ -18,7 +18,8 @@ use crate::runner::Runner;
 pub(crate) struct Replicas {
     runner: Runner,
     journal: String,
-    tail: LogTail,
+    /// `None` for a journal in etcd, which has no replica.
+    tail: Option<LogTail>,
     options: ReplicaOptions,
     directory: Mutex<Option<AttachedReplica>>,
     /// The clusters whose own replica has had the options applied.
@@ -38,13 +39,14 @@ pub(crate) struct ClusterReplication {
 impl Replicas {
     pub(crate) fn new(
         runner: &Runner,
-        journal: &mut DiskJournal,
+        journal: JournalId,
+        tail: Option<LogTail>,
         options: &ReplicaOptions,
     ) -> Self {
         Self {
             runner: runner.clone(),
-            journal: journal.id().to_string(),
-            tail: journal.tail(),
+            journal: journal.to_string(),
+            tail,
             options: options.clone(),
             directory: Mutex::default(),
             configured: Mutex::default(),
@@ -66,6 +68,9 @@ impl Replicas {
         cluster: &Arc<Cluster>,
         clock: &Arc<dyn Clock>,
     ) -> Result<ClusterReplication, Failure> {
+        let Some(tail) = &self.tail else {
+            return Ok(ClusterReplication::default());
+        };
         let setup = ReplicaSetup {
             dir: self.runner.journal_dir()?,
             id: &self.journal,
@@ -90,7 +95,7 @@ impl Replicas {
             return Ok(ClusterReplication::default());
         };
         let is_in_cluster = saved.is_in_cluster();
-        let start = || AttachedReplica::start(&setup, saved, self.tail.fork(), &self.file);
+        let start = || AttachedReplica::start(&setup, saved, tail.fork(), &self.file);
         if is_in_cluster {
             drop(directory);
             let replica = start().attached(&self.runner, options).await?;
@@ -106,9 +111,7 @@ impl Replicas {
         }
         Ok(ClusterReplication {
             in_cluster: None,
-            directory: directory
-                .as_ref()
-                .map(|replica| replica.lag(self.tail.fork())),
+            directory: directory.as_ref().map(|replica| replica.lag(tail.fork())),
             barrier: directory.as_ref().and_then(AttachedReplica::barrier),
         })
     }

@@ -4,17 +4,25 @@ use tokio::task::AbortHandle;
 use windlass_engine::{OpenRun, Until};
 
 use super::{ClusterNews, ClusterPhase, Supervisor};
-use crate::claim::ClusterClaim;
+use crate::claim::{ClusterClaim, claim_unit};
 use crate::fleet::FleetDrive;
 
 impl Supervisor {
     pub(super) fn claim_fleet(&mut self, key: &str, run: OpenRun) {
         let id = key.to_owned();
         let runner = self.setup.runner.clone();
+        let member = self.setup.member.clone();
         let handle = self.setup.handle.clone();
         let task = self.tasks.spawn(async move {
-            let claim = FleetDrive::open(&runner, &handle, &run).map(ClusterClaim::of_fleet);
-            Some((id, ClusterNews::Claimed(claim.map(Box::new))))
+            let claimed = claim_unit(member.as_ref(), &id).await;
+            let news = ClusterNews::of(claimed.and_then(|claimed| {
+                let open = |unit| {
+                    let fleet = FleetDrive::open(&runner, &handle, &run)?;
+                    Ok(Ok(ClusterClaim::of_fleet(fleet).under(unit)))
+                };
+                claimed.map_or_else(|holder| Ok(Err(holder)), open)
+            }));
+            Some((id, news))
         });
         self.clusters
             .insert(key.to_owned(), ClusterPhase::Claiming(task));
@@ -62,6 +70,9 @@ impl Supervisor {
 fn fleet_in(phase: &ClusterPhase) -> Option<&FleetDrive> {
     match phase {
         ClusterPhase::Driving(claim, _) => claim.fleet.as_ref(),
-        ClusterPhase::Claiming(_) | ClusterPhase::Releasing | ClusterPhase::Resting(_) => None,
+        ClusterPhase::Claiming(_)
+        | ClusterPhase::Releasing
+        | ClusterPhase::Resting(_)
+        | ClusterPhase::StandingBy(_) => None,
     }
 }

@@ -80,7 +80,9 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     };
     let mut runs: Vec<_> = open.iter().map(|run| run.state()).chain(&ended).collect();
     runs.sort_by_key(|run| (run.started_at, run.run));
-    let items = runs.iter().map(|run| Item::of(run, Some(tracker.owner())));
+    let items = runs
+        .iter()
+        .map(|run| Item::of(run, tracker.drivers.of(run).as_ref()));
     json(&items.collect::<Vec<_>>())
 }
 

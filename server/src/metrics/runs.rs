@@ -8,6 +8,7 @@ use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::{Failure, ReplicaStatus, has_replica};
 
 use super::exposition::Exposition;
+use crate::drivers::RunDrivers;
 use crate::tracker::{TrackedRun, Tracker};
 
 const WORKING: &str = "working";
@@ -38,7 +39,7 @@ pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     states(out, &runs);
     steps(out, &runs);
     times(out, &runs);
-    claims(out, &runs);
+    claims(out, &runs, &tracker.drivers);
     out.gauge(
         "windlass_mirror_behind_events",
         "Events that the mirror does not have yet.",
@@ -204,17 +205,18 @@ fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
 }
 
 /// A cluster whose runs are all parked or paused needs no lease, so it has no series.
-fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
+fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) {
     out.gauge(
         "windlass_cluster_claimed",
-        "0 if a run could continue, but none can be driven.",
+        "0 if a run could continue, but this server drives none.",
     );
     let mut claimed = BTreeMap::<&str, bool>::new();
     for run in runs
         .iter()
         .filter(|run| !run.tracked.state().is_suspended())
     {
-        *claimed.entry(&run.tracked.cluster).or_default() |= run.state != BLOCKED;
+        let is_driven = run.state != BLOCKED && drivers.is_own(run.tracked.state());
+        *claimed.entry(&run.tracked.cluster).or_default() |= is_driven;
     }
     for (cluster, is_claimed) in claimed {
         out.sample(&[("cluster", cluster)], u8::from(is_claimed));

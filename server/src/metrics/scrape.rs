@@ -16,6 +16,13 @@ pub(crate) fn render(tracker: &Tracker, worker: &WorkerMetrics) -> String {
     out.sample(&[("version", env!("CARGO_PKG_VERSION"))], 1);
     runs::write(&mut out, tracker);
     worker.write(&mut out);
+    if let Some(member) = &tracker.drivers.member {
+        out.counter(
+            "windlass_journal_unknown_outcomes_total",
+            "Writes to etcd that got no clear answer, and were sent again.",
+        );
+        out.sample(&[], member.store().unknown_outcomes());
+    }
     process::write(&mut out);
     out.finish()
 }

@@ -1,8 +1,9 @@
 //! The loop that queues messages and sends them, one at a time for each target.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::pin::pin;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use windlass_engine::{Clock as _, Record, RunId, SystemClock, Timestamp};
 use windlass_runner::Failure;
 
 use super::command_notifier::CommandNotifier;
-use super::ledger::{self, NotifyLedger};
+use super::ledger::{self, LedgerStore, NotifyLedger};
 use super::message::{Attention, Notification, announcement, is_announced};
 use super::post::SendError;
 use super::target::{NotifyTarget, NotifyTargets};
@@ -31,6 +32,15 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// The `--notify` command's name in metrics; no target can have it.
 const COMMAND: &str = "notify.command";
+
+/// What the server that sends has claimed in a shared journal.
+const UNIT: &str = "notify";
+
+/// How often the other servers ask for that claim.
+const TURN_POLL: Duration = Duration::from_secs(2);
+
+/// In a shared journal, an older end of a run is no news. This bounds the ledger.
+const OLDEST_END: Duration = Duration::from_secs(72 * 3600);
 
 /// Sends notifications until `stop`. Failures are reported, and never end the server.
 pub(crate) async fn run(
@@ -50,42 +60,54 @@ pub(crate) async fn run(
             return stop.await;
         }
     };
-    let mut dispatcher = NotifyDispatcher {
-        changes: tracker.subscribe(),
-        is_behind: true,
-        tracker,
-        metrics,
-        public_url,
-        targets: targets.targets.into_iter().map(Arc::new).collect(),
-        command: targets
-            .command
-            .map(|line| CommandNotifier::new(Some(line), Some(&dir))),
-        path: dir.join(ledger::FILE),
-        ledger: NotifyLedger::default(),
-        is_unsaved: true,
-        last_problem: None,
-        newcomers: BTreeSet::new(),
-        blocked_since: BTreeMap::new(),
-        busy: BTreeSet::new(),
-        in_flight: FuturesUnordered::new(),
-    };
-    dispatcher.load();
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let webhooks: Vec<_> = targets.targets.into_iter().map(Arc::new).collect();
     let mut stop = pin!(stop);
     loop {
-        tokio::select! {
-            () = &mut stop => break,
-            Some(attempt) = dispatcher.in_flight.next() => dispatcher.settle(attempt),
-            _ = ticks.tick() => {}
+        let store = tokio::select! {
+            store = await_turn(&tracker, &dir) => store,
+            () = &mut stop => return,
+        };
+        let command = targets.command.clone();
+        let dispatcher = NotifyDispatcher {
+            changes: tracker.subscribe(),
+            is_behind: true,
+            tracker: tracker.clone(),
+            metrics: metrics.clone(),
+            public_url: public_url.clone(),
+            targets: webhooks.clone(),
+            command: command.map(|line| CommandNotifier::new(Some(line), Some(&dir))),
+            store,
+            ledger: NotifyLedger::default(),
+            is_unsaved: true,
+            last_problem: None,
+            newcomers: BTreeSet::new(),
+            blocked_since: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            in_flight: FuturesUnordered::new(),
+        };
+        if dispatcher.dispatch(stop.as_mut()).await.is_break() {
+            return;
         }
-        dispatcher.advance();
+        tokio::time::sleep(TURN_POLL).await;
     }
-    if tokio::time::timeout(GRACE, dispatcher.finish())
-        .await
-        .is_err()
-    {
-        tracing::debug!("stopped with notifications in flight");
+}
+
+/// Of the servers of a shared journal, one at a time sends.
+async fn await_turn(tracker: &Tracker, dir: &Path) -> LedgerStore {
+    let Some(member) = tracker.drivers.member.clone() else {
+        return LedgerStore::File(dir.join(ledger::FILE));
+    };
+    loop {
+        // The worker reports an etcd that does not answer.
+        if let Ok(Ok(claim)) = member.claim(UNIT).await {
+            tracker.log("this server sends the notifications");
+            return LedgerStore::Shared {
+                member,
+                claim,
+                revision: None,
+            };
+        }
+        tokio::time::sleep(TURN_POLL).await;
     }
 }
 
@@ -98,7 +120,7 @@ struct NotifyDispatcher {
     changes: Receiver<RunChange>,
     /// Whether the journal may have events to announce.
     is_behind: bool,
-    path: PathBuf,
+    store: LedgerStore,
     ledger: NotifyLedger,
     is_unsaved: bool,
     /// A journal or ledger that keeps failing is reported once.
@@ -118,12 +140,38 @@ struct SendAttempt {
 }
 
 impl NotifyDispatcher {
-    fn load(&mut self) {
-        match NotifyLedger::load(&self.path) {
+    /// Breaks at `stop`, and continues if it is no longer this server's turn.
+    async fn dispatch(mut self, mut stop: Pin<&mut impl Future<Output = ()>>) -> ControlFlow<()> {
+        if let Err(failure) = self.load() {
+            let cause = failure.message;
+            self.tracker
+                .log(&format!("notifications may be late: {cause}"));
+            return ControlFlow::Continue(());
+        }
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = &mut stop => break,
+                Some(attempt) = self.in_flight.next() => self.settle(attempt),
+                _ = ticks.tick() => {}
+            }
+            if self.store.is_lost() {
+                return ControlFlow::Continue(());
+            }
+            self.advance();
+        }
+        if tokio::time::timeout(GRACE, self.finish()).await.is_err() {
+            tracing::debug!("stopped with notifications in flight");
+        }
+        ControlFlow::Break(())
+    }
+
+    fn load(&mut self) -> Result<(), Failure> {
+        match self.store.load()? {
             Ok(ledger) => self.ledger = ledger,
-            Err(error) => self.tracker.log(&format!(
-                "can't read {}: {error}; notifications start over, and may be repeated",
-                self.path.display()
+            Err(cause) => self.tracker.log(&format!(
+                "{cause}; notifications start over, and may be repeated"
             )),
         }
         let mut known = std::mem::take(&mut self.ledger.outboxes);
@@ -137,10 +185,14 @@ impl NotifyDispatcher {
                 .outboxes
                 .insert(name.to_owned(), outbox.unwrap_or_default());
         }
+        Ok(())
     }
 
     /// Queues what is new, saves, and only then sends.
     fn advance(&mut self) {
+        if self.store.is_lost() || self.tracker.drivers.is_stalled() {
+            return;
+        }
         let read = self.queue_events();
         self.queue_conditions();
         // Saving while behind would pass the journal's past off as news for the newcomers.
@@ -153,7 +205,9 @@ impl NotifyDispatcher {
                 .log(&format!("notifications may be late or repeated: {problem}"));
         }
         self.last_problem = problem;
-        self.send_due();
+        if !self.store.is_lost() {
+            self.send_due();
+        }
         let outcomes = self.command.as_mut().map(CommandNotifier::outcomes);
         self.count_commands(outcomes.unwrap_or_default());
         for (name, outbox) in &self.ledger.outboxes {
@@ -185,11 +239,33 @@ impl NotifyDispatcher {
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             };
         }
-        if self.is_behind {
-            self.catch_up()
-        } else {
-            Ok(())
+        match self.store {
+            _ if !self.is_behind => return Ok(()),
+            LedgerStore::File(_) => self.catch_up()?,
+            LedgerStore::Shared { .. } => self.catch_up_by_run()?,
         }
+        self.newcomers.clear();
+        self.is_behind = false;
+        self.is_unsaved = true;
+        Ok(())
+    }
+
+    /// A shared journal has no order over all runs, and none of its runs is adopted.
+    fn catch_up_by_run(&mut self) -> Result<(), Failure> {
+        let tracker = self.tracker.clone();
+        let has_listener = self.newcomers.len() < self.ledger.outboxes.len();
+        for state in tracker.ended() {
+            let now = tracker.runner().clock_of(state.cluster.as_deref()).now();
+            if now.since(state.last_at) > OLDEST_END {
+                self.ledger.ended.remove(&state.run);
+            } else if !self.ledger.ended.contains(&state.run) {
+                if has_listener && let Some(end) = tracker.records(state.run)?.last() {
+                    self.announce(&*tracker.run(state.run)?, end);
+                }
+                self.ledger.ended.insert(state.run);
+            }
+        }
+        Ok(())
     }
 
     fn catch_up(&mut self) -> Result<(), Failure> {
@@ -209,9 +285,6 @@ impl NotifyDispatcher {
         }
         // A journal that was restored from a backup is shorter than the ledger remembers.
         self.ledger.through = last;
-        self.newcomers.clear();
-        self.is_behind = false;
-        self.is_unsaved = true;
         Ok(())
     }
 
@@ -309,8 +382,7 @@ impl NotifyDispatcher {
 
     fn save(&mut self) -> Result<(), Failure> {
         if self.is_unsaved {
-            let saved = self.ledger.save(&self.path);
-            saved.map_err(|error| Failure::io("writing", &self.path, &error))?;
+            self.store.save(&self.ledger)?;
             self.is_unsaved = false;
         }
         Ok(())

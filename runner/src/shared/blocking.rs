@@ -1,0 +1,56 @@
+//! Keeps calls that wait for etcd away from the threads that must stay responsive.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use tokio::sync::oneshot;
+
+use crate::failure::{Failure, FailureClass};
+
+pub(crate) async fn unblocked<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(call).await {
+        Ok(value) => value,
+        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and drops the caller too.
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// Starts `work` on a runtime of its own. It goes on if the returned future is dropped.
+pub(crate) fn on_own_thread<T, F>(
+    name: &str,
+    work: F,
+) -> Result<impl Future<Output = T> + Send + use<T, F>, Failure>
+where
+    T: Send + 'static,
+    F: Future<Output = T> + Send + 'static,
+{
+    let failed = |error: std::io::Error| {
+        Failure::new(
+            FailureClass::Failed,
+            format!("can't start the thread of the {name}: {error}"),
+            "raise the limits on open files and processes (ulimit -n, ulimit -u), then retry",
+        )
+    };
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build().map_err(failed)?;
+    let (report, outcome) = oneshot::channel();
+    let run = move || {
+        let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(work)));
+        // A call that still waits for etcd must not delay the exit.
+        runtime.shutdown_background();
+        // Nobody has to wait for the result.
+        let _ = report.send(outcome);
+    };
+    let thread = std::thread::Builder::new().name(name.to_owned());
+    thread.stack_size(STACK_BYTES).spawn(run).map_err(failed)?;
+    Ok(async move {
+        match outcome.await {
+            Ok(Ok(value)) => value,
+            Ok(Err(panic)) => resume_unwind(panic),
+            Err(gone) => resume_unwind(Box::new(gone)),
+        }
+    })
+}
+
+/// As much as the main thread has, where the worker of a folder runs.
+const STACK_BYTES: usize = 8 << 20;

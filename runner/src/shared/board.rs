@@ -1,0 +1,130 @@
+//! The open runs of a shared journal, its claims, and what its workers have published.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::journal::LockOwner;
+use windlass_engine::{OpenRun, Progress, Record, RunId};
+use windlass_etcd::{EtcdError, EtcdStore, claim_unit};
+
+/// The prefix of the values that hold a [`WorkerNotice`].
+pub(super) const NOTICES: &str = "worker/";
+
+/// What a worker tells other machines. It vanishes with the worker's lease in etcd.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct WorkerNotice {
+    pub(super) owner: LockOwner,
+    /// Whether it takes on new runs.
+    pub(super) is_server: bool,
+    pub(super) units: BTreeSet<String>,
+    /// The runs of its units that it leaves alone, and any run that it can't drive.
+    pub(super) undriven: BTreeMap<RunId, Option<String>>,
+    pub(super) progress: Vec<Progress>,
+    pub(super) status: BTreeMap<RunId, String>,
+}
+
+#[derive(Default)]
+pub(crate) struct JournalBoard {
+    pub(super) open: BTreeMap<RunId, OpenRun>,
+    /// Of ended runs too.
+    pub(super) last_seq: BTreeMap<RunId, u64>,
+    pub(super) claims: BTreeMap<String, LockOwner>,
+    /// By key.
+    pub(super) notices: BTreeMap<String, WorkerNotice>,
+}
+
+impl JournalBoard {
+    pub(crate) fn read(store: &EtcdStore) -> Result<Self, EtcdError> {
+        let mut board = Self::of_runs(store)?;
+        board.claims = store.claims()?;
+        for value in store.values(NOTICES)? {
+            board.set_notice(value.key, Some(&value.text));
+        }
+        Ok(board)
+    }
+
+    pub(super) fn of_runs(store: &EtcdStore) -> Result<Self, EtcdError> {
+        let mut board = Self::default();
+        for stored in store.runs()? {
+            let run = stored.head.run;
+            board.last_seq.insert(run, stored.head.last_seq);
+            let open = stored.state.filter(|state| state.ended.is_none());
+            board.open.extend(open.map(|state| (run, state)));
+        }
+        Ok(board)
+    }
+
+    pub(super) fn last_seq(&self, run: RunId) -> u64 {
+        self.last_seq.get(&run).copied().unwrap_or(0)
+    }
+
+    /// Applies a record if it is the next of its run.
+    pub(super) fn apply(&mut self, record: &Record) -> bool {
+        let run = record.run;
+        if record.seq != self.last_seq(run) + 1 {
+            return false;
+        }
+        self.last_seq.insert(run, record.seq);
+        match self.open.get_mut(&run) {
+            _ if record.event.ends_run() => drop(self.open.remove(&run)),
+            Some(state) => state.apply(record),
+            None => self
+                .open
+                .extend(OpenRun::begin(record).map(|state| (run, state))),
+        }
+        true
+    }
+
+    /// Returns the earlier notice. One that this build can't read counts as absent: claims alone
+    /// decide who drives.
+    pub(super) fn set_notice(&mut self, key: String, text: Option<&str>) -> Option<WorkerNotice> {
+        match text.and_then(|text| serde_json::from_str(text).ok()) {
+            Some(notice) => self.notices.insert(key, notice),
+            None => self.notices.remove(&key),
+        }
+    }
+
+    /// A live worker that takes on new runs.
+    pub(crate) fn server(&self) -> Option<&LockOwner> {
+        let server = self.notices.values().find(|notice| notice.is_server);
+        server.map(|notice| &notice.owner)
+    }
+
+    pub(crate) fn holder_of(&self, run: &OpenRun) -> Option<&LockOwner> {
+        self.claims.get(&unit_of(run))
+    }
+
+    /// The holder of the run's claim, or else a server that is going to claim it.
+    pub(crate) fn driver_of(&self, run: &OpenRun) -> Option<&LockOwner> {
+        let next = || self.server().filter(|_| !run.is_suspended());
+        self.holder_of(run).or_else(next)
+    }
+
+    pub(crate) fn progress(&self) -> Vec<Progress> {
+        let all = self.notices.values().flat_map(|notice| &notice.progress);
+        all.cloned().collect()
+    }
+
+    /// As [`WorkerHandle::undriven`](windlass_engine::WorkerHandle::undriven), for all workers.
+    pub(crate) fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
+        let entry = |state: &OpenRun| {
+            let run = state.run;
+            let unit = unit_of(state);
+            let mut notices = self.notices.values();
+            if self.claims.contains_key(&unit) {
+                let holder = notices.find(|notice| notice.units.contains(&unit))?;
+                return Some((run, holder.undriven.get(&run)?.clone()));
+            }
+            let obstacle = notices.find_map(|notice| notice.undriven.get(&run)?.clone());
+            match self.driver_of(state) {
+                None if obstacle.is_none() || state.is_suspended() => Some((run, None)),
+                None | Some(_) => Some((run, Some(obstacle?))),
+            }
+        };
+        self.open.values().filter_map(entry).collect()
+    }
+}
+
+pub(super) fn unit_of(run: &OpenRun) -> String {
+    claim_unit(run.run, run.cluster.as_deref())
+}

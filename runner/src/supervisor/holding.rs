@@ -1,0 +1,141 @@
+//! A cluster from its claim to its release.
+
+use tokio::task::AbortHandle;
+use windlass_engine::{OpenRun, Until, Worker, WorkerHandle, WorkerOptions};
+
+use super::{ClusterNews, ClusterPhase, Supervisor, SupervisorSetup};
+use crate::claim::ClusterClaim;
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_key;
+use crate::identity::{BUILD, hostname};
+use crate::ownership::Ownership;
+use crate::shared::{JournalMember, UnitClaim};
+
+impl Supervisor {
+    pub(super) fn claim(&mut self, cluster: &str) {
+        let id = cluster.to_owned();
+        let open: Vec<OpenRun> = self
+            .open_on(cluster)
+            .map(|one| one.run.state.clone())
+            .collect();
+        if let Some(fleet) = open.iter().find(|run| fleet_key(run).is_some()) {
+            return self.claim_fleet(cluster, fleet.clone());
+        }
+        let runner = self.reporting_waits(cluster);
+        let journal = self.setup.journal;
+        let member = self.setup.member.clone();
+        let replicas = self.setup.replicas.clone();
+        let task = self.tasks.spawn(async move {
+            let claim =
+                ClusterClaim::take(&runner, journal, member.as_ref(), &replicas, &id, &open).await;
+            Some((id, ClusterNews::of(claim)))
+        });
+        self.clusters
+            .insert(cluster.to_owned(), ClusterPhase::Claiming(task));
+    }
+
+    pub(super) fn drive(&mut self, cluster: &str, mut claim: Box<ClusterClaim>) {
+        self.obstacles.remove(cluster);
+        self.skip(self.refusals(cluster, &claim));
+        let runs = self.open_ids(cluster);
+        let SupervisorSetup {
+            runner,
+            until,
+            metrics,
+            ..
+        } = &self.setup;
+        runner.set_clock(cluster, &claim.clock);
+        for wanted in self.open_on(cluster).filter(|_| claim.fleet.is_none()) {
+            runner.warn_of_plain_http(&wanted.run.state, &claim.cluster);
+        }
+        let options = WorkerOptions {
+            build: BUILD.to_owned(),
+            host: hostname(),
+            until: if *until == Until::Settled {
+                Until::Settled
+            } else {
+                Until::Ended
+            },
+            cluster: Some(cluster.to_owned()),
+            epoch: claim.ownership.as_ref().map(Ownership::epoch),
+            barrier: claim.replication.barrier.clone(),
+            ..WorkerOptions::default()
+        };
+        let registry = claim.registry();
+        let worker = self.group.spawn(cluster, &runs, |journal| {
+            let worker = Worker::new(journal, registry, claim.clock.clone(), options);
+            match metrics.clone() {
+                Some(sink) => worker.with_metrics(move |metric| sink(metric)),
+                None => worker,
+            }
+        });
+        let mut watch = vec![self.watch(cluster, &claim, worker)];
+        if let Some(fleet) = &mut claim.fleet {
+            watch.push(self.follow_fleet(cluster, fleet));
+        }
+        self.clusters
+            .insert(cluster.to_owned(), ClusterPhase::Driving(claim, watch));
+    }
+
+    /// Stops the worker when the lease or the claim is lost. A server that can't reach the cluster
+    /// stops it too, if there is another that might.
+    pub(super) fn watch(
+        &mut self,
+        cluster: &str,
+        claim: &ClusterClaim,
+        worker: WorkerHandle,
+    ) -> AbortHandle {
+        let waits = self.report_wait.clone();
+        let id = cluster.to_owned();
+        let member = self.setup.member.clone().filter(|_| self.is_server());
+        let yielding = worker.clone();
+        let on_trouble = move |why: Option<String>| {
+            let is_away = why.is_some();
+            drop(waits.send((id.clone(), why)));
+            if is_away && member.as_ref().is_some_and(JournalMember::has_other_server) {
+                yielding.stop();
+            }
+        };
+        let ownership = claim.ownership.as_ref();
+        let lease = ownership.map(|own| own.watch(worker.clone(), Box::new(on_trouble)));
+        let unit = claim.unit.as_ref().map(UnitClaim::lost);
+        self.tasks.spawn(async move {
+            let unit = async {
+                unit?.await;
+                worker.stop();
+                Some(())
+            };
+            let lease = async {
+                lease?.await;
+                Some(())
+            };
+            tokio::join!(lease, unit);
+            None
+        })
+    }
+
+    pub(super) fn release(&mut self, cluster: &str, claim: Box<ClusterClaim>, was_fenced: bool) {
+        let id = cluster.to_owned();
+        let runner = self.setup.runner.clone();
+        let away = self.obstacles.get(cluster).filter(|_| claim.unit.is_some());
+        let stopped = was_fenced.then(|| away.map_or_else(fenced, |why| yielded(why)));
+        self.tasks.spawn(async move {
+            let lost = claim.release(&runner).await;
+            Some((id, ClusterNews::Released(lost.or(stopped))))
+        });
+        self.clusters
+            .insert(cluster.to_owned(), ClusterPhase::Releasing);
+    }
+}
+
+fn fenced() -> Failure {
+    Failure::new(
+        FailureClass::Busy,
+        "a lease that the run needs was lost; this worker has stopped and changed nothing since",
+        "wait until its new holder is done, then `windlass resume`",
+    )
+}
+
+fn yielded(why: &str) -> Failure {
+    Failure::new(FailureClass::Unavailable, why, "another server may try now")
+}

@@ -1,0 +1,342 @@
+//! The real command on several machines that share a journal in etcd. Each has its own home.
+
+use std::ffi::OsString;
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use windlass_engine::view::RunView;
+use windlass_engine::{Event, Record, RunId};
+use windlass_etcd::{EtcdOptions, EtcdStore};
+use windlass_tests::etcd::EtcdMembers;
+use windlass_tests::served::{Daemon, Served, poll, try_until};
+
+const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
+const FIRST_GATE: &str = "ack-hop-2";
+const LAST_GATE: &str = "release-pool-worker";
+
+/// What a worker logs while it waits out the last writes of another.
+const SETTLING: &str = "may still take effect";
+
+/// An etcd, a simulated cluster, and a machine on which only commands run.
+struct SharedSite {
+    laptop: Served,
+    kubeconfig: OsString,
+    store: EtcdStore,
+    etcd: EtcdMembers,
+}
+
+impl SharedSite {
+    fn start() -> Option<Self> {
+        let etcd = EtcdMembers::start(1)?;
+        let address = etcd.journal("night");
+        let mut laptop = Served::new();
+        laptop.simulate(1, &[]);
+        laptop.env("WINDLASS_JOURNAL", &address);
+        let command = laptop.command(&[]);
+        let mut variables = command.get_envs();
+        let kubeconfig = variables.find(|(name, _)| *name == "KUBECONFIG");
+        let address = address.parse().expect("it is an address");
+        Some(Self {
+            kubeconfig: kubeconfig.and_then(|(_, path)| path).unwrap().to_owned(),
+            store: EtcdStore::connect(&address, &EtcdOptions::default()).unwrap(),
+            laptop,
+            etcd,
+        })
+    }
+
+    fn machine(&self) -> Served {
+        let mut machine = Served::new();
+        machine.env("KUBECONFIG", &self.kubeconfig);
+        machine.env("WINDLASS_JOURNAL", self.etcd.journal("night"));
+        machine
+    }
+
+    fn server(&self) -> Served {
+        let mut server = self.machine();
+        server.serve(&[]);
+        server
+    }
+
+    /// A server with a notification target that appends to the file `sent`, then exits with `code`.
+    fn notifying_server(&self, name: &str, code: u8) -> Served {
+        let sent = self.laptop.path("sent");
+        let script = format!(
+            "echo {name} $WINDLASS_EVENT $WINDLASS_ID >> '{}'; exit {code}",
+            sent.display()
+        );
+        let config = json!({"notify": {"targets": {"t": {"type": "command", "command": script}}}});
+        let mut server = self.machine();
+        std::fs::write(server.path("config.yaml"), config.to_string()).unwrap();
+        server.env("WINDLASS_CONFIG", server.path("config.yaml"));
+        server.serve(&[]);
+        server
+    }
+
+    /// The ids of the messages about an event that a server has tried to send.
+    fn sent(&self, server: &str, event: &str) -> Vec<String> {
+        let sent = std::fs::read_to_string(self.laptop.path("sent")).unwrap_or_default();
+        let start = format!("{server} {event} ");
+        let ids = sent.lines().filter_map(|line| line.strip_prefix(&start));
+        ids.map(str::to_owned).collect()
+    }
+
+    /// The arguments of `start`, once the new cluster has no blockers.
+    fn start_args(&self) -> Vec<String> {
+        let plan = try_until("a plan without blockers", || {
+            let output = self
+                .laptop
+                .run(&[&["-o", "json", "plan"], &UPDATE[..]].concat());
+            let plan = serde_json::from_slice::<Value>(&output.stdout).ok();
+            plan.filter(|_| output.status.success())
+                .ok_or_else(|| format!("{output:?}"))
+        });
+        let digest = ["--digest", plan["digest"].as_str().unwrap()];
+        let args = [&["start"], &UPDATE[..], &digest].concat();
+        args.into_iter().map(str::to_owned).collect()
+    }
+
+    fn start_detached(&self) -> RunId {
+        let mut start = self.laptop.command(&[]);
+        let output = start.args(self.start_args()).arg("--detach").output();
+        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+        self.only_run()
+    }
+
+    fn only_run(&self) -> RunId {
+        let heads = self.store.heads().unwrap();
+        assert_eq!(heads.len(), 1, "{heads:?}");
+        heads[0].run
+    }
+
+    fn history(&self, run: RunId) -> Vec<Record> {
+        self.store.history(run).unwrap()
+    }
+
+    /// On a loaded machine the simulator can be too slow to accept an update; a person says retry.
+    #[track_caller]
+    fn await_view(&self, run: RunId, check: impl Fn(&RunView) -> bool) {
+        try_until("the run to get there", || {
+            let history = self.history(run);
+            let view = RunView::fold(&history).unwrap();
+            for gate in view.open_gates() {
+                if gate.text.contains("did not start the update") {
+                    self.approve(run, &gate.name);
+                }
+            }
+            let last = || format!("{:?}", history.last());
+            check(&view).then_some(()).ok_or_else(last)
+        });
+    }
+
+    #[track_caller]
+    fn await_gate(&self, run: RunId, name: &str) {
+        self.await_view(run, |view| view.open_gates().any(|gate| gate.name == name));
+    }
+
+    fn approve(&self, run: RunId, gate: &str) {
+        self.laptop.succeed(&["approve", &run.to_string(), gate]);
+    }
+
+    fn await_resumptions(&self, run: RunId, count: usize) {
+        self.await_view(run, |view| view.resumes.len() >= count);
+    }
+
+    fn assert_driven_by(&self, run: RunId, server: &Served) {
+        let pid = format!("pid {}", server.pid());
+        try_until("status to name the worker", || {
+            let status = self.laptop.succeed(&["status", &run.to_string()]);
+            status.contains(&pid).then_some(()).ok_or(status)
+        });
+    }
+
+    fn resumptions(&self, run: RunId) -> usize {
+        RunView::fold(&self.history(run)).unwrap().resumes.len()
+    }
+}
+
+fn signal(server: &Served, signal: Signal) {
+    let pid = Pid::from_raw(server.pid().try_into().unwrap()).unwrap();
+    kill_process(pid, signal).unwrap();
+}
+
+#[track_caller]
+fn await_text(what: &str, read: impl Fn() -> String) {
+    try_until(what, || {
+        let text = read();
+        text.contains(what).then_some(()).ok_or(text)
+    });
+}
+
+#[track_caller]
+fn await_claimed(server: &Served, value: u8) {
+    let sample = format!("windlass_cluster_claimed{{cluster=\"sim\"}} {value}");
+    await_text(&sample, || server.get("/metrics").body);
+}
+
+#[test]
+fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let mut first = site.notifying_server("first", 1);
+    let run = site.start_detached();
+    site.await_gate(run, FIRST_GATE);
+    let id = poll("an attempt", || site.sent("first", "gate").pop());
+    let second = site.notifying_server("second", 0);
+    await_claimed(&first, 1);
+    await_claimed(&second, 0);
+    assert_eq!(site.sent("second", "gate"), [""; 0]);
+    let before = site.resumptions(run);
+
+    first.kill();
+    site.await_resumptions(run, before + 1);
+    assert!(second.log().contains(SETTLING), "{}", second.log());
+    assert!(!second.log().contains("watching for up to"));
+    site.assert_driven_by(run, &second);
+    poll("the same message", || {
+        site.sent("second", "gate").contains(&id).then_some(())
+    });
+
+    site.approve(run, FIRST_GATE);
+    site.await_gate(run, LAST_GATE);
+    site.approve(run, LAST_GATE);
+    site.await_view(run, |view| view.state.ended.is_some());
+    let end = site.history(run).pop().unwrap().event;
+    assert!(matches!(end, Event::RunCompleted { .. }), "{end:?}");
+    poll("the last message", || site.sent("second", "ended").pop());
+}
+
+#[test]
+fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let mut first = site.server();
+    let run = site.start_detached();
+    let id = run.to_string();
+    site.await_gate(run, FIRST_GATE);
+    let second = site.server();
+    let follow = site.laptop.command(&["history", "--follow", &id]);
+    let follower = Daemon::spawn(follow, &site.laptop.path("follow"));
+
+    let resume = site.laptop.run(&["resume"]);
+    let said = String::from_utf8_lossy(&resume.stderr);
+    let driver = format!("is driven by pid {}", first.pid());
+    assert!(resume.status.success() && said.contains(&driver), "{said}");
+
+    // The second server passes the request on.
+    let note = json!({"text": "from the other page"});
+    let answer = second.post(&format!("/api/v1/runs/{id}/note"), &note);
+    assert_eq!(answer.status, 200, "{}", answer.body);
+    await_text("from the other page", || {
+        std::fs::read_to_string(site.laptop.path("follow.out")).unwrap()
+    });
+    drop(follower);
+
+    let before = site.resumptions(run);
+    assert!(first.terminate().success());
+    site.await_resumptions(run, before + 1);
+    site.assert_driven_by(run, &second);
+    assert!(!second.log().contains(SETTLING), "{}", second.log());
+
+    // A paused run is claimed by nobody, and its next request is noticed.
+    site.laptop.succeed(&["pause", &id, "--reason", "lunch"]);
+    poll("the release", || {
+        site.store.claims().unwrap().is_empty().then_some(())
+    });
+    site.laptop.succeed(&["unpause", &id]);
+    site.await_resumptions(run, before + 2);
+}
+
+#[test]
+fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let first = site.server();
+    let run = site.start_detached();
+    site.await_gate(run, FIRST_GATE);
+    let before = site.resumptions(run);
+
+    signal(&first, Signal::STOP);
+    site.etcd.revoke_leases();
+    let second = site.server();
+    site.await_resumptions(run, before + 1);
+    signal(&first, Signal::CONT);
+
+    await_claimed(&first, 0);
+    await_text("this worker", || first.log());
+    site.approve(run, FIRST_GATE);
+    site.await_gate(run, LAST_GATE);
+    site.assert_driven_by(run, &second);
+    assert_eq!(site.resumptions(run), before + 1);
+    await_text(LAST_GATE, || first.get(&format!("/api/v1/runs/{run}")).body);
+}
+
+fn start_three_at_once(site: &SharedSite, extra: &[&str]) {
+    let args = site.start_args();
+    let machines = [site.machine(), site.machine(), site.machine()];
+    let starts = machines.each_ref().map(|machine| {
+        let mut start = machine.command(&[]);
+        start.args(&args).args(extra).stdout(Stdio::null());
+        let log = std::fs::File::create(machine.path("start.err")).unwrap();
+        start.stderr(log).spawn().unwrap()
+    });
+    for mut start in starts {
+        poll("the command to end", || start.try_wait().unwrap());
+    }
+    let run = format!("{:#}", site.only_run());
+    let logs = machines.map(|machine| std::fs::read_to_string(machine.path("start.err")).unwrap());
+    let is_winner = |log: &&String| log.lines().any(|line| line == format!("run {run}"));
+    assert_eq!(logs.iter().filter(is_winner).count(), 1, "{logs:#?}");
+}
+
+#[test]
+fn of_three_starts_at_once_a_server_gets_one() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let _server = site.server();
+    start_three_at_once(&site, &["--detach"]);
+}
+
+#[test]
+fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    start_three_at_once(&site, &[]);
+    let run = site.only_run();
+    assert_eq!(site.store.claims().unwrap().len(), 0);
+
+    let other = site.machine();
+    poll("the last gate", || {
+        let view = RunView::fold(&site.history(run)).unwrap();
+        let gate = view.open_gates().next().expect("it stopped at a gate");
+        if gate.name == LAST_GATE {
+            return Some(());
+        }
+        site.approve(run, &gate.name);
+        let resumed = other.run(&["resume"]);
+        let said = String::from_utf8_lossy(&resumed.stderr);
+        assert!(said.contains("is waiting for approval"), "{said}");
+        None
+    });
+}
+
+#[test]
+fn a_server_says_that_etcd_is_away_and_still_stops() {
+    let Some(mut site) = SharedSite::start() else {
+        return;
+    };
+    let mut server = site.server();
+    let run = site.start_detached();
+    site.await_view(run, |view| !view.steps.is_empty());
+
+    site.etcd.freeze(0);
+    await_text("does not answer, so no step begins", || server.log());
+    assert_eq!(server.get("/readyz").status, 503);
+    server.terminate();
+    site.etcd.thaw(0);
+}

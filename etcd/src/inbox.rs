@@ -118,7 +118,14 @@ impl EtcdStore {
             KvOperation::PutLeased(posted.key.clone(), value, posted.lease),
             KvOperation::PutLeased(posted.receipt.clone(), SENT.into(), posted.lease),
         ];
-        self.transact(vec![is_new], post)?;
+        self.transact(vec![is_new], post).map_err(|error| {
+            // etcd can apply a write and still answer that it has no space.
+            if error == EtcdError::NoSpace {
+                error.unsettled()
+            } else {
+                error
+            }
+        })?;
         let outcome = self.await_answer(&posted).map_err(EtcdError::unsettled)?;
         if let Err(error) = self.api().revoke(posted.lease) {
             tracing::debug!("an answered request stays until its lease expires: {error}");

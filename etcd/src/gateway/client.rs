@@ -1,5 +1,6 @@
 //! Sends each call to one member after another until its outcome is known.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -35,6 +36,9 @@ const STOP_GRACE: Duration = Duration::from_secs(3);
 
 /// A token can be invalidated again by a concurrent change of users.
 const MAX_LOGINS: usize = 3;
+
+/// One old reply is a stale member. This many, beyond one from each member, are lost data.
+const MAX_STALE_REPLIES: usize = 2;
 
 pub(crate) struct GatewayClient {
     io: IoThread,
@@ -167,11 +171,19 @@ impl GatewayClient {
     ) -> EtcdResult<()> {
         let why = match failure {
             GatewayFailure::Final(error) => return Err(failed.conclude(error)),
-            GatewayFailure::LoggedOut if self.login.is_none() || failed.logins >= MAX_LOGINS => {
-                let why = "it demands a login; check ETCDCTL_USER and ETCDCTL_PASSWORD";
+            GatewayFailure::LoggedOut | GatewayFailure::Forbidden if self.login.is_none() => {
+                let why = "it demands a login; set ETCDCTL_USER and ETCDCTL_PASSWORD";
                 return Err(failed.conclude(EtcdError::Refused(why.to_owned())));
             }
-            GatewayFailure::LoggedOut => {
+            GatewayFailure::Forbidden if failed.logins > 0 => {
+                let why = "permission denied; give the user's role the journal's prefix with \
+                           `etcdctl role grant-permission --prefix ROLE readwrite /PREFIX/`";
+                return Err(failed.conclude(EtcdError::Refused(why.to_owned())));
+            }
+            GatewayFailure::LoggedOut if failed.logins >= MAX_LOGINS => {
+                "it does not accept the token that it has issued".to_owned()
+            }
+            GatewayFailure::LoggedOut | GatewayFailure::Forbidden => {
                 failed.logins += 1;
                 *self.token() = None;
                 let member = self.member(turn).address.clone();
@@ -272,16 +284,22 @@ impl GatewayClient {
 
     /// A linearizable call, whose reply can't be older than any that came before it was sent.
     fn ordered(&self, call: GatewayCall, body: String) -> EtcdResult<(GatewayReply, i64)> {
+        let stale_replies = Cell::new(0);
         self.persist(call, body, |turn, post| {
             let seen_revision = self.revision.load(Relaxed);
             let seen_term = self.raft_term.load(Relaxed);
             let mut reply = self.exchange(turn, post)?;
             let header = reply.header.take().unwrap_or_default();
             if header.revision < seen_revision {
-                return Err(GatewayFailure::Final(EtcdError::Restored(format!(
+                let why = format!(
                     "etcd's revision went back from {seen_revision} to {}",
                     header.revision
-                ))));
+                );
+                stale_replies.set(stale_replies.get() + 1);
+                if stale_replies.get() > self.members.len() + MAX_STALE_REPLIES {
+                    return Err(GatewayFailure::Final(EtcdError::Restored(why)));
+                }
+                return Err(GatewayFailure::Unknown(why));
             }
             // The next member decides: a failed candidate may have raised the term on its own.
             self.raft_term.store(header.raft_term, Relaxed);

@@ -15,6 +15,8 @@ pub(super) enum GatewayFailure {
     Unknown(String),
     /// It did nothing, and may succeed after a new login.
     LoggedOut,
+    /// It did nothing. etcd 3.4 also says this if a transaction has no token.
+    Forbidden,
     /// Repeating it would not help.
     Final(EtcdError),
 }
@@ -73,10 +75,7 @@ impl GatewayFailure {
                 ))
             }
             UNAUTHENTICATED => Self::LoggedOut,
-            PERMISSION_DENIED => refused(
-                "permission denied; grant the user's role readwrite on the journal's prefix with \
-                 `etcdctl role grant-permission ROLE --prefix readwrite PREFIX/`",
-            ),
+            PERMISSION_DENIED => Self::Forbidden,
             INVALID_ARGUMENT => refused(&text),
             _ if says("connection") || says("certificate") => Self::Unknown(format!(
                 "{text}; with --client-cert-auth, etcd's own certificate needs the usage \

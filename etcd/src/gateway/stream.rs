@@ -114,7 +114,9 @@ impl KvStream for GatewayStream {
             GatewayFailure::NotSent(why) | GatewayFailure::Unknown(why) => {
                 EtcdError::Unavailable(why)
             }
-            GatewayFailure::LoggedOut => EtcdError::Unavailable("the login expired".to_owned()),
+            GatewayFailure::LoggedOut | GatewayFailure::Forbidden => {
+                EtcdError::Unavailable("the login expired".to_owned())
+            }
         })
     }
 

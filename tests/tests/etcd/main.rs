@@ -3,3 +3,4 @@
 
 mod members;
 mod workers;
+mod store;

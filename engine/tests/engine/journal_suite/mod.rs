@@ -2,6 +2,7 @@
 
 mod coded;
 mod conformance;
+mod contract;
 mod damage;
 mod forged;
 mod format;

@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::future::Future;
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, ReplaySource};
-use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp};
+use windlass_engine::journal::{DiskJournal, JournalError, JournalOptions, ReplaySource};
+use windlass_engine::{Clock, Timestamp};
+
+pub(crate) use super::contract::{assert_history, ending, event, fill, history, run};
 
 /// A stopped clock.
 pub(crate) struct FrozenClock;
@@ -20,44 +21,6 @@ impl Clock for FrozenClock {
 
     fn sleep_until(&self, _: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::ready(()))
-    }
-}
-
-pub(crate) fn run(number: u8) -> RunId {
-    RunId::from_bytes([number; 16])
-}
-
-/// An event whose content depends on its position.
-pub(crate) fn event(run: RunId, seq: u64) -> NewEvent {
-    let command = CommandId(u32::try_from(seq).unwrap());
-    let event = match seq % 3 {
-        1 => Event::SignalReceived {
-            signal: format!("signal-{seq}"),
-            payload: Json::of(&seq).unwrap(),
-            by: "ada".to_owned(),
-        },
-        2 => Event::TimerFired { command },
-        _ => Event::ActivityCompleted {
-            command,
-            attempt: 1,
-            output: Json::of(&[seq, seq]).unwrap(),
-            evidence: None,
-        },
-    };
-    NewEvent {
-        run,
-        seq,
-        at: Timestamp::from_micros(1_000 + i64::from(command.0)),
-        event,
-    }
-}
-
-pub(crate) fn ending(run: RunId, seq: u64) -> NewEvent {
-    NewEvent {
-        event: Event::RunCompleted {
-            output: Json::null(),
-        },
-        ..event(run, seq)
     }
 }
 
@@ -86,54 +49,6 @@ pub(crate) fn small_segments() -> JournalOptions {
 pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, JournalError> {
     let clock: Arc<dyn Clock> = Arc::new(FrozenClock);
     DiskJournal::open(dir, &clock, options)
-}
-
-/// Two runs with `each` events each, in commits of up to three.
-pub(crate) fn fill(journal: &mut dyn Journal, each: u64) {
-    let events: Vec<NewEvent> = (1..=each)
-        .flat_map(|seq| [event(run(1), seq), event(run(2), seq)])
-        .collect();
-    let mut rest = events.as_slice();
-    let mut size = 1;
-    while !rest.is_empty() {
-        let (commit, after) = rest.split_at(size.min(rest.len()));
-        journal.append(commit).unwrap();
-        (rest, size) = (after, size % 3 + 1);
-    }
-}
-
-pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
-    let mut records = Vec::new();
-    journal
-        .replay(run, &mut |record| {
-            records.push(record);
-            ControlFlow::Continue(())
-        })
-        .unwrap();
-    records
-}
-
-/// Asserts a run's sequence numbers and events.
-pub(crate) fn assert_history(journal: &mut dyn Journal, run: RunId, count: u64) {
-    let found: Vec<NewEvent> = history(journal, run)
-        .into_iter()
-        .map(
-            |Record {
-                 run,
-                 seq,
-                 at,
-                 event,
-                 ..
-             }| NewEvent {
-                run,
-                seq,
-                at,
-                event,
-            },
-        )
-        .collect();
-    let expect: Vec<NewEvent> = (1..=count).map(|seq| event(run, seq)).collect();
-    assert_eq!(found, expect);
 }
 
 pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {

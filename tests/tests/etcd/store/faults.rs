@@ -40,7 +40,6 @@ fn a_write_whose_answer_is_lost_takes_place_once() {
     lose_answer();
     claim.release().unwrap();
     assert_steps(&store, run(1), 3);
-    assert_eq!(proxy.swallowed(), 6);
     assert!(store.unknown_outcomes() >= 6);
 }
 

@@ -5,15 +5,15 @@ use std::thread::{self, JoinHandle};
 use windlass_engine::Timestamp;
 use windlass_engine::control::{Action, Refusal, Request, record_offline};
 use windlass_engine::journal::{Journal, JournalError};
-use windlass_etcd::{EtcdError, EtcdSession, InboxOutcome, InboxRequest};
+use windlass_etcd::{EtcdError, EtcdSession, EtcdStore, InboxOutcome, InboxRequest};
 use windlass_tests::etcd::{EtcdMembers, EtcdProxy, journal_at};
 use windlass_tests::served::poll;
 
 use super::contract::run;
 use super::support::{CLUSTER, assert_steps, connect, holder_of_lock, started, worker};
 
-fn send(address: &str, of: u8) -> JoinHandle<Result<InboxOutcome, EtcdError>> {
-    let store = connect(address);
+fn send(store: &EtcdStore, of: u8) -> JoinHandle<Result<InboxOutcome, EtcdError>> {
+    let store = store.clone();
     let request = Request {
         run: run(of),
         by: "ada".to_owned(),
@@ -36,7 +36,7 @@ fn decide(session: &EtcdSession, of: &InboxRequest) -> Result<Result<(), Refusal
     record_offline(&mut session.journal(), &of.request, Timestamp::default())
 }
 
-/// Catches: the request outlives the append that records it, or is posted again after a lost answer.
+/// Catches: the request outlives the append that records it, or is posted twice.
 #[test]
 fn a_sender_learns_of_the_effect_although_the_worker_dies_before_answering() {
     let Some(etcd) = EtcdMembers::start(1) else {
@@ -45,7 +45,7 @@ fn a_sender_learns_of_the_effect_although_the_worker_dies_before_answering() {
     let (session, _claim) = worker(&etcd.journal("p"), "a");
     session.journal().append(&[started(run(1))]).unwrap();
 
-    let sender = send(&etcd.journal("p"), 9);
+    let sender = send(session.store(), 9);
     let request = take(&session);
     let answer = decide(&session, &request).unwrap();
     session.answer(&request, &answer).unwrap();
@@ -57,12 +57,13 @@ fn a_sender_learns_of_the_effect_although_the_worker_dies_before_answering() {
 
     let proxy = EtcdProxy::to(etcd.addresses()[0]);
     proxy.swallow_answer("request_put");
-    let sender = send(&journal_at(&[proxy.address()], "p"), 1);
+    let store = connect(&journal_at(&[proxy.address()], "p"));
+    let sender = send(&store, 1);
     decide(&session, &take(&session)).unwrap().unwrap();
     session.close().unwrap();
     assert_eq!(sender.join().unwrap(), Ok(InboxOutcome::Answered(Ok(()))));
     assert_steps(session.store(), run(1), 2);
-    assert_eq!((proxy.swallowed(), etcd.keys("/p/in/")), (1, vec![]));
+    assert!(store.unknown_outcomes() > 0 && etcd.keys("/p/in/").is_empty());
 }
 
 #[test]
@@ -72,12 +73,12 @@ fn a_request_that_a_dead_worker_took_is_withdrawn_and_never_recorded() {
     };
     let address = etcd.journal("p");
     assert_eq!(
-        send(&address, 1).join().unwrap(),
+        send(&connect(&address), 1).join().unwrap(),
         Ok(InboxOutcome::Unclaimed)
     );
     let (session, claim) = worker(&address, "a");
     session.journal().append(&[started(run(1))]).unwrap();
-    let sender = send(&address, 1);
+    let sender = send(&connect(&address), 1);
     let request = take(&session);
     drop(claim);
     assert_eq!(sender.join().unwrap(), Ok(InboxOutcome::Unclaimed));

@@ -39,6 +39,8 @@ pub(crate) struct PlannedMember {
 #[derive(Serialize)]
 pub(crate) struct BlockedCluster {
     pub(crate) name: String,
+    /// Known if it could be planned.
+    id: Option<String>,
     pub(crate) login: String,
     pub(crate) blockers: Vec<String>,
 }
@@ -214,6 +216,7 @@ fn sorted_out(survey: FleetSurvey) -> Result<(Vec<PlannedMember>, Vec<BlockedClu
                 let described = |f: Failure| vec![format!("{}; {}", f.message, f.next)];
                 blocked.push(BlockedCluster {
                     name: found.name,
+                    id: other.as_ref().ok().map(|one| one.plan.cluster.clone()),
                     login: found.login,
                     blockers: other.map_or_else(described, |prepared| prepared.plan.blockers),
                 });
@@ -250,9 +253,29 @@ fn sorted_out(survey: FleetSurvey) -> Result<(Vec<PlannedMember>, Vec<BlockedClu
             None => members.push(member),
         }
     }
+    refuse_blocked_twins(&members, &blocked)?;
     // A hub that is reached through another one goes before it.
     members.sort_by_key(|one| {
         one.candidate.is_hub && !matches!(one.endpoint, ClusterEndpoint::Hub(..))
     });
     Ok((members, blocked))
+}
+
+/// A cluster that the plan lists as left out must not be changed under another name.
+fn refuse_blocked_twins(
+    members: &[PlannedMember],
+    blocked: &[BlockedCluster],
+) -> Result<(), Failure> {
+    for cluster in blocked {
+        if let Some(twin) = members.iter().find(|one| Some(one.id()) == cluster.id) {
+            let BlockedCluster { name, blockers, .. } = cluster;
+            let message = format!(
+                "{} and {name} are the same cluster, but {name} is blocked: {}",
+                twin.candidate.names[0],
+                blockers.join(" | ")
+            );
+            return Err(Failure::usage(message, "exclude one of them"));
+        }
+    }
+    Ok(())
 }

@@ -23,6 +23,9 @@ pub(crate) fn time(seconds: u64) -> String {
 
 pub(crate) fn text(plan: &FleetPlan) -> String {
     let input = &plan.input;
+    if plan.members.is_empty() {
+        return blocked(plan).trim_start().to_owned();
+    }
     let mut text = String::new();
     text.line(format!(
         "fleet {}: {} on {} in {}",
@@ -36,8 +39,9 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
     }
     if let Some((first, last)) = plan.estimates.first().zip(plan.estimates.last()) {
         text.line(format!(
-            "  expected to end {}, after {}, if gates are answered at once",
+            "  expected to end {} {}, after {}, if gates are answered at once",
             local_time::minute(last.ends),
+            local_time::zone(last.ends),
             format::duration(last.ends.since(first.begins))
         ));
     }
@@ -56,13 +60,27 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
         "warnings",
         plan.warnings.iter().cloned().chain(warnings),
     );
-    let blocked = plan.blocked.iter().flat_map(|one| {
-        let lines = one.blockers.iter().flat_map(|blocker| blocker.lines());
-        std::iter::once(one.name.clone()).chain(lines.map(|line| format!("  {line}")))
-    });
-    section(&mut text, "blocked, and in no wave", blocked);
+    text += &blocked(plan);
     text.push('\n');
     text.line(format!("digest {}", plan.digest()));
+    text
+}
+
+/// Clusters with the same blockers stand together.
+fn blocked(plan: &FleetPlan) -> String {
+    let mut names: BTreeMap<&[String], Vec<&str>> = BTreeMap::new();
+    for cluster in &plan.blocked {
+        names
+            .entry(&cluster.blockers)
+            .or_default()
+            .push(&cluster.name);
+    }
+    let lines = names.into_iter().flat_map(|(blockers, names)| {
+        let lines = blockers.iter().flat_map(|blocker| blocker.lines());
+        std::iter::once(names.join(", ")).chain(lines.map(|line| format!("  {line}")))
+    });
+    let mut text = String::new();
+    section(&mut text, "blocked, and in no wave", lines);
     text
 }
 
@@ -79,7 +97,10 @@ pub(crate) fn strategy(input: &FleetInput) -> Vec<String> {
             failures + 1
         )
     };
-    let stop = format!("stops when more than {failures} have failed");
+    let stop = match failures {
+        0 => "stops at the first failure".to_owned(),
+        _ => format!("stops at failure number {}", failures + 1),
+    };
     let soak = Some(strategy.min_success_seconds).filter(|seconds| *seconds > 0);
     let soak = soak.map(|soak| format!("each is checked again after a soak of {}", time(soak)));
     let deadline = strategy.progress_deadline_seconds;
@@ -120,10 +141,14 @@ fn wave_table(plan: &FleetPlan, wave: &FleetWave, estimate: &WaveEstimate) -> St
             or_dash(outline.updates.last()),
             time(member.expected_seconds),
             or_dash(ends.map(local_time::minute).as_ref()),
-            calendar.map_or_else(|| "any time".to_owned(), Calendar::summary),
+            calendar.map_or_else(|| "any time".to_owned(), windows),
         ]);
     }
     columns(&rows, None)
+}
+
+fn windows(calendar: &Calendar) -> String {
+    format!("{} ({})", calendar.summary(), calendar.zone)
 }
 
 /// The lines of the clusters' plans, each once, with the clusters that have it.

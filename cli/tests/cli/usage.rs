@@ -66,6 +66,13 @@ fn the_help_is_a_contract() {
 }
 
 #[test]
+fn the_help_of_fleets_is_a_contract() {
+    let cli = CliHarness::new();
+    let help = |command| cli.windlass(&[command, "fleet", "--help"]).transcript();
+    insta::assert_snapshot!("help_fleet", ["start", "rehearse"].map(help).join("\n"));
+}
+
+#[test]
 fn every_version_form_prints_the_version() {
     let cli = CliHarness::new();
     let expect = format!("windlass {}\n", env!("CARGO_PKG_VERSION"));

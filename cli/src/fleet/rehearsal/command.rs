@@ -26,6 +26,9 @@ use crate::simulation::{ShapeArgs, SimulatedTime};
 /// Enough to show how durations spread, in a few seconds.
 const SAMPLES: usize = 8;
 
+/// The options that place a run in its windows. The others are about the real clusters.
+const TIMING: [&str; 5] = ["window", "windows", "blackout", "expect-hop", "expect-node"];
+
 /// For a rehearsal without a file.
 const USUAL_FLEET: &str = "\
 procedure: eus-update
@@ -70,7 +73,7 @@ pub(crate) async fn rehearse(app: &App, args: &FleetRehearsalArgs, shape: &Shape
         None => FleetFile::parse(Path::new("the usual fleet"), USUAL_FLEET, None)?,
     };
     let mut windows = file.options.clone();
-    windows.retain(|option| ["window", "windows", "blackout"].contains(&option.name.as_str()));
+    windows.retain(|option| TIMING.contains(&option.name.as_str()));
     let setup = SampleSetup {
         shape: shape.clone(),
         procedure: file.procedure.parse(&[], &Config::default())?,

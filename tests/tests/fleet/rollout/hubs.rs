@@ -2,12 +2,13 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use windlass_cluster::views::Namespace;
-use windlass_cluster::{Cluster, Connection, HubInventory, HubLogin, Settings};
-use windlass_engine::Event;
+use windlass_cluster::{Cluster, Connection, HubInventory, HubLogin, PlainHttp, Settings};
+use windlass_runner::rollout::{ClusterSource, Labels, SourceKind};
+use windlass_runner::{ClusterAccess, ClusterEndpoint, Runner};
 use windlass_tests::served::Served;
 
 use super::mock_hub::{ACM, CAPI, HIVE, MockHub};
-use super::support::{UPDATE, plan_with, simulated, waves_of, write};
+use super::support::{UPDATE, await_completed, plan_with, simulated, waves_of, write};
 
 fn login(served: &Served, dir: &str) -> Value {
     let text = std::fs::read_to_string(served.path(dir).join("kubeconfig")).unwrap();
@@ -135,9 +136,7 @@ fn a_server_finds_a_cluster_through_its_hub_and_stores_no_login() {
         "--yes",
         "--detach",
     ]);
-    let end = served.await_end(served.runs()[0]);
-    assert!(matches!(end, Event::RunCompleted { .. }), "{end:?}");
-    assert_eq!(served.runs().len(), 2);
+    await_completed(&served, 1);
     assert!(contains(&served.journal(), "cove"));
     assert!(!contains(&served.journal(), token(&login)));
     assert!(!served.log().contains(token(&login)));
@@ -172,4 +171,42 @@ async fn a_rotated_token_is_read_from_the_hub_again() {
     let read = || cluster.get::<Namespace>(None, "kube-system");
     assert!(read().await.unwrap_err().is_unauthorized());
     assert!(read().await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_hub_that_lists_itself_is_reached_by_its_own_context() {
+    let served = Served::new();
+    let hub = MockHub::start("the-hub");
+    let claims = json!([{"name": "id.openshift.io", "value": "the-hub"}]);
+    let itself =
+        json!({"metadata": {"name": "local-cluster"}, "status": {"clusterClaims": claims}});
+    hub.put(ACM, "managedclusters", itself);
+    write(&served, "hub.yaml", &hub.kubeconfig(&Value::Null));
+    let connection = Connection {
+        kubeconfig: Some(served.path("hub.yaml")),
+        context: Some("hub".to_owned()),
+    };
+    let source = |inventory| ClusterSource {
+        kind: SourceKind::Hub {
+            hub: connection.clone(),
+            inventory,
+            namespace: None,
+            selector: None,
+        },
+        labels: Labels::new(),
+        prefix: "eu-".to_owned(),
+    };
+    let access = |endpoint| ClusterAccess {
+        endpoint,
+        settings: Settings::default(),
+        plain_http: PlainHttp::default(),
+    };
+    let runner = Runner::new(None, |_| {});
+    let account = "windlass".to_owned();
+    let acm = source(HubInventory::Acm { account });
+    let found = runner.discover(&acm, &access).await.unwrap().clusters;
+    assert_eq!(found[0].name, "eu-local-cluster");
+    assert!(matches!(&found[0].endpoint, ClusterEndpoint::Kubeconfig(own) if *own == connection));
+    let unserved = runner.discover(&source(HubInventory::Hive), &access).await;
+    assert!(unserved.is_err_and(|failure| failure.message.contains("does not serve")));
 }

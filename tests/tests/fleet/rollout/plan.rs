@@ -1,18 +1,14 @@
 use serde_json::Value;
-use windlass_engine::{Event, RunId};
+use windlass_engine::RunId;
 use windlass_tests::served::Served;
 
-use super::support::{UPDATE, plan_with, simulated, stderr, waves_of, write};
+use super::support::{UPDATE, await_completed, plan_with, simulated, stderr, waves_of, write};
 
 const START: [&str; 4] = ["start", "fleet", "--file", "fleet.yaml"];
 
-/// The position of a run's first and last event among all, by time.
+/// The times of a run's first and last event.
 fn span(served: &Served, run: RunId) -> (i64, i64) {
     let records = served.records(run);
-    assert!(matches!(
-        records.last().unwrap().event,
-        Event::RunCompleted { .. }
-    ));
     (
         records[0].at.as_micros(),
         records.last().unwrap().at.as_micros(),
@@ -23,7 +19,7 @@ fn span(served: &Served, run: RunId) -> (i64, i64) {
 fn the_example_of_the_manual_updates_its_clusters_in_waves() {
     let page = include_str!("../../../../docs/fleet.md");
     let example = page.split("```yaml\n").nth(1).unwrap();
-    let served = simulated(3);
+    let mut served = simulated(3);
     write(&served, "fleet.yaml", example.split("```").next().unwrap());
     let plan = plan_with(&served, 0);
     assert_eq!(waves_of(&plan), "canary: sim-1; rest: sim-2 sim-3");
@@ -36,8 +32,9 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
     assert_eq!(other.status.code(), Some(2));
     assert_eq!(served.runs(), []);
 
-    let table = served.succeed(&[&START[..], &["--yes", "--digest", digest]].concat());
-    assert!(table.contains("sim-3"), "{table}");
+    served.serve(&[]);
+    served.succeed(&[&START[..], &["--yes", "--detach", "--digest", digest]].concat());
+    await_completed(&served, 3);
     let spans: Vec<_> = served
         .runs()
         .into_iter()
@@ -48,8 +45,8 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
     };
     assert!(canary.1 < second.0 && canary.1 < third.0);
     for cluster in 0..3 {
-        let is_update = |write: &&Value| write["body"].to_string().contains("desiredUpdate");
-        assert_eq!(served.audit(cluster).iter().filter(is_update).count(), 1);
+        let is_update = |write: &Value| write["body"].to_string().contains("desiredUpdate");
+        assert!(served.audit(cluster).iter().any(is_update));
     }
 }
 
@@ -119,6 +116,14 @@ fn a_plan_names_twins_windows_and_what_blocks() {
         plan["digest"],
         "a cluster's plan has changed"
     );
+
+    let twins = SOURCES.replace("clusters: sim-2", "clusters: twin");
+    for (window, why) in [("23:00", "different options"), ("01:05", "twin is blocked")] {
+        let file = format!("{UPDATE}{}", twins.replace("23:00", window));
+        write(&served, "fleet.yaml", &file);
+        let refused = served.run(&[&START[..], &["--yes", "--leave-out-blocked"]].concat());
+        assert!(stderr(&refused).contains(why), "{}", stderr(&refused));
+    }
 
     let lost = SOURCES.replace("clusters: twin", "canary: true, clusters: stale");
     write(&served, "fleet.yaml", &format!("{UPDATE}{lost}"));

@@ -1,12 +1,12 @@
 use std::process::Output;
 
 use serde_json::Value;
-use windlass_tests::served::{Served, try_until};
+use windlass_engine::Event;
+use windlass_tests::served::{Served, poll, try_until};
 
 /// The cheapest update, on the smallest clusters.
 pub(super) const UPDATE: &str = "procedure: cluster-update\noptions: {to: latest}\n";
 
-/// Slow enough that a loaded machine keeps up with the simulator's timeouts.
 pub(super) fn simulated(clusters: usize) -> Served {
     let mut served = Served::new();
     served.simulate(clusters, &["--nodes", "3+2", "--speed", "1000"]);
@@ -51,4 +51,14 @@ pub(super) fn waves_of(plan: &Value) -> String {
     };
     let waves: Vec<_> = plan["waves"].as_array().unwrap().iter().map(wave).collect();
     waves.join("; ")
+}
+
+/// Waits for each cluster's run, which outlasts a simulator that lags, and then for the fleet's.
+pub(super) fn await_completed(served: &Served, clusters: usize) {
+    for position in (1..=clusters).chain([0]) {
+        let run = poll("the next run", || served.runs().get(position).copied());
+        let end = served.await_end(run);
+        assert!(matches!(end, Event::RunCompleted { .. }), "{end:?}");
+    }
+    assert_eq!(served.runs().len(), clusters + 1);
 }

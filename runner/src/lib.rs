@@ -62,6 +62,7 @@ mod session;
 mod shared;
 mod start;
 mod supervisor;
+mod transfer;
 mod worker;
 mod workers;
 
@@ -86,5 +87,6 @@ pub use session::Session;
 pub use shared::{JournalMember, UnitClaim};
 pub use start::{StartOptions, Started, Starter};
 pub use supervisor::{DrivenRun, MetricSink};
+pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};
 pub use worker::{ActiveWorker, GatePolicy, ServeOptions};
 pub use workers::offline_registry;

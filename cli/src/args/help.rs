@@ -27,7 +27,9 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Try it out", &["rehearse", "sim", "snapshot"]),
     (
         "Journal",
-        &["check", "verify", "repair", "export", "replay", "import"],
+        &[
+            "check", "verify", "repair", "export", "replay", "import", "journal",
+        ],
     ),
     (
         "This program",
@@ -118,6 +120,11 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("export", "windlass export 708192a3 run.jsonl"),
     ("replay", "windlass replay run.jsonl"),
     ("import", "windlass import run.jsonl --signer KEY"),
+    (
+        "journal",
+        "windlass journal copy ~/.local/state/windlass etcd://etcd-1:2379/windlass\nwindlass \
+         journal prune --older-than 90d --export-to exports",
+    ),
     ("config", "windlass config\nwindlass config init"),
     (
         "completion",
@@ -267,6 +274,9 @@ fn page(command: Command) -> Command {
         command.mut_args(under_heading)
     };
     let mut command = command.mut_subcommands(|workflow| {
+        if name == "journal" {
+            return workflow;
+        }
         let line = example_of(&name, workflow.get_name());
         workflow.mut_args(under_heading).after_help(examples(&line))
     });

@@ -12,6 +12,7 @@ mod explain;
 mod export;
 mod history;
 mod import;
+mod journal;
 mod leftovers;
 mod list;
 mod man;
@@ -111,6 +112,8 @@ pub(crate) enum CliCommand {
     Replay(replay::Args),
     /// Import the exported history of a finished run
     Import(import::Args),
+    /// Copy runs between a directory and etcd, or remove old runs
+    Journal(journal::Args),
     /// Show the config file and what it sets
     Config(config::Args),
     /// Print the completion script for a shell
@@ -166,6 +169,7 @@ impl CliCommand {
             Self::Export(args) => export::run(app, &args),
             Self::Replay(args) => replay::run(app, &args),
             Self::Import(args) => import::run(app, &args),
+            Self::Journal(args) => journal::run(app, &args),
             Self::Sim(args) => sim::run(app, &args).await,
             Self::Snapshot(args) => snapshot::run(app, &args).await,
             Self::Rbac(args) => rbac::run(app, &args),

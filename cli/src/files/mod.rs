@@ -3,4 +3,5 @@
 pub(crate) mod archive_file;
 pub(crate) mod kubeconfig;
 pub(crate) mod plan_file;
+pub(crate) mod retention;
 pub(crate) mod text_file;

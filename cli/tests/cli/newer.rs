@@ -108,6 +108,10 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
             true,
         ),
         "rehearse" => (&["eus-update"], true),
+        "journal" => (
+            &["prune", "--older-than", "1s", "--export-to", "/nowhere"],
+            true,
+        ),
         "rbac" => (&["eus-update"], false),
         "completion" => (&["bash"], false),
         // These use no journal, and `sim` serves until stopped.

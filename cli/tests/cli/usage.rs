@@ -36,6 +36,7 @@ fn the_help_is_a_contract() {
         "export",
         "replay",
         "import",
+        "journal",
         "sim",
         "snapshot",
         "rbac",

@@ -88,6 +88,11 @@ impl ImportMarker {
         if self.is_resumed { Ok(()) } else { self.end() }
     }
 
+    /// The run whose import was interrupted.
+    pub(crate) fn pending(dir: &Path) -> Result<Option<RunId>, Failure> {
+        Ok(read(dir)?.map(|mark| mark.run))
+    }
+
     /// Marks the import as complete.
     pub(crate) fn end(&self) -> Result<(), Failure> {
         fs::remove_file(&self.path).map_err(|e| Failure::io("removing", &self.path, &e))

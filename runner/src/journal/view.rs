@@ -19,6 +19,7 @@ use windlass_etcd::EtcdStore;
 use windlass_workflows::Plan;
 
 use super::etcd_reader::{self, EtcdRecords};
+use super::moved::moved_to;
 use super::open::open_for_writing;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
@@ -116,6 +117,10 @@ impl JournalView {
                     record.run,
                 );
             }
+        }
+        // A run that moved has taken its changes along.
+        for moved in runs.iter().filter(|run| moved_to(run).is_some()) {
+            holders.retain(|_, holder| *holder != moved.run);
         }
         holders
     }

@@ -1,6 +1,7 @@
 //! The journal in etcd, on real members.
 #![cfg(test)]
 
+mod commands;
 mod members;
 mod workers;
 mod store;

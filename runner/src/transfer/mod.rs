@@ -1,0 +1,8 @@
+//! Copying runs to another journal, and removing old ones.
+
+mod copy;
+mod prune;
+mod target;
+
+pub use copy::CopyOutcome;
+pub use prune::{PrunePlan, RunArchiver};

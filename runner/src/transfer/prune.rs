@@ -1,0 +1,129 @@
+//! Removes ended runs, each after its export.
+
+use std::sync::Arc;
+
+use windlass_engine::journal::Journal as _;
+use windlass_engine::{Clock, OpenRun, RunId, Timestamp};
+use windlass_workflows::FLEET;
+
+use super::copy::all_runs;
+use super::target::arrival_key;
+use crate::failure::Failure;
+use crate::journal::{JournalView, moved_to, open_for_writing};
+use crate::replica::has_replica;
+use crate::runner::Runner;
+
+/// Returns only once a verified export of the run is on disk.
+pub type RunArchiver<'a> = &'a mut dyn FnMut(&JournalView, RunId) -> Result<(), Failure>;
+
+/// The runs that are old enough, oldest first.
+pub struct PrunePlan {
+    pub removed: Vec<RunId>,
+    /// Each with the reason.
+    pub kept: Vec<(RunId, String)>,
+    /// With this time, a journal in a directory deletes exactly the runs in `removed`.
+    cutoff: Timestamp,
+}
+
+impl Runner {
+    /// What [`prune`](Self::prune) would do.
+    pub fn plan_prune(&self, ended_before: Timestamp) -> Result<PrunePlan, Failure> {
+        let journal = self.view()?;
+        if has_replica(&journal.dir) {
+            return Err(Failure::usage(
+                "a journal with a mirror can't be pruned: the mirror would no longer match it",
+                "end the mirror with `windlass resume --mirror none`",
+            ));
+        }
+        let runs = all_runs(&journal)?;
+        let mut limits = vec![(ended_before, String::new())];
+        let fleets = runs
+            .iter()
+            .filter(|run| run.workflow == FLEET && run.ended.is_none());
+        limits.extend(fleets.map(|fleet| {
+            let why = format!(
+                "it ended after fleet {:#} started, which is open",
+                fleet.run
+            );
+            (fleet.started_at, why)
+        }));
+        let holders = journal.last_holders(&runs);
+        let holders_of = |run: &OpenRun| -> Vec<RunId> {
+            let holder = |key: &String| holders.get(&(run.cluster.clone(), key.clone())).copied();
+            let keys = run.held.keys();
+            keys.map(|key| holder(key).unwrap_or(run.run)).collect()
+        };
+        // A directory keeps every run that ended with a change, even one that a later run reverted.
+        let is_holding = |run: &OpenRun| {
+            let is_own = |owner| owner == run.run && moved_to(run).is_none();
+            let mut owners = holders_of(run).into_iter();
+            owners.any(|owner| is_own(owner) || !self.is_shared())
+        };
+        for left in runs
+            .iter()
+            .filter(|run| run.ended.is_some() && is_holding(run))
+        {
+            // Without the run that took a change over, it would count as left behind again.
+            let takers = holders_of(left);
+            let has_taken = |run: &&OpenRun| run.run != left.run && takers.contains(&run.run);
+            limits.extend(runs.iter().filter(has_taken).map(|taker| {
+                let why = format!(
+                    "run {:#} took over a change of run {:#}, so it and later runs stay",
+                    taker.run, left.run
+                );
+                (taker.last_at, why)
+            }));
+        }
+        let earliest = limits.into_iter().min_by_key(|(at, _)| *at);
+        let (cutoff, why) = earliest.unwrap_or((ended_before, String::new()));
+        let mut plan = PrunePlan {
+            removed: Vec::new(),
+            kept: Vec::new(),
+            cutoff,
+        };
+        for run in runs
+            .iter()
+            .filter(|run| run.ended.is_some() && run.last_at < ended_before)
+        {
+            if is_holding(run) {
+                plan.kept.push((
+                    run.run,
+                    "it ended with temporary changes in place".to_owned(),
+                ));
+            } else if run.last_at >= cutoff {
+                plan.kept.push((run.run, why.clone()));
+            } else {
+                plan.removed.push(run.run);
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Removes the runs that ended before a time. A directory must have no worker.
+    pub fn prune(
+        &self,
+        ended_before: Timestamp,
+        clock: &Arc<dyn Clock>,
+        archive: RunArchiver<'_>,
+    ) -> Result<PrunePlan, Failure> {
+        let view = self.view()?;
+        if let Some(store) = self.etcd()? {
+            let plan = self.plan_prune(ended_before)?;
+            for run in &plan.removed {
+                archive(&view, *run)?;
+                store.remove(*run)?;
+                store.delete_value(&arrival_key(*run))?;
+            }
+            return Ok(plan);
+        }
+        // The lock comes first, so that no run is added between the exports and the removal.
+        let mut journal = open_for_writing(&view.dir, clock)?;
+        let plan = self.plan_prune(ended_before)?;
+        for run in &plan.removed {
+            archive(&view, *run)?;
+        }
+        journal.prune(plan.cutoff)?;
+        Box::new(journal).close()?;
+        Ok(plan)
+    }
+}

@@ -1,0 +1,271 @@
+//! Fleets of simulated clusters, driven by the runner.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+use windlass_engine::control::{Action, Request};
+use windlass_engine::{Event, RunEnd, RunId, Update};
+use windlass_runner::report::parent::fleet_of;
+use windlass_runner::{ActiveWorker, ServeOptions, plan_in, user_request};
+use windlass_sim::scenario::{When, WorldFault};
+use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};
+
+use super::scripted::{HOUR, MINUTE, tolerating};
+use super::simulated::SimulatedFleet;
+
+/// Fails if the worker does not stop by itself.
+async fn finish(worker: ActiveWorker) {
+    let finished = timeout(200 * HOUR, worker.finish()).await;
+    finished.expect("the worker stops").unwrap();
+}
+
+fn child(fleet: RunId, cluster: usize) -> RunId {
+    child_id(fleet, &format!("c{cluster}"), 1)
+}
+
+async fn send(clusters: &SimulatedFleet, run: RunId, what: Action) {
+    let request = user_request(run, Some("test".to_owned()), what);
+    let clock = clusters
+        .runner
+        .clock_of(Some(clusters.sims[0].cluster_id()));
+    clusters.runner.send(request, &clock).await.unwrap();
+}
+
+fn disturb(clusters: &SimulatedFleet, cluster: usize) {
+    clusters.sims[cluster].disturb(WorldFault::OperatorDegraded {
+        when: When::default(),
+        operator: "dns".to_owned(),
+        reason: "Broken".to_owned(),
+        message: "no answers".to_owned(),
+        minutes: None,
+    });
+}
+
+/// The worker is stopped at each new event of the fleet, and at the start of each child.
+#[test]
+fn each_child_writes_what_it_writes_alone_wherever_the_worker_stops() {
+    let runtime = || {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        runtime.enable_all().start_paused(true).build().unwrap()
+    };
+    let alone = runtime().block_on(async {
+        let clusters = SimulatedFleet::of(3);
+        let mut runs = Vec::new();
+        for cluster in 0..3 {
+            runs.push(clusters.start_alone(cluster, true).await);
+        }
+        finish(clusters.resume(None).await).await;
+        [0, 1, 2].map(|cluster| clusters.writes(cluster, runs[cluster]))
+    });
+    assert!(alone.iter().all(|writes| writes.len() >= 3), "{alone:?}");
+    runtime().block_on(async {
+        let clusters = SimulatedFleet::of(3);
+        let strategy = RolloutStrategy {
+            min_success_seconds: 600,
+            ..tolerating(1)
+        };
+        let fleet = clusters.start(clusters.plan(&[1, 2], strategy).await).await;
+        let mut workers = 0;
+        while clusters.state(fleet).ended.is_none() {
+            workers += 1;
+            assert!(workers < 60, "{:?}", clusters.rows(fleet));
+            let worker = clusters.resume((workers % 2 == 0).then_some(fleet)).await;
+            timeout(20 * HOUR, next_boundary(&worker, fleet))
+                .await
+                .unwrap();
+            worker.handle().stop();
+            finish(worker).await;
+        }
+        assert!(workers > 8, "{workers}");
+        assert_eq!(clusters.rows(fleet), ["done"; 3]);
+        assert_eq!(clusters.runner.view().unwrap().runs().runs.len(), 4);
+        for (cluster, alone) in alone.iter().enumerate() {
+            assert_eq!(&clusters.writes(cluster, child(fleet, cluster)), alone);
+        }
+    });
+}
+
+async fn next_boundary(worker: &ActiveWorker, fleet: RunId) {
+    let mut updates = worker.handle().watch();
+    loop {
+        let Update::Recorded(record) = updates.recv().await.unwrap() else {
+            continue;
+        };
+        let is_restart = matches!(
+            record.event,
+            Event::RunResumed { .. } | Event::ActivityStarted { .. }
+        );
+        if record.seq == 1 || record.run == fleet && !is_restart {
+            return;
+        }
+    }
+}
+
+/// The commit was torn after the child's first event.
+#[tokio::test(start_paused = true)]
+async fn a_half_recorded_child_gets_its_approvals_and_plan_before_it_runs() {
+    let clusters = SimulatedFleet::of(1);
+    let input = clusters.plan(&[1], tolerating(0)).await;
+    let member = input.waves[0].clusters[0].clone();
+    assert!(!member.approvals.is_empty());
+    let fleet = clusters.start(input).await;
+    let request = Request {
+        run: child(fleet, 0),
+        by: format!("fleet {fleet}"),
+        reason: None,
+        what: Action::Start {
+            workflow: "cluster-update".to_owned(),
+            revision: clusters.prepare(0).await.revision,
+            build: String::new(),
+            input: member.input,
+            cluster: Some(member.id.clone()),
+            approvals: Vec::new(),
+            plan: None,
+        },
+    };
+    let clock = clusters.runner.clock_of(Some(&member.id));
+    clusters.runner.send(request, &clock).await.unwrap();
+    finish(clusters.resume(None).await).await;
+
+    assert_eq!(clusters.rows(fleet), ["done"]);
+    let history = clusters.history(child(fleet, 0));
+    let plan = plan_in(&history[member.approvals.len() + 1].event);
+    assert_eq!(plan.map(|plan| plan.digest), Some(member.plan));
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other() {
+    let clusters = SimulatedFleet::of(20);
+    let strategy = RolloutStrategy {
+        max_concurrency: Some(ClusterCount::Number(8)),
+        soft_failure_limit: true,
+        ..tolerating(4)
+    };
+    let mut input = clusters.plan(&[1, 9, 10], strategy).await;
+    "0000000000000000".clone_into(&mut input.waves[1].clusters[2].plan);
+    clusters.sims[5].service().cut_off(true);
+    disturb(&clusters, 11);
+    let other = clusters.start_alone(14, false).await;
+    send(&clusters, other, Action::Pause).await;
+    let fleet = clusters.start(input).await;
+    finish(clusters.resume(Some(fleet)).await).await;
+
+    let Some(RunEnd::Failed(error)) = clusters.state(fleet).ended else {
+        panic!("{:?}", clusters.rows(fleet));
+    };
+    assert!(
+        error.starts_with("16 of 20 clusters done, 4 failed"),
+        "{error}"
+    );
+    for (cluster, row) in clusters.rows(fleet).iter().enumerate() {
+        let expect = match cluster {
+            3 => "failed not started: the cluster has changed since its plan was approved",
+            5 => "failed no answer: ",
+            11 => "failed not started: cluster-update can't start on this cluster",
+            14 => &format!("failed not started: run {other:#}"),
+            _ => "done",
+        };
+        assert!(row.starts_with(expect), "{cluster}: {row}");
+        assert_eq!(clusters.writes(cluster, fleet).is_empty(), expect != "done");
+    }
+    let view = clusters.runner.view().unwrap();
+    let canary = view.run(child(fleet, 0)).unwrap().view;
+    assert_eq!(fleet_of(&canary.by), Some(fleet));
+    let next = clusters.state(child(fleet, 1)).started_at;
+    assert!(next.since(canary.state.last_at) < Duration::from_secs(5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
+    let clusters = SimulatedFleet::of(2);
+    let mut input = clusters.plan(&[1, 1], tolerating(0)).await;
+    let gate = input.waves[0].clusters[0].approvals.pop().unwrap();
+    let fleet = clusters.start(input).await;
+    for _ in 0..2 {
+        finish(clusters.resume(Some(fleet)).await).await;
+        let waiting = format!("waiting approval at gate {gate}");
+        assert_eq!(clusters.rows(fleet), [&waiting, "pending"]);
+    }
+    let approval = Action::Approve {
+        gate,
+        in_advance: false,
+        seen: None,
+        plan: None,
+    };
+    send(&clusters, child(fleet, 0), approval).await;
+    finish(clusters.resume(Some(fleet)).await).await;
+    assert_eq!(clusters.rows(fleet), ["done"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelling_a_served_fleet_reverts_what_its_children_hold() {
+    let clusters = SimulatedFleet::of(2);
+    let worker = clusters
+        .runner
+        .serve(ServeOptions::default())
+        .await
+        .unwrap();
+    let fleet = clusters
+        .start(clusters.plan(&[1, 1], tolerating(0)).await)
+        .await;
+    sleep(20 * MINUTE).await;
+    let held_before = clusters.state(child(fleet, 0)).held.len();
+    let request = user_request(fleet, None, Action::Cancel);
+    worker.handle().send(request).await.unwrap().unwrap();
+    sleep(5 * HOUR).await;
+    let rows = clusters.rows(fleet);
+    assert_eq!(rows, ["failed its run was cancelled", "pending"]);
+    let child = clusters.state(child(fleet, 0));
+    let fleet = clusters.state(fleet);
+    assert!(child.held.len() < held_before && child.last_at <= fleet.last_at);
+    assert!(matches!(fleet.ended, Some(RunEnd::Cancelled(_))));
+    worker.handle().stop();
+    finish(worker).await;
+}
+
+/// Runs a fleet of one, and breaks its cluster during the soak time.
+async fn after_soak(clusters: &SimulatedFleet, damage: impl FnOnce()) -> String {
+    let strategy = RolloutStrategy {
+        min_success_seconds: 3600,
+        ..tolerating(0)
+    };
+    let fleet = clusters.start(clusters.plan(&[1], strategy).await).await;
+    let worker = clusters.resume(None).await;
+    let soaking = async {
+        while clusters.rows(fleet) != ["soaking"] {
+            sleep(20 * MINUTE).await;
+        }
+    };
+    timeout(20 * HOUR, soaking).await.unwrap();
+    damage();
+    finish(worker).await;
+    clusters.rows(fleet).remove(0)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_breaks_during_its_soak_time_fails() {
+    let clusters = SimulatedFleet::of(1);
+    let row = after_soak(&clusters, || disturb(&clusters, 0)).await;
+    let is_unhealthy = row.starts_with("failed unhealthy after its soak time");
+    assert!(is_unhealthy && row.contains("dns"), "{row}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_goes_away_during_its_soak_time_is_never_done() {
+    let clusters = SimulatedFleet::of(1);
+    let row = after_soak(&clusters, || clusters.sims[0].service().cut_off(true)).await;
+    assert!(row.starts_with("failed no answer"), "{row}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_check_after_the_soak_time_runs_the_probes() {
+    let mut clusters = SimulatedFleet::of(1);
+    let flag = clusters.dir.path().join("healthy");
+    std::fs::write(&flag, "").unwrap();
+    let probe = json!({"program": "test", "args": ["-e", flag]});
+    clusters.update["terms"] = json!({"probes": {"commands": [probe]}});
+    let row = after_soak(&clusters, || std::fs::remove_file(&flag).unwrap()).await;
+    let is_unhealthy = row.starts_with("failed unhealthy after its soak time");
+    assert!(is_unhealthy && row.contains("test"), "{row}");
+}

@@ -1,0 +1,128 @@
+//! A served fleet, seen and steered through the command line, the API and the page.
+
+use serde_json::{Value, json};
+use windlass_engine::RunId;
+use windlass_tests::browser::Browser;
+use windlass_tests::served::{Served, poll, try_until};
+
+const FILE: &str = "\
+name: patch-night
+procedure: cluster-update
+options:
+  to: latest
+clusters:
+  - contexts: sim-*
+waves:
+  - name: canary
+    canary: true
+    clusters: [sim-1]
+";
+
+/// Three clusters. The canary's run waits at its first gate.
+fn served_fleet() -> (Served, RunId) {
+    let mut served = Served::new();
+    served.simulate(3, &[]);
+    served.serve(&[]);
+    std::fs::write(served.path("fleet.yaml"), FILE).unwrap();
+    let plan: Value = try_until("a plan without blockers", || {
+        let output = served.run(&["-o", "json", "plan", "fleet", "--file", "fleet.yaml"]);
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+        }
+        serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())
+    });
+    let digest = plan["digest"].as_str().unwrap();
+    let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
+    served.succeed(&[&start[..], &["--digest", digest]].concat());
+    let fleet = served.runs()[0];
+    await_states(&served, fleet, "waiting pending pending");
+    (served, fleet)
+}
+
+fn status(served: &Served, run: &str) -> Value {
+    serde_json::from_str(&served.succeed(&["-o", "json", "status", run])).unwrap()
+}
+
+fn await_states(served: &Served, fleet: RunId, expect: &str) {
+    try_until(expect, || {
+        let status = served.get(&format!("/api/v1/runs/{fleet}")).json();
+        let rows = status["fleet"]["clusters"].as_array().unwrap().iter();
+        let states: Vec<&str> = rows.map(|row| row["state"].as_str().unwrap()).collect();
+        let states = states.join(" ");
+        (states == expect).then_some(()).ok_or(states)
+    });
+}
+
+fn refusal(served: &Served, args: &[&str]) -> String {
+    let output = served.run(args);
+    assert_eq!(output.status.code(), Some(2), "{args:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn commands_and_the_api_show_and_steer_a_fleet() {
+    let (served, fleet) = served_fleet();
+    let id = fleet.to_string();
+    let table = &status(&served, &id)["fleet"];
+    let canary = table["clusters"][0]["run"].as_str().unwrap();
+    assert_eq!(status(&served, canary)["parent"], json!(id));
+    for command in ["status", "explain"] {
+        let text = served.succeed(&[command, &id]);
+        let is_row = |line: &str| line.contains("canary  sim-1    waiting");
+        assert!(text.lines().any(is_row), "{text}");
+    }
+    served.succeed(&["replay", &id]);
+    served.succeed(&["check"]);
+
+    served.succeed(&["pause", &id, "--children", "--reason", "incident"]);
+    await_states(&served, fleet, "paused pending pending");
+    let post = |action: &str, body| served.post(&format!("/api/v1/runs/{id}/{action}"), &body);
+    assert_eq!(post("unpause", json!({"children": true})).status, 200);
+    await_states(&served, fleet, "waiting pending pending");
+
+    let refused = refusal(&served, &["retry", &id, "sim-2", "--reason", "why not"]);
+    assert!(refused.contains("sim-2 has not failed"), "{refused}");
+    let refused = refusal(&served, &["skip", &id, "sim-9", "--reason", "typo"]);
+    assert!(refused.contains("no cluster sim-9"), "{refused}");
+    let refused = refusal(&served, &["pause", canary, "--children", "--reason", "no"]);
+    assert!(refused.contains("is not a fleet"), "{refused}");
+    assert_eq!(post("skip", json!({"cluster": "sim-2"})).status, 400);
+    served.succeed(&["skip", &id, "sim-2", "--reason", "being rebuilt"]);
+    await_states(&served, fleet, "waiting skipped pending");
+    let retry = json!({"cluster": "sim-2", "reason": "it is back"});
+    assert_eq!(post("retry", retry.clone()).status, 200);
+    assert_eq!(post("retry", retry).status, 409);
+
+    served.succeed(&["cancel", canary]);
+    assert_eq!(served.await_gate(fleet), "failures-1");
+    served.succeed(&["cancel", &id]);
+    served.await_end(fleet);
+    await_states(&served, fleet, "failed pending pending");
+    served.succeed(&["replay", &id]);
+}
+
+#[test]
+fn the_page_shows_a_fleet_and_links_its_children() {
+    let Some(browser) = Browser::start("fleet") else {
+        return;
+    };
+    let (served, fleet) = served_fleet();
+    browser.open(&served.login_url());
+    browser.open(&served.url(&format!("/runs/{fleet}")));
+    browser.await_text("sim-1 needs a person");
+    browser.script("document.querySelector('#skip-cluster').open = true;");
+    browser.script("document.querySelector('#skip-cluster select').value = 'sim-3';");
+    browser
+        .find("textbox", "Reason")
+        .type_text("<b>being rebuilt</b>");
+    browser.find("button", "Skip cluster").click();
+    browser.await_text("<b>being rebuilt</b>");
+    browser.find("link", "sim-1").click();
+    browser.find("link", &format!("fleet {fleet:#}")).click();
+    browser.await_text("sim-1 needs a person");
+
+    let canary = poll("the canary's run", || served.runs().get(1).copied());
+    served.succeed(&["cancel", &canary.to_string()]);
+    browser.await_text("a canary cluster has failed");
+    assert_eq!(browser.console_errors(), [""; 0]);
+}

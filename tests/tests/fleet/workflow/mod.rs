@@ -1,0 +1,10 @@
+//! The fleet workflow: its strategy, its proofs, its children on simulated clusters, and its
+//! commands.
+
+mod children;
+mod commands;
+mod proofs;
+mod rules;
+mod scripted;
+mod simulated;
+mod strategy;

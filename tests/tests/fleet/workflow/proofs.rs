@@ -1,0 +1,156 @@
+//! The five faults of `windlass_tests::proof`, at each step of a fleet. Its effects are the runs
+//! that it starts.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::time::sleep;
+use windlass_engine::journal::MemoryJournal;
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Json};
+use windlass_tests::on_paused_time;
+use windlass_workflows::fleet::{ClusterCount, RolloutStrategy};
+
+use super::scripted::{HOUR, ScriptedFault, ScriptedFleet, fleet_of, tolerating};
+
+/// Three for each of five clusters, less the check of the one that fails.
+const ATTEMPTS: usize = 14;
+
+#[derive(Clone, Copy, Debug)]
+enum AttemptFault {
+    Crash,
+    Repeat,
+    FailOnce,
+    FailPermanently,
+    LoseReply,
+}
+
+struct FaultAtAttempt {
+    fault: AttemptFault,
+    at: usize,
+    begun: AtomicUsize,
+    ended: AtomicUsize,
+    journal: MemoryJournal,
+}
+
+impl AttemptHook for FaultAtAttempt {
+    fn before(&self, _: &AttemptInfo) -> Before {
+        let is_due = self.begun.fetch_add(1, Ordering::Relaxed) == self.at;
+        match self.fault {
+            AttemptFault::Repeat => Before::Repeat,
+            _ if !is_due => Before::Proceed,
+            AttemptFault::LoseReply => Before::Proceed,
+            AttemptFault::Crash => {
+                self.journal.fail_after(0);
+                Before::Fail(ActivityError::unknown("crash", "injected"))
+            }
+            AttemptFault::FailOnce => Before::Fail(ActivityError::transient("test", "injected")),
+            AttemptFault::FailPermanently => {
+                Before::Fail(ActivityError::permanent("test", "injected"))
+            }
+        }
+    }
+
+    fn after(
+        &self,
+        _: &AttemptInfo,
+        result: Result<Json, ActivityError>,
+    ) -> Result<Json, ActivityError> {
+        let is_due = self.ended.fetch_add(1, Ordering::Relaxed) == self.at;
+        if is_due && matches!(self.fault, AttemptFault::LoseReply) {
+            return Err(ActivityError::unknown("lost", "injected"));
+        }
+        result
+    }
+}
+
+/// Drives a fleet with a fault, then with a new worker.
+async fn disturbed(
+    crash_after: Option<u64>,
+    fault: Option<(AttemptFault, usize)>,
+) -> ScriptedFleet {
+    let strategy = RolloutStrategy {
+        max_concurrency: Some(ClusterCount::Number(2)),
+        min_success_seconds: 600,
+        progress_deadline_seconds: Some(7200),
+        ..tolerating(2)
+    };
+    let input = fleet_of(&[1, 3, 1], strategy);
+    let mut fleet = ScriptedFleet::new(&input, &[("c2", ScriptedFault::Fails)]);
+    let hook = fault.map(|(fault, at)| {
+        Arc::new(FaultAtAttempt {
+            fault,
+            at,
+            begun: AtomicUsize::default(),
+            ended: AtomicUsize::default(),
+            journal: fleet.journal.clone(),
+        })
+    });
+    fleet.drive(crash_after, hook.clone().map(|hook| hook as _));
+    sleep(24 * HOUR).await;
+    let was_hit = hook.is_none_or(|hook| hook.begun.load(Ordering::Relaxed) > hook.at);
+    assert!(was_hit && (crash_after.is_none() || fleet.ending() == "open"));
+    fleet.drive(None, None);
+    sleep(24 * HOUR).await;
+    fleet
+}
+
+#[track_caller]
+fn assert_undisturbed(fleet: &ScriptedFleet, what: &str) {
+    let started = fleet.started();
+    let mut names: Vec<&str> = started.split(' ').collect();
+    // Within a wave, a repeated start may be overtaken.
+    names[1..4].sort_unstable();
+    assert_eq!(names, ["c0", "c1", "c2", "c3", "c4"], "{what}");
+    assert_eq!(fleet.states(), "done done failed done done", "{what}");
+    let ending = "failed: 4 of 5 clusters done, 1 failed: c2: its run failed: no disk";
+    assert_eq!(fleet.ending(), ending, "{what}");
+}
+
+fn at_every_attempt(fault: AttemptFault) {
+    for at in 0..ATTEMPTS {
+        on_paused_time(async {
+            let fleet = disturbed(None, Some((fault, at))).await;
+            assert_undisturbed(&fleet, &format!("{fault:?} at attempt {at}"));
+        });
+    }
+}
+
+#[test]
+fn survives_a_crash_at_every_append() {
+    let appends = on_paused_time(async { disturbed(None, None).await.journal.appends() });
+    assert!(appends > 10, "{appends}");
+    for append in 0..appends - 1 {
+        on_paused_time(async {
+            let fleet = disturbed(Some(append), None).await;
+            assert_undisturbed(&fleet, &format!("a crash at append {append}"));
+        });
+    }
+}
+
+#[test]
+fn survives_a_crash_before_every_effect() {
+    at_every_attempt(AttemptFault::Crash);
+}
+
+#[tokio::test(start_paused = true)]
+async fn survives_every_activity_twice() {
+    let fleet = disturbed(None, Some((AttemptFault::Repeat, 0))).await;
+    assert_undisturbed(&fleet, "every activity twice");
+}
+
+#[test]
+fn survives_every_lost_reply() {
+    at_every_attempt(AttemptFault::LoseReply);
+}
+
+#[test]
+fn survives_or_reports_every_failed_activity() {
+    at_every_attempt(AttemptFault::FailOnce);
+    for at in 0..ATTEMPTS {
+        on_paused_time(async {
+            let fleet = disturbed(None, Some((AttemptFault::FailPermanently, at))).await;
+            let told = fleet.gate().unwrap_or_else(|| fleet.ending());
+            assert!(told.contains("no answer: injected"), "{at}: {told}");
+        });
+    }
+}

@@ -1,0 +1,222 @@
+//! Each rule of the strategy and each control, on the real workflow.
+
+use tokio::time::sleep;
+use windlass_engine::Json;
+use windlass_engine::control::Action;
+use windlass_workflows::fleet::ClusterAction::{Retry, Skip};
+use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterCount, RolloutStrategy};
+
+use super::scripted::ScriptedFault::{Fails, TakesTenHours, Unhealthy, Unreachable};
+use super::scripted::{HOUR, MINUTE, ScriptedFleet, fleet_of, tolerating};
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_canary_stops_the_fleet_and_a_retry_is_a_new_run() {
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], tolerating(5)), &[("c0", Fails)]);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "failed pending pending");
+    let gate = fleet.gate().unwrap();
+    let expect = "failures-1: The fleet has stopped: a canary cluster has failed.\n  \
+                  c0: its run failed: no disk\n";
+    assert!(gate.starts_with(expect), "{gate}");
+
+    fleet.port.faults.lock().unwrap().clear();
+    fleet.decide(Retry, "c0").await;
+    assert_eq!(fleet.gate(), None);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.started(), "c0 c0 c1 c2");
+    let report = r#"{"done":3,"skipped":[],"retried":["c0: its run failed: no disk"]}"#;
+    assert_eq!(fleet.ending(), format!("completed: {report}"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn going_on_past_the_limit_does_not_hide_the_failures() {
+    let faults = [("c1", Fails), ("c2", Unreachable), ("c4", Fails)];
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 5], tolerating(1)), &faults);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed failed pending pending pending");
+    fleet.approve("failures-1").await;
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed failed done failed done");
+    assert_eq!(
+        fleet.ending(),
+        "failed: 3 of 6 clusters done, 3 failed: c1: its run failed: no disk | \
+         c2: no answer: connection refused | c4: its run failed: no disk"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_skip_asks_again_with_the_remaining_failures_and_rejecting_ends() {
+    let strategy = RolloutStrategy {
+        soft_failure_limit: true,
+        max_concurrency: Some(ClusterCount::Number(3)),
+        ..tolerating(0)
+    };
+    let faults = [("c1", Fails), ("c2", Fails), ("c3", TakesTenHours)];
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 4], strategy), &faults);
+    sleep(5 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed failed running pending");
+    assert!(fleet.table().stopped && fleet.gate().is_none());
+    sleep(9 * HOUR).await;
+    fleet.decide(Skip, "c1").await;
+    let gate = fleet.gate().unwrap();
+    assert!(gate.contains("c2: ") && !gate.contains("c1: "), "{gate}");
+    let gate = "failures-2".to_owned();
+    fleet.send(Action::Reject { gate }).await;
+    assert_eq!(
+        fleet.ending(),
+        "failed: ana rejected gate failures-2: test; 2 of 5 clusters done, 1 skipped, 1 failed: \
+         c2: its run failed: no disk"
+    );
+    assert_eq!(fleet.started(), "c0 c1 c2 c3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_is_done_only_after_its_soak_time_and_check() {
+    let strategy = RolloutStrategy {
+        min_success_seconds: 2 * 3600,
+        ..tolerating(0)
+    };
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 1], strategy), &[("c0", Unhealthy)]);
+    sleep(2 * HOUR).await;
+    assert_eq!(fleet.states(), "soaking pending");
+    assert_eq!(fleet.table().clusters[0].time_left_seconds, Some(3600));
+    sleep(2 * HOUR).await;
+    let reason = &fleet.table().clusters[0].reason;
+    assert_eq!(reason, "unhealthy after its soak time: the shop is down");
+
+    fleet.port.faults.lock().unwrap().clear();
+    fleet.decide(Retry, "c0").await;
+    assert_eq!(fleet.states(), "soaking pending");
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done done");
+    assert_eq!(fleet.started(), "c0 c1");
+}
+
+fn with_deadline() -> RolloutStrategy {
+    RolloutStrategy {
+        progress_deadline_seconds: Some(90 * 60),
+        ..tolerating(0)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_cluster_has_its_own_deadline_and_a_retry_waits_for_the_same_run() {
+    let faults = [("c3", TakesTenHours)];
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 4], with_deadline()), &faults);
+    sleep(4 * HOUR + 29 * MINUTE).await;
+    assert_eq!(fleet.states(), "done done done running pending");
+    sleep(10 * HOUR).await;
+    let reason = &fleet.table().clusters[3].reason;
+    assert_eq!(reason, "its run did not end within 1 h 30 min");
+    fleet.decide(Retry, "c3").await;
+    sleep(2 * HOUR).await;
+    assert_eq!(fleet.states(), "done done done done done");
+    assert_eq!(fleet.started(), "c0 c1 c2 c3 c4");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_ended_while_the_fleet_had_no_worker_is_not_overdue() {
+    let mut fleet = ScriptedFleet::driven(&fleet_of(&[1], with_deadline()), &[]);
+    sleep(MINUTE).await;
+    fleet.kill();
+    sleep(9 * HOUR).await;
+    fleet.drive(None, None);
+    sleep(MINUTE).await;
+    assert_eq!(fleet.states(), "done");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wave_waits_for_its_approval_whatever_signals_arrive() {
+    let strategy = RolloutStrategy {
+        approve_waves: true,
+        ..tolerating(0)
+    };
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], strategy), &[]);
+    sleep(9 * HOUR).await;
+    let gate = "wave-w1: Start wave w1 (c1, c2)? So far 1 of 3 clusters done.";
+    assert_eq!(fleet.gate().as_deref(), Some(gate));
+    fleet.decide(Skip, "c1").await;
+    fleet.decide(Retry, "c0").await;
+    fleet.decide(Skip, "unknown").await;
+    let signal = CLUSTER_SIGNAL.to_owned();
+    let payload = Json::null();
+    fleet.send(Action::Signal { signal, payload }).await;
+    fleet.approve("wave-w1").await;
+    sleep(9 * HOUR).await;
+    let report = r#"{"done":2,"skipped":["c1: skipped by ana: known"],"retried":[]}"#;
+    assert_eq!(fleet.ending(), format!("completed: {report}"));
+    assert_eq!(fleet.started(), "c0 c2");
+}
+
+/// A paused workflow has already chosen its next cluster.
+#[tokio::test(start_paused = true)]
+async fn a_paused_fleet_starts_nothing_and_still_honours_a_skip() {
+    let mut fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], with_deadline()), &[]);
+    sleep(MINUTE).await;
+    fleet.send(Action::Pause).await;
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done pending pending");
+    fleet.decide(Skip, "c1").await;
+    fleet.send(Action::Unpause).await;
+    fleet.drive(None, None);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done skipped done");
+    assert_eq!(fleet.started(), "c0 c2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelling_a_paused_fleet_starts_nothing() {
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], tolerating(0)), &[]);
+    sleep(MINUTE).await;
+    fleet.send(Action::Pause).await;
+    sleep(9 * HOUR).await;
+    fleet.send(Action::Cancel).await;
+    assert_eq!(fleet.ending(), "cancelled; 1 of 3 clusters done");
+    assert_eq!(fleet.states(), "done pending pending");
+    assert_eq!(fleet.started(), "c0");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_fleet_waits_for_its_children_also_the_overdue_ones() {
+    let strategy = RolloutStrategy {
+        max_failures: ClusterCount::Number(1),
+        ..with_deadline()
+    };
+    let faults = [("c1", TakesTenHours), ("c3", TakesTenHours)];
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 4], strategy), &faults);
+    sleep(3 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed done running pending");
+    fleet.send(Action::Cancel).await;
+    sleep(9 * MINUTE).await;
+    assert_eq!(fleet.ending(), "open");
+    sleep(2 * MINUTE).await;
+    assert!(fleet.ending().starts_with("cancelled; 2 of 5"));
+    let now = tokio::time::Instant::now();
+    let children = fleet.port.children.lock().unwrap();
+    assert!(children.iter().all(|child| child.ends < now));
+}
+
+#[tokio::test(start_paused = true)]
+async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
+    let strategy = RolloutStrategy {
+        max_concurrency: Some(ClusterCount::Percent(10)),
+        min_success_seconds: 600,
+        ..tolerating(100)
+    };
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 499], strategy), &[]);
+    sleep(24 * HOUR).await;
+    assert!(fleet.ending().starts_with(r#"completed: {"done":500"#));
+    let records = fleet.journal.records();
+    assert!(records.len() <= 8 * 500 + 10, "{}", records.len());
+    let size = |record: &windlass_engine::Record| Json::of(&record.event).unwrap().as_str().len();
+    assert!(records[1..].iter().all(|record| size(record) < 500));
+    let children = fleet.port.children.lock().unwrap();
+    let at_once = |at| {
+        let all = children.iter();
+        all.filter(|one| one.started <= at && at < one.ends).count()
+    };
+    assert_eq!(
+        children.iter().map(|one| at_once(one.started)).max(),
+        Some(50)
+    );
+}

@@ -1,0 +1,172 @@
+//! Simulated clusters on one clock, and a runner that finds each by its id.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use windlass_cluster::{PlainHttp, Settings};
+use windlass_engine::{Json, OpenRun, Record, RunId};
+use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::{
+    ActiveWorker, ClusterAccess, ClusterEndpoint, FleetStart, GatePolicy, PreparedRun,
+    ResumeOptions, Resumed, Runner, StartOptions, Started, WorkflowInput,
+};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::SimulatedTime;
+use windlass_workflows::fleet::{FleetInput, RolloutStrategy};
+
+use super::scripted::fleet_of;
+
+pub struct SimulatedFleet {
+    pub sims: Vec<Sim>,
+    pub runner: Runner,
+    /// The input of each cluster's update.
+    pub update: Value,
+    pub dir: tempfile::TempDir,
+}
+
+fn access_to(sim: &Sim) -> ClusterAccess {
+    ClusterAccess {
+        endpoint: ClusterEndpoint::Client(kube::Client::new(sim.service(), "default")),
+        settings: Settings::simulated(Arc::new(SimulatedTime(sim.clock().clone()))),
+        plain_http: PlainHttp::default(),
+    }
+}
+
+impl SimulatedFleet {
+    pub fn of(clusters: u64) -> Self {
+        let clock = SimClock::new("2026-06-01T00:00:00Z".parse().unwrap(), 1.0);
+        let start = |seed| {
+            let mut shape = ClusterShape {
+                seed,
+                workloads_per_node: 0,
+                ..ClusterShape::default()
+            };
+            shape.pools.truncate(1);
+            shape.pools[0].nodes = 2;
+            Sim::start(shape, Scenario::calm(), clock.clone()).unwrap()
+        };
+        let sims: Vec<Sim> = (1..=clusters).map(start).collect();
+        let by_id: BTreeMap<String, ClusterAccess> = sims
+            .iter()
+            .map(|sim| (sim.cluster_id().to_owned(), access_to(sim)))
+            .collect();
+        let dir = tempfile::tempdir().unwrap();
+        let runner = Runner::new(Some(dir.path().join("journal")), |_| {})
+            .locating(move |cluster, _| by_id.get(cluster).cloned().into_iter().collect());
+        Self {
+            sims,
+            runner,
+            update: json!({"wanted": "newest", "pause_days": 14}),
+            dir,
+        }
+    }
+
+    pub async fn prepare(&self, cluster: usize) -> PreparedRun {
+        let input = WorkflowInput::read("cluster-update", &Json::of(&self.update).unwrap());
+        let access = access_to(&self.sims[cluster]);
+        let planner = self.runner.planner(&access).await.unwrap();
+        let prepared = planner.plan(input.unwrap(), true).await.unwrap();
+        prepared.refuse_blocked().unwrap();
+        prepared
+    }
+
+    /// All gates of the children are approved in advance.
+    pub async fn plan(&self, sizes: &[usize], strategy: RolloutStrategy) -> FleetInput {
+        let mut input = fleet_of(sizes, strategy);
+        let members = input.waves.iter_mut().flat_map(|wave| &mut wave.clusters);
+        for (cluster, member) in members.enumerate() {
+            let prepared = self.prepare(cluster).await;
+            member.id = self.sims[cluster].cluster_id().to_owned();
+            member.approvals = prepared.plan.gates();
+            member.plan = prepared.plan.digest;
+            member.input = prepared.input;
+        }
+        input
+    }
+
+    /// Without a worker, it is only recorded.
+    pub async fn start(&self, input: FleetInput) -> RunId {
+        let start = FleetStart {
+            input,
+            digest: "approved".to_owned(),
+            options: StartOptions::default(),
+        };
+        let clock = access_to(&self.sims[0]).settings.clock;
+        let (run, started) = self.runner.start_fleet(start, &clock).await.unwrap();
+        close(started).await;
+        run
+    }
+
+    /// Records the same update as a run of its own.
+    pub async fn start_alone(&self, cluster: usize, approves: bool) -> RunId {
+        let prepared = self.prepare(cluster).await;
+        let options = StartOptions {
+            approvals: prepared.approvals(approves, &[]).unwrap(),
+            ..StartOptions::default()
+        };
+        let access = access_to(&self.sims[cluster]);
+        let starter = self.runner.starter(&access).await.unwrap();
+        let (run, begun) = starter.start(&prepared, options).await.unwrap();
+        close(begun).await;
+        run
+    }
+
+    /// As `windlass resume` without a terminal.
+    pub async fn resume(&self, run: Option<RunId>) -> ActiveWorker {
+        let options = ResumeOptions {
+            run: run.map(|run| run.to_string()),
+            ..ResumeOptions::default()
+        };
+        let access = access_to(&self.sims[0]);
+        let Resumed::Ready(session) = self.runner.resume(&access, &options).await.unwrap() else {
+            panic!("nothing can continue");
+        };
+        session.drive(GatePolicy::Stop).unwrap()
+    }
+
+    pub fn history(&self, run: RunId) -> Vec<Record> {
+        let records = self.runner.view().unwrap().records_of(run);
+        records.map(Result::unwrap).collect()
+    }
+
+    pub fn state(&self, run: RunId) -> OpenRun {
+        OpenRun::fold(&self.history(run)).unwrap()
+    }
+
+    pub fn table(&self, run: RunId) -> FleetTable {
+        self.runner.fleet_table(run).unwrap().unwrap()
+    }
+
+    /// Each cluster's state and reason.
+    pub fn rows(&self, run: RunId) -> Vec<String> {
+        let rows = self.table(run).clusters.into_iter();
+        let lines = rows.map(|row| format!("{} {}", row.state.as_str(), row.reason));
+        lines.map(|line| line.trim_end().to_owned()).collect()
+    }
+
+    /// What a cluster received apart from its lease, without preconditions and the run's id.
+    pub fn writes(&self, cluster: usize, run: RunId) -> Vec<String> {
+        let mut writes = Vec::new();
+        for mut record in self.sims[cluster].audit().records() {
+            let path = record.path.split('?').next().unwrap();
+            if path.contains("windlass") || path.contains("review") {
+                continue;
+            }
+            if let Value::Array(operations) = &mut record.body {
+                operations.retain(|operation| operation["op"] != "test");
+            } else if let Some(Value::Object(metadata)) = record.body.get_mut("metadata") {
+                metadata.remove("resourceVersion");
+            }
+            let write = format!("{} {path} {}", record.verb, record.body);
+            writes.push(write.replace(&run.to_string(), "RUN"));
+        }
+        writes
+    }
+}
+
+async fn close(started: Started) {
+    if let Started::Here(session) = started {
+        session.close().await.unwrap();
+    }
+}

@@ -45,8 +45,8 @@ fn status(served: &Served, run: &str) -> Value {
 
 fn await_states(served: &Served, fleet: RunId, expect: &str) {
     try_until(expect, || {
-        let status = served.get(&format!("/api/v1/runs/{fleet}")).json();
-        let rows = status["fleet"]["clusters"].as_array().unwrap().iter();
+        let answer = served.get(&format!("/api/v1/runs/{fleet}")).json();
+        let rows = answer["fleet"]["clusters"].as_array().unwrap().iter();
         let states: Vec<&str> = rows.map(|row| row["state"].as_str().unwrap()).collect();
         let states = states.join(" ");
         (states == expect).then_some(()).ok_or(states)

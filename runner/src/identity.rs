@@ -1,6 +1,13 @@
 //! The user, host and build stored in records.
 
+use windlass_engine::RunId;
+
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
+
+/// Whether a fleet started the run. Only such an id is derived, and so a UUID of version 8.
+pub(crate) fn is_fleet_child(run: RunId) -> bool {
+    run.as_bytes()[6] >> 4 == 8
+}
 
 /// The current user and host.
 pub fn current_user() -> String {

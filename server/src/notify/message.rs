@@ -4,11 +4,13 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::fleet::StartChild;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{Event, Record, Timestamp};
+use windlass_engine::{Activity as _, Event, Record, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 use windlass_runner::report::schedule::RunSchedule;
+use windlass_workflows::fleet::child_id;
 
 use super::notice::{
     Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs, safe_line,
@@ -158,18 +160,22 @@ impl<'a> Attention<'a> {
 }
 
 /// Whether an event is announced even if it happened while the server was down.
-pub(super) const fn is_announced(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::RunAdopted { .. }
-            | Event::RunCompleted { .. }
-            | Event::RunFailed { .. }
-            | Event::RunCancelled { .. }
-    )
+pub(super) fn is_announced(event: &Event) -> bool {
+    child_start(event).is_some()
+        || matches!(
+            event,
+            Event::RunAdopted { .. }
+                | Event::RunCompleted { .. }
+                | Event::RunFailed { .. }
+                | Event::RunCancelled { .. }
+        )
 }
 
 /// The notice for a record that [`is_announced`]. `run` has applied the record.
 pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Need> {
+    if let Some(start) = child_start(&record.event) {
+        return wave_start(run, &start);
+    }
     let Event::RunAdopted { from, host, by, .. } = &record.event else {
         return needs(&run.watched, run.now()).pop();
     };
@@ -178,5 +184,35 @@ pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Need> {
     Some(Need {
         key: format!("{}/taken-over/{}", record.run, record.seq),
         notice: Notice::new(NotifyEvent::TakenOver, state, &text, explain_command(state)),
+    })
+}
+
+fn child_start(event: &Event) -> Option<StartChild> {
+    let Event::ActivityScheduled {
+        activity, input, ..
+    } = event
+    else {
+        return None;
+    };
+    (activity == StartChild::NAME.as_str()).then(|| input.to().ok())?
+}
+
+/// A wave begins with the first turn of one of its clusters.
+fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
+    let state = run.state();
+    let progress = &run.fleet.as_ref()?.progress;
+    let position = progress.members[progress.position(&start.cluster)?].wave;
+    let mut members = progress.members.iter();
+    let first = members.find(|one| one.wave == position && one.turns > 0)?;
+    if start.run != child_id(state.run, &first.name, 1) {
+        return None;
+    }
+    let wave = &progress.input.waves[position];
+    let clusters = format::count(wave.clusters.len(), "cluster");
+    let text = format!("wave {} has begun, with {clusters}", wave.name);
+    let next = format!("windlass status {:#}", state.run);
+    Some(Need {
+        key: format!("{}/wave/{position}", state.run),
+        notice: Notice::new(NotifyEvent::Wave, state, &text, next),
     })
 }

@@ -24,10 +24,12 @@ pub enum NotifyEvent {
     WindowEnding,
     Ended,
     TakenOver,
+    /// A fleet has begun a wave.
+    Wave,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -35,6 +37,7 @@ impl NotifyEvent {
         Self::WindowEnding,
         Self::Ended,
         Self::TakenOver,
+        Self::Wave,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -46,6 +49,7 @@ impl NotifyEvent {
             Self::WindowEnding => "window-ending",
             Self::Ended => "ended",
             Self::TakenOver => "taken-over",
+            Self::Wave => "wave",
         }
     }
 }

@@ -149,6 +149,7 @@ async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other(
     let other = clusters.start_alone(14, false).await;
     send(&clusters, other, Action::Pause).await;
     let fleet = clusters.start(input).await;
+    let before: Vec<_> = (0..20).map(|one| clusters.writes(one, fleet)).collect();
     finish(clusters.resume(Some(fleet)).await).await;
 
     let Some(RunEnd::Failed(error)) = clusters.state(fleet).ended else {
@@ -167,7 +168,8 @@ async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other(
             _ => "done",
         };
         assert!(row.starts_with(expect), "{cluster}: {row}");
-        assert_eq!(clusters.writes(cluster, fleet).is_empty(), expect != "done");
+        let is_touched = clusters.writes(cluster, fleet) != before[cluster];
+        assert_eq!(is_touched, expect == "done", "{cluster}");
     }
     let view = clusters.runner.view().unwrap();
     let canary = view.run(child(fleet, 0)).unwrap().view;

@@ -21,7 +21,11 @@ waves:
 /// Three clusters. The canary's run waits at its first gate.
 fn served_fleet() -> (Served, RunId) {
     let mut served = Served::new();
-    served.simulate(3, &[]);
+    served.simulate(3, &["--nodes", "3+2"]);
+    let target = json!({"type": "command", "command": "cat >> waves", "events": ["wave"]});
+    let config = json!({"notify": {"targets": {"waves": target}}});
+    std::fs::write(served.path("config.yaml"), config.to_string()).unwrap();
+    served.env("WINDLASS_CONFIG", served.path("config.yaml"));
     served.serve(&[]);
     std::fs::write(served.path("fleet.yaml"), FILE).unwrap();
     let plan: Value = try_until("a plan without blockers", || {
@@ -63,7 +67,7 @@ fn refusal(served: &Served, args: &[&str]) -> String {
 fn commands_and_the_api_show_and_steer_a_fleet() {
     let (served, fleet) = served_fleet();
     let id = fleet.to_string();
-    let table = &status(&served, &id)["fleet"];
+    let table = &status(&served, "latest")["fleet"];
     let canary = table["clusters"][0]["run"].as_str().unwrap();
     assert_eq!(status(&served, canary)["parent"], json!(id));
     for command in ["status", "explain"] {
@@ -73,6 +77,11 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
     }
     served.succeed(&["replay", &id]);
     served.succeed(&["check"]);
+    served.succeed(&["export", &id, "--out", "fleet.windlass"]);
+    poll("the notification of the first wave", || {
+        let sent = std::fs::read_to_string(served.path("waves")).ok()?;
+        sent.contains("wave canary has begun").then_some(())
+    });
 
     served.succeed(&["pause", &id, "--children", "--reason", "incident"]);
     await_states(&served, fleet, "paused pending pending");

@@ -23,6 +23,7 @@ use super::moved::moved_to;
 use super::open::open_for_writing;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
+use crate::identity::is_fleet_child;
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
@@ -57,7 +58,7 @@ pub struct ReadRun {
     pub damage: Option<JournalError>,
 }
 
-/// An alias for the most recently created run.
+/// An alias for the most recently created run. A fleet's children stand back for it.
 pub const LATEST: &str = "latest";
 
 /// Shorter ID fragments are too likely to match a future run.
@@ -262,7 +263,8 @@ impl JournalView {
             let ReadableRuns { runs, damage } = self.heads();
             let is_shared = matches!(self.source, RecordSource::Etcd(_));
             let unreadable = damage.filter(|_| is_shared);
-            let latest = runs.last().map(|head| head.run);
+            let ids = runs.iter().map(|head| head.run);
+            let latest = ids.max_by_key(|run| !is_fleet_child(*run));
             return latest.ok_or_else(|| unreadable.map_or_else(no_run_yet, Failure::from));
         }
         let part = text.to_ascii_lowercase();

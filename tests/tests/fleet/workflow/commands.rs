@@ -75,9 +75,7 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
         let is_row = |line: &str| line.contains("canary  sim-1    waiting");
         assert!(text.lines().any(is_row), "{text}");
     }
-    served.succeed(&["replay", &id]);
     served.succeed(&["check"]);
-    served.succeed(&["export", &id, "--out", "fleet.windlass"]);
     poll("the notification of the first wave", || {
         let sent = std::fs::read_to_string(served.path("waves")).ok()?;
         sent.contains("wave canary has begun").then_some(())
@@ -107,7 +105,8 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
     served.succeed(&["cancel", &id]);
     served.await_end(fleet);
     await_states(&served, fleet, "failed pending pending");
-    served.succeed(&["replay", &id]);
+    served.succeed(&["export", &id, "fleet.windlass"]);
+    served.succeed(&["replay", "fleet.windlass"]);
 }
 
 #[test]

@@ -60,7 +60,12 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         ));
     }
     options.extend(moving(details));
-    if !matches!(
+    if details.fleet.is_some() {
+        // A fleet is steered by cluster, not by step.
+        let pause = format!("windlass pause {run:#} --reason '…'");
+        let effect = "starts no new cluster; --children also pauses those under way";
+        options.extend(state.paused.is_none().then(|| option(&pause, effect)));
+    } else if !matches!(
         state.parked,
         Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
     ) {

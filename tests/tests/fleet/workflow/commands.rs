@@ -133,4 +133,6 @@ fn the_page_shows_a_fleet_and_links_its_children() {
     served.succeed(&["cancel", &canary.to_string()]);
     browser.await_text("a canary cluster has failed");
     assert_eq!(browser.console_errors(), [""; 0]);
+    // Its screenshot should show a page whose server still answers.
+    drop(browser);
 }

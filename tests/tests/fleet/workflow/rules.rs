@@ -1,8 +1,10 @@
 //! Each rule of the strategy and each control, on the real workflow.
 
 use tokio::time::sleep;
-use windlass_engine::Json;
 use windlass_engine::control::Action;
+use windlass_engine::{Json, Record, replay};
+use windlass_runner::{LATEST, Runner, offline_registry};
+use windlass_tests::readers::corpus;
 use windlass_workflows::fleet::ClusterAction::{Retry, Skip};
 use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterCount, RolloutStrategy};
 
@@ -208,7 +210,7 @@ async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
     assert!(fleet.ending().starts_with(r#"completed: {"done":500"#));
     let records = fleet.journal.records();
     assert!(records.len() <= 8 * 500 + 10, "{}", records.len());
-    let size = |record: &windlass_engine::Record| Json::of(&record.event).unwrap().as_str().len();
+    let size = |record: &Record| Json::of(&record.event).unwrap().as_str().len();
     assert!(records[1..].iter().all(|record| size(record) < 500));
     let children = fleet.port.children.lock().unwrap();
     let at_once = |at| {
@@ -219,4 +221,19 @@ async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
         children.iter().map(|one| at_once(one.started)).max(),
         Some(50)
     );
+}
+
+#[test]
+fn a_recorded_fleet_replays_and_shows_its_table() {
+    let runner = Runner::new(Some(corpus("fleet-r1-skipped-and-retried")), |_| {});
+    let journal = runner.view().unwrap();
+    for run in journal.runs().runs {
+        let history: Vec<Record> = journal.records_of(run.run).map(Result::unwrap).collect();
+        let step = replay(history, &offline_registry()).unwrap();
+        assert!(step.asked.is_empty() && step.ended.is_some());
+    }
+    let table = runner
+        .fleet_table(journal.resolve(LATEST).unwrap())
+        .unwrap();
+    assert_eq!(table.unwrap().summary(), "3 of 3 clusters done");
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use windlass_engine::RunId;
 use windlass_tests::browser::Browser;
+use windlass_tests::etcd::EtcdMembers;
 use windlass_tests::served::{Served, poll, try_until};
 
 const FILE: &str = "\
@@ -27,6 +28,16 @@ fn served_fleet() -> (Served, RunId) {
     std::fs::write(served.path("config.yaml"), config.to_string()).unwrap();
     served.env("WINDLASS_CONFIG", served.path("config.yaml"));
     served.serve(&[]);
+    let digest = plan(&served);
+    let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
+    served.succeed(&[&start[..], &["--digest", &digest]].concat());
+    let fleet = served.runs()[0];
+    await_states(&served, fleet, "waiting pending pending");
+    (served, fleet)
+}
+
+/// Returns the digest.
+fn plan(served: &Served) -> String {
     std::fs::write(served.path("fleet.yaml"), FILE).unwrap();
     let plan: Value = try_until("a plan without blockers", || {
         let output = served.run(&["-o", "json", "plan", "fleet", "--file", "fleet.yaml"]);
@@ -35,12 +46,7 @@ fn served_fleet() -> (Served, RunId) {
         }
         serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())
     });
-    let digest = plan["digest"].as_str().unwrap();
-    let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
-    served.succeed(&[&start[..], &["--digest", digest]].concat());
-    let fleet = served.runs()[0];
-    await_states(&served, fleet, "waiting pending pending");
-    (served, fleet)
+    plan["digest"].as_str().unwrap().to_owned()
 }
 
 fn status(served: &Served, run: &str) -> Value {
@@ -135,4 +141,34 @@ fn the_page_shows_a_fleet_and_links_its_children() {
     assert_eq!(browser.console_errors(), [""; 0]);
     // Its screenshot should show a page whose server still answers.
     drop(browser);
+}
+
+#[test]
+fn a_fleet_in_etcd_stops_for_a_person_and_is_resumed() {
+    let Some(etcd) = EtcdMembers::start(1) else {
+        return;
+    };
+    let mut served = Served::new();
+    served.env("WINDLASS_JOURNAL", etcd.journal("fleet"));
+    served.simulate(2, &["--nodes", "3+2"]);
+    let digest = plan(&served);
+    let start = [
+        "start",
+        "fleet",
+        "--file",
+        "fleet.yaml",
+        "--digest",
+        &digest,
+    ];
+    let expect = [
+        (&start[..], 3, ["waiting", "pending"]),
+        (&["resume", "--yes"], 3, ["done", "waiting"]),
+        (&["resume", "--yes"], 0, ["done", "done"]),
+    ];
+    for (args, code, states) in expect {
+        let output = served.run(args);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        let rows = &status(&served, "latest")["fleet"]["clusters"];
+        assert_eq!([&rows[0]["state"], &rows[1]["state"]], states, "{rows}");
+    }
 }

@@ -223,8 +223,8 @@ async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
     );
 }
 
-#[test]
-fn a_recorded_fleet_replays_and_shows_its_table() {
+#[tokio::test]
+async fn a_recorded_fleet_replays_and_shows_its_table() {
     let runner = Runner::new(Some(corpus("fleet-r1-skipped-and-retried")), |_| {});
     let journal = runner.view().unwrap();
     for run in journal.runs().runs {

@@ -5,3 +5,4 @@ mod commands;
 mod members;
 mod workers;
 mod store;
+mod storm;

@@ -1,0 +1,83 @@
+//! Every run completed with a whole history, and every effect took place once.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use windlass_tests::served::try_until;
+
+use super::clusters::{CLUSTERS, StormCluster};
+use super::person::{SentNote, text};
+use super::tally::StormTally;
+use super::workers::StormMachine;
+
+const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
+
+/// The lines of `windlass history -o json` for each run.
+pub(super) type PrintedHistories = BTreeMap<String, Vec<Value>>;
+
+pub(super) fn histories(machine: &StormMachine, tally: &mut StormTally) -> PrintedHistories {
+    let runs = try_until("the list", || machine.json(&["list", "--all"]));
+    let runs = runs.as_array().expect("it is a list");
+    let updates = runs.iter().filter(|run| run["workflow"] == "eus-update");
+    let updates = updates.count();
+    if updates as u64 != CLUSTERS {
+        tally.find(format!("{CLUSTERS} clusters have {updates} updates"));
+    }
+    let mut histories = PrintedHistories::new();
+    for row in runs {
+        let run = text(row, "run");
+        if row["state"] == "completed" {
+            tally.add("runs completed", 1);
+        } else {
+            let status = machine.run(&["status", run]).unwrap_or_else(|error| error);
+            tally.find(format!("run {run} has not completed:\n{status}"));
+        }
+        let printed = try_until("a history", || machine.run(&["history", run, "-o", "json"]));
+        std::fs::write(machine.path(&format!("{run}.jsonl")), &printed).unwrap();
+        let events = printed.lines().map(serde_json::from_str);
+        let events: Vec<Value> = events.collect::<Result<_, _>>().unwrap();
+        if let Some((seq, event)) = (1..).zip(&events).find(|(seq, event)| event["seq"] != *seq) {
+            tally.find(format!("run {run} has {event} in place {seq}"));
+        }
+        if let Err(error) = machine.run(&["check", run]) {
+            tally.find(error);
+        }
+        tally.add("events", events.len());
+        histories.insert(run.to_owned(), events);
+    }
+    if let Err(error) = machine.run(&["verify"]) {
+        tally.find(error);
+    }
+    histories
+}
+
+/// A note whose command failed may be there or not, but never twice.
+pub(super) fn notes(histories: &PrintedHistories, notes: &[SentNote], tally: &mut StormTally) {
+    for note in notes {
+        let events = histories[&note.run].iter();
+        match events.filter(|event| event["text"] == note.text).count() {
+            1 if note.is_acknowledged => tally.add("notes", 1),
+            0 | 1 if !note.is_acknowledged => tally.add("notes not acknowledged", 1),
+            times => tally.find(format!(
+                "run {} has {:?} {times} times",
+                note.run, note.text
+            )),
+        }
+    }
+}
+
+pub(super) fn cluster(cluster: &StormCluster, tally: &mut StormTally) {
+    let context = &cluster.context;
+    let audit = cluster.sim.audit().records();
+    let requests = audit
+        .iter()
+        .filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\""))
+        .count();
+    tally.add("updates requested", requests);
+    if requests != HOPS.len() {
+        tally.find(format!("{context} got {requests} requests for {HOPS:?}"));
+    }
+    for violation in cluster.before.check_update(&cluster.sim, &HOPS) {
+        tally.find(format!("{context}: {violation:?}"));
+    }
+}

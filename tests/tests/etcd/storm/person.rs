@@ -1,0 +1,125 @@
+//! Starts the updates, writes notes, and answers whatever a run asks, all with the real command.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use windlass_tests::served::try_until;
+
+use super::clusters::StormCluster;
+use super::tally::StormTally;
+use super::workers::StormMachine;
+
+const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
+
+const PLANNED_GATES: [&str; 2] = ["ack-hop-2", "release-pool-worker"];
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+pub(super) struct StormPerson<'a> {
+    machine: &'a StormMachine,
+    log: File,
+    pub(super) notes: Vec<SentNote>,
+    pub(super) tally: StormTally,
+}
+
+pub(super) struct SentNote {
+    pub(super) run: String,
+    pub(super) text: String,
+    pub(super) is_acknowledged: bool,
+}
+
+impl<'a> StormPerson<'a> {
+    pub(super) fn at(machine: &'a StormMachine) -> Self {
+        Self {
+            machine,
+            log: File::create(machine.path("failed-commands")).unwrap(),
+            notes: Vec::new(),
+            tally: StormTally::default(),
+        }
+    }
+
+    /// A new cluster has blockers until its operators have reported.
+    pub(super) fn start_updates(&self, clusters: &[StormCluster]) {
+        let start = |context: &str| {
+            let on = ["--context", context];
+            try_until("the update to start", || {
+                std::thread::sleep(LOOK_EVERY);
+                let plan = self.machine.json(&[&on[..], &["plan"], &UPDATE].concat())?;
+                let confirm = ["--detach", "--digest", plan["digest"].as_str().unwrap()];
+                self.machine
+                    .run(&[&on[..], &["start"], &UPDATE, &confirm].concat())
+            })
+        };
+        std::thread::scope(|scope| {
+            for cluster in clusters {
+                scope.spawn(|| start(&cluster.context));
+            }
+        });
+    }
+
+    /// Returns when no run is open, or after `limit`.
+    pub(super) fn attend(&mut self, limit: Duration) {
+        let began = Instant::now();
+        while began.elapsed() < limit {
+            std::thread::sleep(LOOK_EVERY);
+            let Some(open) = self.outcome(self.machine.json(&["list", "--open"])) else {
+                continue;
+            };
+            let open = open.as_array().expect("it is a list");
+            if open.is_empty() {
+                return;
+            }
+            self.note(text(&open[self.notes.len() % open.len()], "run"));
+            for run in open.iter().filter(|run| run["state"] != "running") {
+                self.answer(text(run, "run"));
+            }
+        }
+    }
+
+    fn note(&mut self, run: &str) {
+        let text = format!("note {} of the storm", self.notes.len());
+        let outcome = self.outcome(self.machine.run(&["note", run, &text]));
+        self.notes.push(SentNote {
+            run: run.to_owned(),
+            text,
+            is_acknowledged: outcome.is_some(),
+        });
+    }
+
+    /// Simulated hours pass during a takeover, and a loaded simulator lags, so steps time out.
+    fn answer(&mut self, run: &str) -> Option<()> {
+        let status = self.outcome(self.machine.json(&["status", run]))?;
+        let waits = status["waiting_on"].as_array().expect("it is a list");
+        for gate in waits.iter().filter(|wait| wait["what"] == "gate") {
+            let name = text(gate, "name");
+            self.outcome(self.machine.run(&["approve", run, name]))?;
+            let is_planned = PLANNED_GATES.contains(&name);
+            let what = if is_planned {
+                "approvals"
+            } else {
+                "unplanned gates"
+            };
+            self.tally.add(what, 1);
+        }
+        let parked = status["parked"].as_str()?;
+        let step = parked.strip_prefix("step ")?.split(' ').next()?;
+        self.outcome(self.machine.run(&["retry", run, step, "--reason", "storm"]))?;
+        self.tally.add("parked steps retried", 1);
+        Some(())
+    }
+
+    fn outcome<T>(&mut self, result: Result<T, String>) -> Option<T> {
+        let record = |error: &String| {
+            self.tally.add("failed commands", 1);
+            writeln!(self.log, "{} {error}", chrono::Utc::now()).unwrap();
+        };
+        result.inspect_err(record).ok()
+    }
+}
+
+pub(super) fn text<'a>(object: &'a Value, field: &str) -> &'a str {
+    let text = object[field].as_str();
+    text.unwrap_or_else(|| panic!("no {field} in {object}"))
+}

@@ -1,0 +1,60 @@
+//! One round, with its own members, workers and clusters.
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use windlass_sim::Rng;
+use windlass_tests::etcd::EtcdMembers;
+
+use super::clusters::{self, WorkerPids};
+use super::judge;
+use super::person::StormPerson;
+use super::stale::{self, PREFIX};
+use super::tally::StormTally;
+use super::weather::StormWeather;
+use super::workers::{StormMachine, StormWorker};
+
+/// How long the runs may take once nothing is disturbed any more.
+const CALM_LIMIT: Duration = Duration::from_secs(300);
+
+pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duration) -> StormTally {
+    let journal = etcd.journal(PREFIX);
+    let pids = WorkerPids::default();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime starts");
+    let clusters = runtime.block_on(clusters::start(dir, seed, &pids));
+    let mut workers = ["worker-0", "worker-1", "worker-2"]
+        .map(|name| StormWorker::new(StormMachine::new(dir, name, &journal), &pids));
+    workers.iter_mut().for_each(StormWorker::await_serving);
+    let laptop = StormMachine::new(dir, "laptop", &journal);
+    let mut person = StormPerson::at(&laptop);
+    person.start_updates(&clusters);
+    let storm = StormWeather {
+        etcd: &mut etcd,
+        workers: &mut workers,
+        clusters: &clusters,
+        rng: Rng::new(seed),
+        log: File::create(dir.join("disturbances")).unwrap(),
+        tally: StormTally::default(),
+    };
+    let mut tally = std::thread::scope(|scope| {
+        let attending = scope.spawn(|| person.attend(weather + CALM_LIMIT));
+        storm.blow(weather, || attending.is_finished())
+    });
+    etcd.await_healthy();
+    let histories = judge::histories(&laptop, &mut tally);
+    judge::notes(&histories, &person.notes, &mut tally);
+    let changes = stale::revisions(&etcd, dir);
+    stale::appends(&changes, &histories, &mut tally);
+    for cluster in &clusters {
+        judge::cluster(cluster, &mut tally);
+        stale::writes(&cluster.sim.audit().records(), &mut tally);
+    }
+    for evidence in [stale::CHECKED_APPENDS, stale::CHECKED_WRITES] {
+        if tally.count(evidence) == 0 {
+            tally.find(format!("there are no {evidence}"));
+        }
+    }
+    tally.absorb(person.tally);
+    tally
+}

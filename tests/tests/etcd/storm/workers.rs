@@ -1,0 +1,136 @@
+//! The machines that share the journal: three with `windlass serve`, and a person's.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use rustix::process::Signal;
+use serde_json::Value;
+use windlass_tests::served::Daemon;
+
+use super::clusters::{WorkerPids, kubeconfig};
+use super::tally::StormTally;
+
+/// No command may wait this long, whatever happens to etcd and the workers.
+const COMMAND_SECONDS: &str = "120";
+
+/// A home directory of its own.
+pub(super) struct StormMachine {
+    home: PathBuf,
+    kubeconfig: PathBuf,
+    journal: String,
+}
+
+pub(super) struct StormWorker {
+    machine: StormMachine,
+    process: Option<Daemon>,
+    pids: WorkerPids,
+}
+
+impl StormMachine {
+    pub(super) fn new(dir: &Path, name: &str, journal: &str) -> Self {
+        let home = dir.join(name);
+        std::fs::create_dir(&home).unwrap();
+        Self {
+            home,
+            kubeconfig: kubeconfig(dir),
+            journal: journal.to_owned(),
+        }
+    }
+
+    /// Its stdout; or its exit status and all that it printed.
+    pub(super) fn run(&self, args: &[&str]) -> Result<String, String> {
+        let mut command = self.command(Path::new("timeout"));
+        command.arg(COMMAND_SECONDS).arg(windlass_tests::windlass());
+        let output = command.args(args).output().expect("the binary runs");
+        assert_ne!(output.status.code(), Some(124), "{args:?} hangs");
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        if output.status.success() {
+            return Ok(stdout);
+        }
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        Err(format!("{args:?}: {}: {stderr}{stdout}", output.status))
+    }
+
+    pub(super) fn json(&self, args: &[&str]) -> Result<Value, String> {
+        let printed = self.run(&[&["-o", "json"], args].concat())?;
+        Ok(serde_json::from_str(&printed).expect("it prints JSON"))
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.home.join(name)
+    }
+
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command
+            .env_clear()
+            .envs([("TZ", "UTC"), ("USER", "ana"), ("PATH", "/usr/bin:/bin")])
+            .env("HOME", &self.home)
+            .env("KUBECONFIG", &self.kubeconfig)
+            .env("WINDLASS_JOURNAL", &self.journal)
+            .current_dir(&self.home)
+            .stdin(Stdio::null());
+        command
+    }
+}
+
+impl StormWorker {
+    pub(super) fn new(machine: StormMachine, pids: &WorkerPids) -> Self {
+        let mut worker = Self {
+            machine,
+            process: None,
+            pids: pids.clone(),
+        };
+        worker.start();
+        worker
+    }
+
+    pub(super) fn start(&mut self) {
+        let mut command = self.machine.command(windlass_tests::windlass());
+        command.args(["serve", "--listen", "127.0.0.1:0"]);
+        // A connection that comes meanwhile waits for the list.
+        let mut pids = self.pids.lock().unwrap();
+        let process = Daemon::spawn(command, &self.machine.path("serve"));
+        pids.insert(process.pid());
+        self.process = Some(process);
+    }
+
+    pub(super) fn await_serving(&mut self) {
+        let process = self.process.as_mut().expect("it runs");
+        process.await_line("://").expect("it serves");
+    }
+
+    pub(super) fn kill(&mut self) {
+        let process = self.process.take().expect("it runs");
+        self.pids.lock().unwrap().remove(&process.pid());
+    }
+
+    pub(super) fn signal(&self, signal: Signal) {
+        self.process.as_ref().expect("it runs").signal(signal);
+    }
+
+    pub(super) fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Daemon::pid)
+    }
+
+    /// Starts it again if it has ended, as systemd would. It may refuse to start while etcd has no
+    /// quorum, but once it serves, it must outlast everything.
+    pub(super) fn revive(&mut self, tally: &mut StormTally) {
+        let Some(process) = &mut self.process else {
+            return;
+        };
+        if !process.has_ended() {
+            return;
+        }
+        let printed = std::fs::read_to_string(self.machine.path("serve.out")).unwrap();
+        if printed.contains("://") {
+            let log = process.log();
+            let last: Vec<&str> = log.lines().rev().take(3).collect();
+            tally.find(format!("worker {} ended: {last:?}", process.pid()));
+        } else {
+            tally.add("refused starts", 1);
+        }
+        self.kill();
+        self.start();
+    }
+}

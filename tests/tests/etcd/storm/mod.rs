@@ -1,7 +1,8 @@
 //! Three workers update five clusters while they and three etcd members are disturbed at random.
 //!
 //! `WINDLASS_STORM_SECONDS=3600` repeats rounds for an hour; `WINDLASS_SEED=N` is the first round's
-//! seed. A failed round keeps its files, and the next one begins.
+//! seed. A failed round keeps its files, and the next one begins. Odd seeds start the updates as
+//! one fleet, and even ones each by itself.
 
 mod clusters;
 mod judge;

@@ -13,6 +13,14 @@ use super::workers::StormMachine;
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 
+const FLEET: &str = "\
+procedure: eus-update
+options: {to: '4.18'}
+clusters:
+  - contexts: sim-*
+strategy: {maxConcurrency: 5, softFailureLimit: true}
+";
+
 const PLANNED_GATES: [&str; 2] = ["ack-hop-2", "release-pool-worker"];
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -40,21 +48,16 @@ impl<'a> StormPerson<'a> {
         }
     }
 
-    /// A new cluster has blockers until its operators have reported.
-    pub(super) fn start_updates(&self, clusters: &[StormCluster]) {
-        let start = |context: &str| {
-            let on = ["--context", context];
-            try_until("the update to start", || {
-                std::thread::sleep(LOOK_EVERY);
-                let plan = self.machine.json(&[&on[..], &["plan"], &UPDATE].concat())?;
-                let confirm = ["--detach", "--digest", plan["digest"].as_str().unwrap()];
-                self.machine
-                    .run(&[&on[..], &["start"], &UPDATE, &confirm].concat())
-            })
-        };
+    /// The fleet's run starts the updates, so that is disturbed too.
+    pub(super) fn start_fleet(&self) {
+        std::fs::write(self.machine.path("fleet.yaml"), FLEET).unwrap();
+        self.start(&[], &["fleet", "--file", "fleet.yaml"]);
+    }
+
+    pub(super) fn start_each(&self, clusters: &[StormCluster]) {
         std::thread::scope(|scope| {
             for cluster in clusters {
-                scope.spawn(|| start(&cluster.context));
+                scope.spawn(|| self.start(&["--context", &cluster.context], &UPDATE));
             }
         });
     }
@@ -76,6 +79,16 @@ impl<'a> StormPerson<'a> {
                 self.answer(text(run, "run"));
             }
         }
+    }
+
+    /// A new cluster has blockers until its operators have reported.
+    fn start(&self, on: &[&str], what: &[&str]) {
+        try_until("the run to start", || {
+            std::thread::sleep(LOOK_EVERY);
+            let plan = self.machine.json(&[on, &["plan"], what].concat())?;
+            let confirm = ["--detach", "--digest", text(&plan, "digest")];
+            self.machine.run(&[on, &["start"], what, &confirm].concat())
+        });
     }
 
     fn note(&mut self, run: &str) {

@@ -28,7 +28,11 @@ pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duratio
     workers.iter_mut().for_each(StormWorker::await_serving);
     let laptop = StormMachine::new(dir, "laptop", &journal);
     let mut person = StormPerson::at(&laptop);
-    person.start_updates(&clusters);
+    if seed % 2 == 1 {
+        person.start_fleet();
+    } else {
+        person.start_each(&clusters);
+    }
     let storm = StormWeather {
         etcd: &mut etcd,
         workers: &mut workers,

@@ -37,16 +37,7 @@ impl Runner {
         }
         let runs = all_runs(&journal)?;
         let mut limits = vec![(ended_before, String::new())];
-        let fleets = runs
-            .iter()
-            .filter(|run| run.workflow == FLEET && run.ended.is_none());
-        limits.extend(fleets.map(|fleet| {
-            let why = format!(
-                "it ended after fleet {:#} started, which is open",
-                fleet.run
-            );
-            (fleet.started_at, why)
-        }));
+        limits.extend(fleet_limits(&runs));
         let holders = journal.last_holders(&runs);
         let holders_of = |run: &OpenRun| -> Vec<RunId> {
             let holder = |key: &String| holders.get(&(run.cluster.clone(), key.clone())).copied();
@@ -126,4 +117,13 @@ impl Runner {
         Box::new(journal).close()?;
         Ok(plan)
     }
+}
+
+/// A run that ended after an open fleet started may be one of its children.
+fn fleet_limits(runs: &[OpenRun]) -> impl Iterator<Item = (Timestamp, String)> {
+    let is_open_fleet = |run: &&OpenRun| run.workflow == FLEET && run.ended.is_none();
+    runs.iter().filter(is_open_fleet).map(|fleet| {
+        let why = format!("it ended after open fleet {:#} started", fleet.run);
+        (fleet.started_at, why)
+    })
 }

@@ -294,3 +294,55 @@ fn only_exported_runs_are_pruned() {
 fn text(path: &Path) -> String {
     path.display().to_string()
 }
+
+#[test]
+fn a_claimed_run_names_its_worker_and_does_not_move() {
+    let Some(both) = TwoJournals::new() else {
+        return;
+    };
+    let TwoJournals { folder, shared, .. } = &both;
+    both.paused();
+    both.copy(folder, shared);
+    let options = windlass_etcd::EtcdOptions::default();
+    let store = windlass_etcd::EtcdStore::connect(&shared.parse().unwrap(), &options).unwrap();
+    let session = store.session("bastion").unwrap();
+    let unit = store.runs().unwrap().remove(0).unit;
+    let claim = session.claim(&unit).unwrap().unwrap();
+    refused(&both.user, &["--journal", shared, "list"], 0, "on bastion");
+    refused(
+        &both.user,
+        &["journal", "copy", shared, "back"],
+        5,
+        "bastion",
+    );
+    assert_eq!((both.open_runs(shared), both.open_runs("back")), (1, 0));
+    assert!(!both.user.path("back/import.json").exists());
+    claim.release().unwrap();
+    assert_eq!(both.copy(shared, "back"), ["moved"]);
+}
+
+#[test]
+fn contexts_travel_with_a_role_for_the_prefix_alone() {
+    let Some(mut both) = TwoJournals::new() else {
+        return;
+    };
+    both.ended(&[]);
+    let runs = both.json(&both.folder, &["list"]);
+    let cluster = runs[0]["cluster"].as_str().unwrap();
+    let name = format!(
+        "contexts/{}.json",
+        &blake3::hash(cluster.as_bytes()).to_hex()[..16]
+    );
+    let known = json!({"cluster": cluster, "kubeconfig": "/k", "context": "shop", "server": "s"});
+    std::fs::create_dir(both.user.journal().join("contexts")).unwrap();
+    std::fs::write(both.user.journal().join(&name), known.to_string()).unwrap();
+    both.etcd.add_user("windlass", "secret", "/windlass/");
+    both.user.env("ETCDCTL_USER", "windlass");
+    both.user.env("ETCDCTL_PASSWORD", "secret");
+    both.copy(&both.folder, &both.shared);
+    both.user
+        .env("XDG_STATE_HOME", both.user.path("another-machine"));
+    both.copy(&both.shared, "back");
+    let arrived = std::fs::read(both.user.path("back").join(name)).unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&arrived).unwrap(), known);
+}

@@ -169,7 +169,7 @@ impl SteppingRuns {
         let runs: Vec<RunId> = (0..count).map(|_| new_run()).collect();
         let claim = |run: &RunId| {
             let claim = session.claim(&run.to_string()).expect("etcd answers");
-            claim.expect("nobody has the cluster")
+            claim.expect("the cluster is free")
         };
         let claims = runs.iter().map(claim).collect();
         let mut journal = session.journal();

@@ -161,9 +161,12 @@ pub(crate) async fn claim_unit(
     member: Option<&JournalMember>,
     unit: &str,
 ) -> Result<Result<Option<UnitClaim>, LockOwner>, Failure> {
-    match member {
-        Some(member) => Ok(member.claim(unit).await?.map(Some)),
-        None => Ok(Ok(None)),
+    let Some(member) = member else {
+        return Ok(Ok(None));
+    };
+    match member.holder_of(unit).await {
+        Some(holder) => Ok(Err(holder)),
+        None => Ok(member.claim(unit).await?.map(Some)),
     }
 }
 

@@ -57,6 +57,8 @@ pub(crate) struct Supervisor {
     obstacles: BTreeMap<String, String>,
     /// The clusters with a run that was offered since their claim was last asked for.
     offered: BTreeSet<String>,
+    /// The next event of each run that was skipped.
+    skipped: BTreeMap<RunId, u64>,
     tasks: JoinSet<Option<(String, ClusterNews)>>,
     waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
     report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
@@ -108,6 +110,7 @@ impl Supervisor {
             clusters: BTreeMap::new(),
             obstacles: BTreeMap::new(),
             offered: BTreeSet::new(),
+            skipped: BTreeMap::new(),
             tasks: JoinSet::new(),
             waits,
             report_wait,
@@ -206,6 +209,9 @@ impl Supervisor {
     }
 
     fn on_offer(&mut self, state: OpenRun) {
+        if self.setup.member.is_some() && self.skipped.get(&state.run) == Some(&state.next_seq) {
+            return;
+        }
         // A person has acted, and may have removed the obstacle. In a shared journal an offer of an
         // unchanged run may only mean that another worker has failed too.
         let known = self.runs.get(&state.run);
@@ -270,7 +276,7 @@ impl Supervisor {
             ClusterNews::Taken(_) | ClusterNews::Released(None) | ClusterNews::Rested => {}
         }
         self.reconcile(cluster);
-        Ok(())
+        self.leave_children()
     }
 
     /// In a shared journal the cluster's runs may have moved or ended elsewhere.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use windlass_engine::control::{Action, Request, text_digest};
-use windlass_engine::journal::RecoveryNote;
+use windlass_engine::journal::{Journal, RecoveryNote};
 use windlass_engine::{
     Clock, Event, OpenRun, SystemClock, Until, Update, WorkerGroup, WorkerHandle,
 };
@@ -17,7 +17,7 @@ use crate::journal::refuse_unfinished_import;
 use crate::replica::ReplicaOptions;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
-use crate::shared::{JournalMember, on_own_thread};
+use crate::shared::{JournalMember, StallGuard, on_own_thread};
 use crate::supervisor::{DrivenRun, MetricSink, Supervisor, SupervisorSetup};
 use crate::workers::offline_registry;
 
@@ -56,12 +56,12 @@ impl Runner {
             let clock: Arc<dyn Clock> = Arc::new(SystemClock);
             let mut session = Session::open(self, &clock, None, &options.replica)?;
             session.replicas.attach_directory(&clock).await?;
-            let open = session
-                .journal
-                .runs()?
-                .into_iter()
-                .filter(|head| !head.ended);
-            session.runs = open.map(|head| head.run).collect();
+            // The relay lists those of a shared journal.
+            if session.member.is_none() {
+                let open = session.journal.runs()?.into_iter();
+                let open = open.filter(|head| !head.ended);
+                session.runs = open.map(|head| head.run).collect();
+            }
             session.supervise(Until::Stopped, options.metrics, false)
         })
     }
@@ -95,8 +95,15 @@ impl Session {
         self.report_recovery();
         let runner = self.runner.clone();
         let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
-        let group = WorkerGroup::new(self.journal, offline_registry(), clock_of)?;
         let member = self.member;
+        let (journal, halted): (Box<dyn Journal>, _) = match &member {
+            Some(member) => {
+                let (guard, halted) = StallGuard::around(self.journal, member);
+                (Box::new(guard), Some(halted))
+            }
+            None => (self.journal, None),
+        };
+        let group = WorkerGroup::new(journal, offline_registry(), clock_of)?;
         let mut front = match &member {
             None => WorkerFront::of_folder(&self.runner, group.handle())?,
             Some(member) => {
@@ -121,22 +128,19 @@ impl Session {
         }
         let mut supervisor = Supervisor::new(setup, group);
         let work = async move {
-            let runs = match supervisor.begin(&self.runs, self.claim) {
-                Ok(()) => supervisor.run().await,
-                Err(failure) => {
-                    drop(supervisor);
-                    Err(failure)
-                }
-            };
+            supervisor.begin(&self.runs, self.claim)?;
+            supervisor.run().await
+        };
+        let work = match halted {
+            Some(halted) => beside_caller(work, halted)?,
+            None => Box::pin(work),
+        };
+        let task = tokio::spawn(async move {
+            let runs = work.await;
             let closed = front.close().await;
             self.replicas.finish().await;
             closed.and(runs)
-        };
-        // An append may wait for etcd without end, while the caller must still see signals.
-        let task = match member {
-            Some(_) => tokio::spawn(on_own_thread("worker", work)?),
-            None => tokio::spawn(work),
-        };
+        });
         Ok(ActiveWorker {
             handle,
             member,
@@ -192,6 +196,20 @@ impl ActiveWorker {
                 .collect()
         })
     }
+}
+
+/// An append may wait for etcd without end, while the caller must still see signals.
+fn beside_caller(
+    work: impl Future<Output = Result<Vec<DrivenRun>, Failure>> + Send + 'static,
+    halted: impl Future<Output = Failure> + Send + 'static,
+) -> Result<RunnerFuture<'static, Vec<DrivenRun>>, Failure> {
+    let work = on_own_thread("worker", work)?;
+    Ok(Box::pin(async {
+        tokio::select! {
+            runs = work => runs,
+            failure = halted => Err(failure),
+        }
+    }))
 }
 
 /// Simulated time a user spends at a gate in a rehearsal.

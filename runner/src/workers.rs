@@ -8,6 +8,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::Remote;
 use windlass_engine::{OpenRun, Progress, Registry, RunId, WorkerHandle};
+use windlass_workflows::FLEET;
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -97,12 +98,27 @@ impl Runner {
                 let next = format!("windlass status --watch {id:#}");
                 Failure::new(FailureClass::Busy, message, next)
             });
+            let driven = driven.or_else(|| self.unbound(run));
             if let Some(driven) = &driven {
                 self.report(RunnerEvent::RunSkipped(driven));
             }
             driven.is_none()
         });
         open
+    }
+
+    /// No claim on a cluster would fence such a run.
+    fn unbound(&self, run: &OpenRun) -> Option<Failure> {
+        let is_unbound = self.is_shared() && run.cluster.is_none() && run.workflow != FLEET;
+        is_unbound.then(|| {
+            Failure::usage(
+                format!(
+                    "run {:#} names no cluster, so it can't continue in etcd",
+                    run.run
+                ),
+                "move it to a directory with `windlass journal copy`, and resume it there",
+            )
+        })
     }
 
     /// Asks the running worker to drive a run. The workers of a shared journal watch for it.

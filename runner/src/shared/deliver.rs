@@ -51,7 +51,16 @@ pub(crate) async fn deliver(
         let answer = match own.filter(|(member, _)| member.held(&unit).is_some()) {
             Some((member, group)) => {
                 let _turn = member.0.turn.lock().await;
-                to_group(member, group, rules, &unit, request).await?
+                let answer = to_group(member, group, rules, &unit, request).await?;
+                // A group that lives was refused by etcd. One that is gone may have lost the answer.
+                if answer.is_none() && group.undriven().await.is_err() {
+                    return Err(Failure::new(
+                        FailureClass::Unavailable,
+                        format!("the worker stopped before it answered a request for run {run:#}"),
+                        format!("`windlass history {run:#}` shows whether it was recorded"),
+                    ));
+                }
+                answer
             }
             None => to_others(store, rules, &unit, request, &clock).await?,
         };

@@ -17,13 +17,13 @@ use crate::identity::hostname;
 /// Longer than the election of a leader takes.
 const LONGEST_SILENCE: Duration = Duration::from_secs(5);
 
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// This process among the workers of a journal in etcd. It is cheap to clone.
 #[derive(Clone)]
-pub struct JournalMember(pub(super) Arc<MemberState>);
+pub struct JournalMember(pub(super) Arc<JournalMembership>);
 
-pub(super) struct MemberState {
+pub(super) struct JournalMembership {
     pub(super) session: EtcdSession,
     owner: LockOwner,
     held: Mutex<BTreeMap<String, Weak<EtcdClaim>>>,
@@ -47,7 +47,7 @@ pub struct UnitClaim {
 impl JournalMember {
     pub(crate) fn join(store: &EtcdStore) -> Result<Self, Failure> {
         let host = hostname();
-        Ok(Self(Arc::new(MemberState {
+        Ok(Self(Arc::new(JournalMembership {
             session: store.session(&host)?,
             owner: LockOwner {
                 pid: std::process::id(),
@@ -110,8 +110,12 @@ impl JournalMember {
     pub(crate) async fn holder_of(&self, unit: &str) -> Option<LockOwner> {
         loop {
             let store = self.store().clone();
-            if let Ok(mut claims) = unblocked(move || store.claims()).await {
-                return claims.remove(unit);
+            let claims = unblocked(move || store.claims()).await;
+            match claims.map(|mut claims| claims.remove(unit)) {
+                // A claim of this process that is about to go is no rival.
+                Ok(Some(holder)) if self.is_own(&holder) => {}
+                Ok(holder) => return holder,
+                Err(_) => {}
             }
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }
@@ -135,6 +139,16 @@ impl JournalMember {
         claim.filter(|claim| !claim.is_lost())
     }
 
+    /// Lost ones too: their workers may not have stopped yet.
+    pub(super) fn claims(&self) -> Vec<Arc<EtcdClaim>> {
+        let held = lock(&self.0.held);
+        held.values().filter_map(Weak::upgrade).collect()
+    }
+
+    pub(super) fn is_own(&self, holder: &LockOwner) -> bool {
+        holder.pid == self.0.owner.pid && holder.host == self.0.owner.host
+    }
+
     pub(super) fn units(&self) -> BTreeSet<String> {
         let mut units: BTreeSet<String> = lock(&self.0.held).keys().cloned().collect();
         units.retain(|unit| self.held(unit).is_some());
@@ -146,14 +160,14 @@ impl JournalMember {
     }
 }
 
-impl MemberState {
+impl JournalMembership {
     fn close(&self) {
         // If etcd does not answer, the session's lease expires by itself.
         self.is_closed.call_once(|| drop(self.session.close()));
     }
 }
 
-impl Drop for MemberState {
+impl Drop for JournalMembership {
     fn drop(&mut self) {
         self.close();
     }

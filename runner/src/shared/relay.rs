@@ -132,14 +132,7 @@ impl JournalRelay {
         &mut self,
         own: &mut Option<broadcast::Receiver<Update>>,
     ) -> Result<(), Failure> {
-        // Until then the board lacks claims and notices.
-        loop {
-            let change = self.changes.recv().await.ok_or_else(watch_ended)?;
-            if matches!(change, JournalChange::Synced) {
-                break;
-            }
-            self.on_change(change)?;
-        }
+        self.sync().await?;
         self.start_publishing();
         let member = self.group.as_ref().map(|group| group.member.clone());
         let mut ticks = tokio::time::interval(TICK);
@@ -171,6 +164,31 @@ impl JournalRelay {
                 _ = polls.tick(), if !self.is_stalled => self.poll(),
             }
         }
+    }
+
+    /// Reads the present claims and notices. Only a stop does not wait for that.
+    async fn sync(&mut self) -> Result<(), Failure> {
+        let mut waiting = Vec::new();
+        loop {
+            tokio::select! {
+                Some(call) = self.calls.next() => if matches!(call, RelayedCall::Stop) {
+                    self.on_call(call);
+                } else {
+                    waiting.push(call);
+                },
+                change = self.changes.recv() => {
+                    let change = change.ok_or_else(watch_ended)?;
+                    if matches!(change, JournalChange::Synced) {
+                        break;
+                    }
+                    self.on_change(change)?;
+                }
+            }
+        }
+        for call in waiting {
+            self.on_call(call);
+        }
+        Ok(())
     }
 
     fn start_publishing(&mut self) {
@@ -315,13 +333,19 @@ impl JournalRelay {
                 .board
                 .send_modify(|board| drop(board.claims.insert(unit, holder)));
         }
+        let mut last = None;
         self.board
-            .send_modify(|board| drop(board.claims.remove(&unit)));
-        if let Some(server) = self.group.as_ref().filter(|group| group.wanted.is_none()) {
-            let board = self.board.borrow();
-            let active = board.open.values().filter(|run| !run.is_suspended());
-            for state in active.filter(|state| unit_of(state) == unit) {
-                server.handle.offer(state.run);
+            .send_modify(|board| last = board.claims.remove(&unit));
+        let Some(group) = &self.group else { return };
+        // A worker in the foreground releases a cluster when it is done with it.
+        let was_own = last.is_some_and(|holder| group.member.is_own(&holder));
+        let wants = |run: &RunId| {
+            let wanted = group.wanted.as_ref();
+            wanted.is_none_or(|runs| !was_own && runs.contains(run))
+        };
+        for (run, state) in &self.board.borrow().open {
+            if wants(run) && !state.is_suspended() && unit_of(state) == unit {
+                group.handle.offer(*run);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! A fleet's run takes the place of a cluster, and brings its children along.
 
 use tokio::task::AbortHandle;
+use windlass_engine::journal::JournalError;
 use windlass_engine::{OpenRun, Until};
 
 use super::{ClusterNews, ClusterPhase, Supervisor};
@@ -31,6 +32,10 @@ impl Supervisor {
     /// Takes on the fleet's open children. Returns the task that keeps the fleet informed.
     pub(super) fn follow_fleet(&mut self, key: &str, fleet: &mut FleetDrive) -> AbortHandle {
         for child in fleet.open_children() {
+            if self.setup.member.is_some() {
+                // So that the relay watches it, too.
+                self.setup.handle.offer(child.run);
+            }
             if !self.runs.contains_key(&child.run) {
                 let cluster = self.want(child, None);
                 self.reconcile(&cluster);
@@ -51,12 +56,35 @@ impl Supervisor {
         })
     }
 
+    pub(super) fn drives_fleet(&self) -> bool {
+        self.clusters.values().any(|one| fleet_in(one).is_some())
+    }
+
+    /// A worker in the foreground stands by for a child only while it drives the fleet.
+    pub(super) fn leave_children(&mut self) -> Result<(), JournalError> {
+        if self.is_server() || self.drives_fleet() {
+            return Ok(());
+        }
+        let mut left = Vec::new();
+        self.clusters.retain(|cluster, phase| {
+            let ClusterPhase::StandingBy(pause) = phase else {
+                return true;
+            };
+            pause.abort();
+            left.push(cluster.clone());
+            false
+        });
+        left.iter().try_for_each(|cluster| self.read_again(cluster))
+    }
+
     /// A wait for a child keeps a fleet's worker busy, also if only a person can move that child.
     pub(super) fn stop_waiting_fleets(&mut self) {
         if self.setup.until != Until::Settled || self.is_stopping {
             return;
         }
-        let fleets: Option<Vec<&FleetDrive>> = self.clusters.values().map(fleet_in).collect();
+        let phases = self.clusters.values();
+        let own = phases.filter(|phase| !matches!(phase, ClusterPhase::StandingBy(_)));
+        let fleets: Option<Vec<&FleetDrive>> = own.map(fleet_in).collect();
         let fleets = fleets.unwrap_or_default();
         let group = &mut self.group;
         // The fleet's own worker reports an unreadable journal.

@@ -66,7 +66,8 @@ impl Supervisor {
         for (run, failure) in refusals {
             self.setup.runner.report(RunnerEvent::RunSkipped(&failure));
             self.group.expect(run, Some(failure.message));
-            self.runs.remove(&run);
+            let left = self.runs.remove(&run).map(|left| left.run.state.next_seq);
+            self.skipped.extend(left.map(|seq| (run, seq)));
         }
     }
 
@@ -82,7 +83,7 @@ impl Supervisor {
     }
 
     pub(super) fn stand_by(&mut self, cluster: &str, holder: &LockOwner) {
-        if self.is_server() {
+        if self.is_server() || self.drives_fleet() {
             self.obstacles.remove(cluster);
             self.pause(cluster, ClusterPhase::StandingBy);
         } else {

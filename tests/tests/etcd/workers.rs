@@ -13,7 +13,8 @@ use windlass_tests::served::{Daemon, Served, poll, try_until};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const FIRST_GATE: &str = "ack-hop-2";
-const LAST_GATE: &str = "release-pool-worker";
+const SECOND_GATE: &str = "release-pool-infra";
+const THIRD_GATE: &str = "release-pool-worker";
 
 /// What a worker logs while it waits out the last writes of another.
 const SETTLING: &str = "may still take effect";
@@ -199,8 +200,10 @@ fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed
     });
 
     site.approve(run, FIRST_GATE);
-    site.await_gate(run, LAST_GATE);
-    site.approve(run, LAST_GATE);
+    site.await_gate(run, SECOND_GATE);
+    site.approve(run, SECOND_GATE);
+    site.await_gate(run, THIRD_GATE);
+    site.approve(run, THIRD_GATE);
     site.await_view(run, |view| view.state.ended.is_some());
     let end = site.history(run).pop().unwrap().event;
     assert!(matches!(end, Event::RunCompleted { .. }), "{end:?}");
@@ -266,12 +269,14 @@ fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
     signal(&first, Signal::CONT);
 
     await_claimed(&first, 0);
-    await_text("this worker", || first.log());
+    await_text("has lost its claim", || first.log());
     site.approve(run, FIRST_GATE);
-    site.await_gate(run, LAST_GATE);
+    site.await_gate(run, SECOND_GATE);
     site.assert_driven_by(run, &second);
     assert_eq!(site.resumptions(run), before + 1);
-    await_text(LAST_GATE, || first.get(&format!("/api/v1/runs/{run}")).body);
+    await_text(SECOND_GATE, || {
+        first.get(&format!("/api/v1/runs/{run}")).body
+    });
 }
 
 fn start_three_at_once(site: &SharedSite, extra: &[&str]) {
@@ -311,10 +316,10 @@ fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
     assert_eq!(site.store.claims().unwrap().len(), 0);
 
     let other = site.machine();
-    poll("the last gate", || {
+    poll("the second gate", || {
         let view = RunView::fold(&site.history(run)).unwrap();
         let gate = view.open_gates().next().expect("it stopped at a gate");
-        if gate.name == LAST_GATE {
+        if gate.name == SECOND_GATE {
             return Some(());
         }
         site.approve(run, &gate.name);
@@ -339,4 +344,60 @@ fn a_server_says_that_etcd_is_away_and_still_stops() {
     assert_eq!(server.get("/readyz").status, 503);
     server.terminate();
     site.etcd.thaw(0);
+}
+
+#[test]
+fn a_server_that_waited_for_etcd_until_it_lost_its_claim_ends() {
+    if std::env::var_os("WINDLASS_SOAK").is_none() {
+        return;
+    }
+    let Some(mut site) = SharedSite::start() else {
+        return;
+    };
+    let server = site.server();
+    let run = site.start_detached();
+    site.await_view(run, |view| !view.steps.is_empty());
+
+    site.etcd.freeze(0);
+    // The length of the outage is the input.
+    std::thread::sleep(std::time::Duration::from_secs(45));
+    signal(&server, Signal::STOP);
+    site.etcd.thaw(0);
+    poll("the claim to expire", || {
+        site.store.claims().ok()?.is_empty().then_some(())
+    });
+    signal(&server, Signal::CONT);
+    await_text("none of its writes reaches a cluster late", || server.log());
+}
+
+#[test]
+fn an_etcd_on_a_node_of_the_cluster_is_refused() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let args = site.start_args();
+    let address = site.etcd.addresses()[0].ip().to_string();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.unwrap().block_on(async {
+        let file = kube::config::Kubeconfig::read_from(&site.kubeconfig).unwrap();
+        let options = kube::config::KubeConfigOptions::default();
+        let config = kube::Config::from_custom_kubeconfig(file, &options).await;
+        let client = kube::Client::try_from(config.unwrap()).unwrap();
+        let list = http::Request::get("/api/v1/nodes").body(Vec::new());
+        let nodes: Value = client.request(list.unwrap()).await.unwrap();
+        let name = nodes["items"][0]["metadata"]["name"].as_str().unwrap();
+        let status = json!({"status": {"addresses": [{"type": "InternalIP", "address": address}]}});
+        let patch = http::Request::patch(format!("/api/v1/nodes/{name}/status"))
+            .header("content-type", "application/merge-patch+json")
+            .body(status.to_string().into_bytes());
+        client.request::<Value>(patch.unwrap()).await.unwrap();
+    });
+
+    let refused = site.laptop.command(&[]).args(args).output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(2), "{said}");
+    assert!(said.contains("has the address of node"), "{said}");
+    assert_eq!(site.etcd.keys("/"), [""; 0]);
 }

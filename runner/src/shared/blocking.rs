@@ -38,7 +38,7 @@ where
         let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(work)));
         // A call that still waits for etcd must not delay the exit.
         runtime.shutdown_background();
-        // Nobody has to wait for the result.
+        // The caller may not wait for the result.
         let _ = report.send(outcome);
     };
     let thread = std::thread::Builder::new().name(name.to_owned());

@@ -1,4 +1,4 @@
-//! A [`WorkerHandle`] for all runs of a shared journal, whoever drives them.
+//! A [`WorkerHandle`] for all runs of a shared journal, on any worker.
 //!
 //! The relay follows etcd's watch. If this process has a worker, the relay also offers it the runs
 //! that need one, and brings it the requests from its inbox.
@@ -52,7 +52,7 @@ pub(crate) struct JournalRelay {
     board: watch::Sender<JournalBoard>,
     group: Option<RelayedGroup>,
     tasks: JoinSet<Result<RelayNews, Failure>>,
-    /// Tasks that nobody waits for.
+    /// Tasks that are not awaited.
     timers: JoinSet<()>,
     /// The status lines of the group's runs.
     status: watch::Sender<BTreeMap<RunId, String>>,
@@ -106,7 +106,7 @@ impl JournalRelay {
         self.board.borrow().open.keys().copied().collect()
     }
 
-    /// Returns when `stop` completes, or when nobody has a handle. A watch that fails for good
+    /// Returns when `stop` completes, or when all handles are gone. A watch that fails for good
     /// stops the group.
     pub(crate) async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), Failure> {
         let mut own = self.group.as_ref().map(|group| group.handle.watch());

@@ -187,6 +187,8 @@ fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed
     let second = site.notifying_server("second", 0);
     await_claimed(&first, 1);
     await_claimed(&second, 0);
+    let metrics = second.get("/metrics").body;
+    assert!(metrics.contains("\nwindlass_journal_unknown_outcomes_total "));
     assert_eq!(site.sent("second", "gate"), [""; 0]);
     let before = site.resumptions(run);
 
@@ -243,7 +245,7 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     site.assert_driven_by(run, &second);
     assert!(!second.log().contains(SETTLING), "{}", second.log());
 
-    // A paused run is claimed by nobody, and its next request is noticed.
+    // A paused run has no claim, and its next request is noticed.
     site.laptop.succeed(&["pause", &id, "--reason", "lunch"]);
     poll("the release", || {
         site.store.claims().unwrap().is_empty().then_some(())

@@ -278,7 +278,8 @@ impl<'a> Situation<'a> {
 
 /// Whether to show the step. The listener for a window override is hidden.
 pub fn is_shown(step: &StepView) -> bool {
-    !matches!(&step.kind, StepKind::Signal { name } if [WINDOW_SIGNAL, CLUSTER_SIGNAL].contains(&name.as_str()))
+    let standing = [WINDOW_SIGNAL, CLUSTER_SIGNAL];
+    !matches!(&step.kind, StepKind::Signal { name } if standing.contains(&name.as_str()))
 }
 
 /// Whether a step only watches deadlines, which holds nothing up.

@@ -22,7 +22,7 @@ waves:
 /// Three clusters. The canary's run waits at its first gate.
 fn served_fleet() -> (Served, RunId) {
     let mut served = Served::new();
-    served.simulate(3, &["--nodes", "3+2"]);
+    served.simulate(3, &["--nodes", "3+2", "--speed", "1000"]);
     let target = json!({"type": "command", "command": "cat >> waves", "events": ["wave"]});
     let config = json!({"notify": {"targets": {"waves": target}}});
     std::fs::write(served.path("config.yaml"), config.to_string()).unwrap();
@@ -150,7 +150,7 @@ fn a_fleet_in_etcd_stops_for_a_person_and_is_resumed() {
     };
     let mut served = Served::new();
     served.env("WINDLASS_JOURNAL", etcd.journal("fleet"));
-    served.simulate(2, &["--nodes", "3+2"]);
+    served.simulate(2, &["--nodes", "3+2", "--speed", "1000"]);
     let digest = plan(&served);
     let start = [
         "start",

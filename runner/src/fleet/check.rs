@@ -9,7 +9,8 @@ use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_cluster::Cluster;
 use windlass_engine::{
-    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, FailureKind, RunId,
+    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, FailureKind, OrFail as _,
+    RunId,
 };
 
 use crate::locate::ReachedCluster;
@@ -54,8 +55,11 @@ async fn evidence(
     input: &WorkflowInput,
 ) -> Result<Vec<String>, ActivityError> {
     let mut evidence = vec!["the API server answers".to_owned()];
-    let terms = input.terms().cloned().unwrap_or_default();
+    let mut terms = input.terms().cloned().unwrap_or_default();
     if let WorkflowInput::Hosted(_, input) = input {
+        if let Some(probes) = input.options.get("probes") {
+            terms.probes = serde_json::from_value(probes.clone()).permanent("unreadable")?;
+        }
         let health = AwaitHostedHealthy {
             cluster: input.terms.target(),
             with_api: false,

@@ -49,6 +49,7 @@ impl FleetDrive {
                 board: RunBoard::read(runner, run.run)?,
                 fleet: run.run,
                 input,
+                sending: Arc::default(),
             }),
             updates: Some(updates),
         })

@@ -1,5 +1,8 @@
 //! The fleet's activities, carried out through the worker's handle.
 
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
 use windlass_activities::fleet::{ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture};
 use windlass_engine::control::{Action, Refusal, Request};
 use windlass_engine::{ActivityError, OpenRun, RunEnd, RunId, WorkerHandle};
@@ -25,6 +28,8 @@ pub(super) struct WorkerPort {
     pub(super) board: RunBoard,
     pub(super) fleet: RunId,
     pub(super) input: FleetInput,
+    /// Held while a request is on its way, so that a cancellation can't overtake a start.
+    pub(super) sending: Arc<Mutex<()>>,
 }
 
 impl FleetPort for WorkerPort {
@@ -222,7 +227,11 @@ impl WorkerPort {
             reason: Some(format!("part of fleet {}", self.input.name)),
             what,
         };
-        let answer = self.handle.send(request).await;
+        let turn = self.sending.clone().lock_owned().await;
+        let handle = self.handle.clone();
+        // The task outlives an attempt that is given up.
+        let sent = tokio::spawn(async move { (handle.send(request).await, turn).0 });
+        let answer = sent.await.map_err(|error| try_again(&error.to_string()))?;
         answer.map_err(|gone| try_again(&gone.to_string()))
     }
 }

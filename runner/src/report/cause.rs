@@ -276,7 +276,7 @@ impl<'a> Situation<'a> {
     }
 }
 
-/// Whether to show the step. The listener for a window override is hidden.
+/// Whether to show the step. The listeners for overrides are hidden.
 pub fn is_shown(step: &StepView) -> bool {
     let standing = [WINDOW_SIGNAL, CLUSTER_SIGNAL];
     !matches!(&step.kind, StepKind::Signal { name } if standing.contains(&name.as_str()))

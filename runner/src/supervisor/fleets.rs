@@ -32,6 +32,8 @@ impl Supervisor {
     /// Takes on the fleet's open children. Returns the task that keeps the fleet informed.
     pub(super) fn follow_fleet(&mut self, key: &str, fleet: &mut FleetDrive) -> AbortHandle {
         for child in fleet.open_children() {
+            // A shared journal reports changes only for the runs that were offered.
+            self.setup.handle.offer(child.run);
             if self.setup.member.is_some() {
                 // So that the relay watches it, too.
                 self.setup.handle.offer(child.run);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use windlass_engine::{Gate, RunId};
 
-use super::decide::failures;
+use super::decide::{failures, is_stopped};
 use super::progress::{FleetProgress, MemberProgress, MemberState};
 
 /// Clusters that a gate or an error lists by name. `windlass status` shows all.
@@ -44,6 +44,8 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
     let input = &progress.input;
     let cause = if failures(progress).any(|one| input.waves[one.wave].canary) {
         "a canary cluster has failed".to_owned()
+    } else if !is_stopped(progress) {
+        "overdue runs take all places that maxConcurrency allows".to_owned()
     } else {
         let failed = failures(progress).count();
         format!(

@@ -14,7 +14,9 @@ use windlass_engine::{
 
 use super::decide::{FleetDecision, decide};
 use super::input::FleetInput;
-use super::progress::{CLUSTER_SIGNAL, ClusterOverride, FleetProgress, MemberEvent, MemberState};
+use super::progress::{
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberState,
+};
 use super::report::{self, FleetReport};
 
 pub const FLEET: &str = "fleet";
@@ -67,7 +69,7 @@ type Awaited<T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send>>;
 struct FleetRun {
     ctx: WorkflowContext,
     progress: FleetProgress,
-    /// The current step of each cluster that is under way.
+    /// The current step of each cluster that is under way or overdue.
     steps: BTreeMap<usize, Awaited<MemberEvent>>,
     /// Runs that a start may have left behind when it was given up.
     withdrawals: Vec<CancelChild>,
@@ -114,24 +116,40 @@ impl FleetRun {
         }
     }
 
-    /// Asks each open run to revert its temporary changes, and waits until all have ended.
+    /// Asks each open run to revert its temporary changes, and waits until all have ended. It does
+    /// not wait for a skipped cluster, which may be gone.
     async fn cancel_children(&mut self) -> WorkflowResult<()> {
-        let ctx = &self.ctx;
+        for (index, member) in self.progress.members.iter().enumerate() {
+            let Some(run) = member.open_run() else {
+                continue;
+            };
+            let cluster = member.name.clone();
+            if matches!(member.state, MemberState::Skipped { .. }) {
+                self.withdrawals.push(CancelChild { cluster, run });
+            } else {
+                let step = cancel_child(self.ctx.clone(), cluster, run);
+                self.steps.insert(index, Box::pin(step));
+            }
+        }
         for withdrawal in self.withdrawals.drain(..) {
-            ctx.run(withdrawal).await?;
+            self.ctx.run(withdrawal).await?;
         }
-        let members = self.progress.members.iter().enumerate();
-        let open: Vec<(usize, String, RunId)> = members
-            .filter_map(|(index, one)| Some((index, one.name.clone(), one.open_run()?)))
-            .collect();
-        let cancel = |(_, cluster, run): &(usize, String, RunId)| {
-            cancel_child(ctx.clone(), cluster.clone(), *run)
-        };
-        let cancellations: Vec<_> = open.iter().map(cancel).collect();
-        let events = ctx.all(cancellations).await;
-        for ((index, ..), event) in open.into_iter().zip(events) {
-            self.progress.apply(index, event?, ctx.now());
+        while !self.steps.is_empty() {
+            match poll_fn(|cx| self.poll_news(cx)).await? {
+                FleetNews::Member(index, event) => {
+                    self.progress.apply(index, event, self.ctx.now());
+                    self.steps.remove(&index);
+                }
+                FleetNews::Override(wanted) => {
+                    let applied = self.progress.apply_override(&wanted, self.ctx.now());
+                    if let (Ok(index), ClusterAction::Skip) = (applied, wanted.action) {
+                        self.steps.remove(&index);
+                    }
+                }
+                FleetNews::Approved(_) => {}
+            }
         }
+        self.overrides = None;
         Ok(())
     }
 
@@ -144,9 +162,12 @@ impl FleetRun {
     fn on_event(&mut self, index: usize, event: MemberEvent) {
         if matches!(event, MemberEvent::NoAnswer(_)) {
             self.withdrawals.extend(self.unfinished_start(index));
+            self.progress.apply(index, event, self.ctx.now());
+            self.steps.remove(&index);
+        } else {
+            self.progress.apply(index, event, self.ctx.now());
+            self.take_next_step(index);
         }
-        self.progress.apply(index, event, self.ctx.now());
-        self.take_next_step(index);
     }
 
     /// The sender has checked it. One that has become pointless since then changes nothing.
@@ -182,6 +203,9 @@ impl FleetRun {
                 Box::pin(await_child(ctx, cluster, run, *deadline))
             }
             (MemberState::Soaking { until }, _) => Box::pin(soak_and_check(ctx, cluster, *until)),
+            (MemberState::Failed { .. }, Some(run)) if member.open_run().is_some() => {
+                Box::pin(await_child(ctx, cluster, run, None))
+            }
             _ => return,
         };
         self.steps.insert(index, step);
@@ -295,7 +319,7 @@ async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> 
 }
 
 /// One attempt to plan or check a cluster. The check itself gives up after ten minutes.
-const CLUSTER_LIMIT: Duration = Duration::from_secs(15 * 60);
+const CLUSTER_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// Outlasts the restart of an API server. The cluster keeps its place that long, so no longer.
 const CLUSTER_RETRIES: RetryPolicy = RetryPolicy {

@@ -237,3 +237,28 @@ async fn a_recorded_fleet_replays_and_shows_its_table() {
         .unwrap();
     assert_eq!(table.unwrap().summary(), "3 of 3 clusters done");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_overdue_run_keeps_its_place_until_it_ends() {
+    let strategy = RolloutStrategy {
+        max_concurrency: Some(ClusterCount::Number(1)),
+        max_failures: ClusterCount::Number(3),
+        ..with_deadline()
+    };
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], strategy), &[("c1", TakesTenHours)]);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed pending");
+    assert!(fleet.gate().unwrap().contains("overdue runs take all"));
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed done");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_fleet_stops_waiting_for_a_cluster_that_is_skipped() {
+    let fleet = ScriptedFleet::driven(&fleet_of(&[1], tolerating(0)), &[]);
+    sleep(MINUTE).await;
+    fleet.send(Action::Cancel).await;
+    assert_eq!(fleet.ending(), "open");
+    fleet.decide(Skip, "c0").await;
+    assert_eq!(fleet.ending(), "cancelled; 0 of 1 clusters done, 1 skipped");
+}

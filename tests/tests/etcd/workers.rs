@@ -281,12 +281,13 @@ fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
     });
 }
 
-fn start_three_at_once(site: &SharedSite, extra: &[&str]) {
+/// Returns what the one that succeeded has printed, up to the first gate.
+fn start_three_at_once(site: &SharedSite) -> String {
     let args = site.start_args();
     let machines = [site.machine(), site.machine(), site.machine()];
     let starts = machines.each_ref().map(|machine| {
         let mut start = machine.command(&[]);
-        start.args(&args).args(extra).stdout(Stdio::null());
+        start.args(&args).stdout(Stdio::null());
         let log = std::fs::File::create(machine.path("start.err")).unwrap();
         start.stderr(log).spawn().unwrap()
     });
@@ -296,7 +297,10 @@ fn start_three_at_once(site: &SharedSite, extra: &[&str]) {
     let run = format!("{:#}", site.only_run());
     let logs = machines.map(|machine| std::fs::read_to_string(machine.path("start.err")).unwrap());
     let is_winner = |log: &&String| log.lines().any(|line| line == format!("run {run}"));
-    assert_eq!(logs.iter().filter(is_winner).count(), 1, "{logs:#?}");
+    let winners: Vec<&String> = logs.iter().filter(is_winner).collect();
+    assert_eq!(winners.len(), 1, "{logs:#?}");
+    assert!(winners[0].contains("is waiting for approval"), "{logs:#?}");
+    winners[0].clone()
 }
 
 #[test]
@@ -305,7 +309,8 @@ fn of_three_starts_at_once_a_server_gets_one() {
         return;
     };
     let _server = site.server();
-    start_three_at_once(&site, &["--detach"]);
+    let said = start_three_at_once(&site);
+    assert!(said.contains("handed to the running workers"), "{said}");
 }
 
 #[test]
@@ -313,7 +318,7 @@ fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
     let Some(site) = SharedSite::start() else {
         return;
     };
-    start_three_at_once(&site, &[]);
+    start_three_at_once(&site);
     let run = site.only_run();
     assert_eq!(site.store.claims().unwrap().len(), 0);
 

@@ -229,6 +229,11 @@ impl Cluster {
         self.transport.time.at(self.transport.clock.now())
     }
 
+    /// Its seconds per real second; above 1 only for a simulated cluster.
+    pub fn clock_speed(&self) -> f64 {
+        self.transport.clock.speed()
+    }
+
     /// The difference between the cluster's clock and ours.
     pub fn clock_skew(&self) -> std::time::Duration {
         self.transport.time.skew()

@@ -299,7 +299,7 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
 
 /// Writes through a subprocess. Otherwise a child forked by another test could inherit the write
 /// handle, and a file open for writing can't be executed.
-fn write_program(file: &Path, text: &str) -> Result<()> {
+pub fn write_program(file: &Path, text: &str) -> Result<()> {
     let mut shell = Command::new("sh");
     shell
         .args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""])

@@ -1,5 +1,7 @@
 //! Requests a control-plane update once, pinned by digest, and waits for it to complete.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry};
@@ -362,7 +364,10 @@ impl Activity for AwaitControlPlane {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ControlPlaneUpdated, ActivityError> {
-        let mut take_up = UpdateAcceptance::default();
+        let mut take_up = UpdateAcceptance {
+            since: None,
+            at_least: STALL.mul_f64(cx.world().clock_speed()),
+        };
         let judge = |snapshot: &Snapshot| {
             take_up
                 .late(snapshot, &self.release, cx.now())
@@ -407,11 +412,15 @@ impl ClusterActivity for AwaitControlPlane {
     }
 }
 
+/// A simulated cluster on a busy machine may stand still for this long, in real time.
+const STALL: Duration = Duration::from_secs(5);
+
 /// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp
 /// requests.
 #[derive(Default)]
 struct UpdateAcceptance {
     since: Option<Timestamp>,
+    at_least: Duration,
 }
 
 impl UpdateAcceptance {
@@ -427,7 +436,7 @@ impl UpdateAcceptance {
             return None;
         }
         let (limit, verdict) = acceptance_limit(version, release, snapshot.now);
-        (now.since(*self.since.get_or_insert(now)) >= limit).then_some(verdict)
+        (now.since(*self.since.get_or_insert(now)) >= limit.max(self.at_least)).then_some(verdict)
     }
 }
 

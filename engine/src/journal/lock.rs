@@ -10,7 +10,15 @@ use crate::time::Timestamp;
 
 /// Held for the worker's lifetime; the OS releases it when the process dies.
 pub(crate) struct WorkerLock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for WorkerLock {
+    /// Closing is not enough: a child process has a copy of the file until it runs its program.
+    fn drop(&mut self) {
+        // The lock also ends with the last copy.
+        let _ = self.file.unlock();
+    }
 }
 
 impl WorkerLock {
@@ -48,7 +56,7 @@ impl WorkerLock {
                 file.set_len(text.len() as u64)
             })
             .map_err(|e| JournalError::refused("writing", &path, e))?;
-        Ok(Self { _file: file })
+        Ok(Self { file })
     }
 }
 

@@ -1,7 +1,6 @@
 //! Connecting to a cluster: kubeconfigs and logins over HTTPS, and planning time on a slow link.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,8 +52,7 @@ impl Harness {
     /// Writes a shell script.
     fn program(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.path(name);
-        fs::write(&path, format!("#!/bin/sh\n{text}\n"))?;
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o700))?;
+        windlass_tests::sshd::write_program(&path, &format!("#!/bin/sh\n{text}\n"))?;
         Ok(path)
     }
 

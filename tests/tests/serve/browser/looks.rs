@@ -44,7 +44,8 @@ fn a_gate_can_be_found_and_approved_by_keyboard_but_not_by_one_key() {
 
     browser.press("/");
     await_path(&browser, "/runs");
-    browser.await_true("document.activeElement.type == 'search'");
+    browser
+        .await_true("document.activeElement.type == 'search' && document.readyState == 'complete'");
     browser.press(&format!("{ESCAPE}j{ENTER}"));
     await_path(&browser, &format!("/runs/{run}"));
     browser.press("abcdefghilmnopqrstuvwxyzACR ");

@@ -209,7 +209,7 @@ fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
     }
     let wave = &progress.input.waves[position];
     let clusters = format::count(wave.clusters.len(), "cluster");
-    let text = format!("wave {} has begun, with {clusters}", wave.name);
+    let text = format!("wave {} has started, with {clusters}", wave.name);
     let next = format!("windlass status {:#}", state.run);
     Some(Need {
         key: format!("{}/wave/{position}", state.run),

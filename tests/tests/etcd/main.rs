@@ -3,6 +3,6 @@
 
 mod commands;
 mod members;
-mod workers;
 mod store;
 mod storm;
+mod workers;

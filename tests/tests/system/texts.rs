@@ -28,11 +28,12 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Crates with user-facing text.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
     "activities/src",
     "cli/src",
     "cluster/src",
     "engine/src",
+    "etcd/src",
     "runner/src",
     "server/src",
     "sim/src",

@@ -84,7 +84,7 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
     served.succeed(&["check"]);
     poll("the notification of the first wave", || {
         let sent = std::fs::read_to_string(served.path("waves")).ok()?;
-        sent.contains("wave canary has begun").then_some(())
+        sent.contains("wave canary has started").then_some(())
     });
 
     served.succeed(&["pause", &id, "--children", "--reason", "incident"]);

@@ -114,7 +114,7 @@ impl StormWorker {
     }
 
     /// Starts it again if it has ended, as systemd would. It may refuse to start while etcd has no
-    /// quorum, but once it serves, it must outlast everything.
+    /// quorum, and ends if it lost a claim during a long wait. It must outlast everything else.
     pub(super) fn revive(&mut self, tally: &mut StormTally) {
         let Some(process) = &mut self.process else {
             return;
@@ -123,8 +123,10 @@ impl StormWorker {
             return;
         }
         let printed = std::fs::read_to_string(self.machine.path("serve.out")).unwrap();
-        if printed.contains("://") {
-            let log = process.log();
+        let log = process.log();
+        if log.contains("waited for etcd for so long that it lost a claim") {
+            tally.add("exits after a long wait", 1);
+        } else if printed.contains("://") {
             let last: Vec<&str> = log.lines().rev().take(3).collect();
             tally.find(format!("worker {} ended: {last:?}", process.pid()));
         } else {

@@ -53,7 +53,13 @@ impl Activity for AwaitChild {
     }
 
     async fn run(self, cx: PortContext) -> Result<ChildEnd, ActivityError> {
-        let ended = cx.world().ended(self.run);
+        let ended = async {
+            tokio::select! {
+                biased;
+                end = cx.world().ended(self.run) => end,
+                error = report_needs(&cx, self.run) => Err(error),
+            }
+        };
         let Some(deadline) = self.deadline else {
             return ended.await;
         };
@@ -62,6 +68,18 @@ impl Activity for AwaitChild {
             end = ended => end,
             () = cx.sleep(deadline.since(cx.now())) => Ok(ChildEnd::Overdue),
         }
+    }
+}
+
+/// Lets a person who watches the fleet see that one of its runs waits for them.
+async fn report_needs(cx: &PortContext, run: RunId) -> ActivityError {
+    let mut need = None;
+    loop {
+        need = match cx.world().next_need(run, need).await {
+            Ok(need) => need,
+            Err(error) => return error,
+        };
+        cx.progress(need.as_deref().unwrap_or("it runs"));
     }
 }
 

@@ -14,6 +14,11 @@ pub trait FleetPort: Send + Sync {
     /// Waits until a run has ended. Ready at once if it has.
     fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd>;
 
+    /// Waits until what a run needs from a person differs from `known`.
+    fn next_need(&self, _run: RunId, _known: Option<String>) -> PortFuture<'_, Option<String>> {
+        Box::pin(std::future::pending())
+    }
+
     /// Checks a cluster's health and its probes.
     fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth>;
 

@@ -12,7 +12,7 @@ use crate::runner::Runner;
 
 pub(super) struct RunBoard {
     fleet: RunId,
-    /// Receivers wake when a run ends, and for each event of the fleet's own run.
+    /// Receivers wake when a run ends or its [`need`] changes, and for each event of the fleet's own run.
     runs: watch::Sender<Result<BoardRuns, Failure>>,
 }
 
@@ -68,11 +68,14 @@ impl RunBoard {
                 Err(RecvError::Lagged(_)) => None,
                 Err(RecvError::Closed) => return,
             };
-            let is_news = self.runs.send_if_modified(|board| {
-                if let (Ok(runs), Some(record)) = (&mut *board, &record)
-                    && apply(runs, record)
-                {
-                    return record.run == self.fleet || record.event.ends_run();
+            let mut is_news = true;
+            self.runs.send_if_modified(|board| {
+                if let (Ok(runs), Some(record)) = (&mut *board, &record) {
+                    let before = need(runs, record.run);
+                    if apply(runs, record) {
+                        is_news = record.run == self.fleet || record.event.ends_run();
+                        return is_news || need(runs, record.run) != before;
+                    }
                 }
                 *board = read_all(runner);
                 true
@@ -82,6 +85,23 @@ impl RunBoard {
             }
         }
     }
+}
+
+/// What a run needs from a person, with the command.
+pub(super) fn need(runs: &BoardRuns, run: RunId) -> Option<String> {
+    let state = &runs.get(&run)?.state;
+    if state.is_suspended() {
+        let how = if state.parked.is_some() {
+            "parked"
+        } else {
+            "paused"
+        };
+        return Some(format!("it is {how}: windlass explain {run:#}"));
+    }
+    let gate = state.open_gates().next()?;
+    Some(format!(
+        "it waits for approval at gate {gate}: windlass approve {run:#}"
+    ))
 }
 
 fn read_all(runner: &Runner) -> Result<BoardRuns, Failure> {

@@ -9,7 +9,7 @@ use windlass_engine::{ActivityError, OpenRun, RunEnd, RunId, WorkerHandle};
 use windlass_workflows::fleet::{FleetInput, FleetMember};
 use windlass_workflows::local::LocalUse;
 
-use super::board::{BoardRuns, RunBoard};
+use super::board::{BoardRuns, RunBoard, need};
 use super::check::check;
 use super::child::awaits_plan;
 use crate::failure::{Failure, FailureClass};
@@ -58,6 +58,11 @@ impl FleetPort for WorkerPort {
             })
         };
         Box::pin(async move { self.board.until(end).await.map_err(|e| transient(&e)) })
+    }
+
+    fn next_need(&self, run: RunId, known: Option<String>) -> PortFuture<'_, Option<String>> {
+        let changed = move |runs: &BoardRuns| Some(need(runs, run)).filter(|need| *need != known);
+        Box::pin(async move { self.board.until(changed).await.map_err(|e| transient(&e)) })
     }
 
     fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth> {

@@ -52,9 +52,11 @@ pub(super) fn tab(
                 section #options {
                     h2 { "In a terminal" }
                     div.card { (widgets::commands(explanation.options.iter())) }
-                    p.more {
-                        "A command that talks to the cluster needs the context of "
-                        b { (text::line(&run.cluster, widgets::NAME_WIDTH)) } "."
+                    @if details.fleet.is_none() {
+                        p.more {
+                            "A command that talks to the cluster needs the context of "
+                            b { (text::line(&run.cluster, widgets::NAME_WIDTH)) } "."
+                        }
                     }
                 }
             }

@@ -124,10 +124,10 @@ impl StormWorker {
         }
         let printed = std::fs::read_to_string(self.machine.path("serve.out")).unwrap();
         let log = process.log();
-        if log.contains("waited for etcd for so long that it lost a claim") {
+        let last: Vec<&str> = log.lines().rev().take(3).collect();
+        if last.concat().contains("so long that it lost a claim") {
             tally.add("exits after a long wait", 1);
         } else if printed.contains("://") {
-            let last: Vec<&str> = log.lines().rev().take(3).collect();
             tally.find(format!("worker {} ended: {last:?}", process.pid()));
         } else {
             tally.add("refused starts", 1);

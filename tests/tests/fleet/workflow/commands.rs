@@ -81,6 +81,10 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
         let is_row = |line: &str| line.contains("canary  sim-1    waiting");
         assert!(text.lines().any(is_row), "{text}");
     }
+    poll("the gate in the progress that the live view shows", || {
+        let why = status(&served, &id)["waiting_on"].to_string();
+        why.contains("it waits for approval at gate").then_some(())
+    });
     served.succeed(&["check"]);
     poll("the notification of the first wave", || {
         let sent = std::fs::read_to_string(served.path("waves")).ok()?;

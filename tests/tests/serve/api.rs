@@ -157,7 +157,8 @@ fn a_refused_request_says_why_and_records_nothing() {
         ("cancel", json!({"digest": ""}), 400, "is empty"),
         ("cancel", json!({"digest": null}), 400, "not a string"),
         ("cancel", json!([]), 400, "not a JSON object"),
-        ("skip", json!({}), 404, "no route"),
+        ("skip", json!({}), 400, "needs a cluster"),
+        ("mark-done", json!({}), 404, "no route"),
         ("history", json!({}), 405, "only GET"),
     ] {
         let answer = act(&served, run, action, &body);

@@ -16,12 +16,12 @@ use crate::holdings::{SessionHoldings, TakenRequest};
 use crate::keys::KeyFolder;
 use crate::store::EtcdStore;
 
-/// The wait for an answer, in units of the patience. It outlasts the claim of a dead worker, even
+/// The wait for an answer, in units of the time limit. It outlasts the claim of a dead worker, even
 /// if an election restarts its lease.
-const ANSWER_PATIENCES: u32 = 4;
+const ANSWER_TIME_LIMITS: u32 = 4;
 
-/// The life of a request whose sender has died, in units of the patience.
-const REQUEST_PATIENCES: u32 = 9;
+/// The life of a request whose sender has died, in units of the time limit.
+const REQUEST_TIME_LIMITS: u32 = 9;
 
 const FIRST_POLL: Duration = Duration::from_millis(5);
 const SLOWEST_POLL: Duration = Duration::from_millis(250);
@@ -111,7 +111,7 @@ impl EtcdStore {
             key: self.keys().of(KeyFolder::Inbox, &id),
             receipt: self.keys().of(KeyFolder::Sent, &id),
             claim,
-            lease: (self.api()).grant(self.options().patience * REQUEST_PATIENCES)?,
+            lease: (self.api()).grant(self.options().time_limit * REQUEST_TIME_LIMITS)?,
         };
         let is_new = KvCondition::CreatedAt(posted.receipt.clone(), 0);
         let post = vec![
@@ -140,7 +140,7 @@ impl EtcdStore {
 
     /// `None` if the request was withdrawn for lack of an answer.
     fn await_answer(&self, posted: &PostedRequest) -> EtcdResult<Option<InboxOutcome>> {
-        let deadline = Instant::now() + self.options().patience * ANSWER_PATIENCES;
+        let deadline = Instant::now() + self.options().time_limit * ANSWER_TIME_LIMITS;
         let unsettled = |why: &str| Err(EtcdError::Unsettled(why.to_owned()));
         let mut pause = FIRST_POLL;
         loop {

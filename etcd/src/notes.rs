@@ -66,9 +66,9 @@ impl NoteWriter {
     pub(crate) fn flush(&self) {
         let Some(queue) = &self.queue else { return };
         let (done, confirmed) = mpsc::channel();
-        let patience = self.store.options().patience;
+        let time_limit = self.store.options().time_limit;
         if queue.try_send(NoteTask::Confirm(done)).is_err()
-            || confirmed.recv_timeout(patience).is_err()
+            || confirmed.recv_timeout(time_limit).is_err()
         {
             tracing::debug!("some notes have not reached etcd");
         }

@@ -11,7 +11,7 @@ use crate::error::{EtcdError, EtcdResult};
 #[derive(Clone, Debug)]
 pub struct EtcdOptions {
     /// How long readers and commands keep trying. The default outlasts several elections.
-    pub patience: Duration,
+    pub time_limit: Duration,
     /// How long claims outlive their worker. It is renewed after a third of this.
     pub lease: Duration,
     pub(crate) tls: Option<EtcdTls>,
@@ -36,7 +36,7 @@ pub(crate) struct EtcdLogin {
 impl Default for EtcdOptions {
     fn default() -> Self {
         Self {
-            patience: Duration::from_secs(10),
+            time_limit: Duration::from_secs(10),
             lease: Duration::from_secs(15),
             tls: None,
             login: None,

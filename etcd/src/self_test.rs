@@ -48,7 +48,7 @@ impl EtcdStore {
     /// Sends transactions that must fail and one that must succeed, on a key of its own.
     pub fn self_test(&self) -> EtcdResult<ServerReport> {
         let key = self.keys().of(KeyFolder::SelfTest, unique_id());
-        let lease = self.api().grant(self.options().patience * 6)?;
+        let lease = self.api().grant(self.options().time_limit * 6)?;
         let verdict = self.test_comparisons(&key, lease);
         let revoked = self.api().revoke(lease);
         if !verdict? {

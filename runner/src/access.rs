@@ -2,7 +2,7 @@
 
 use windlass_cluster::{Connection, HubLogin, PlainHttp, Settings};
 
-/// Each operation connects anew, because a connection is fenced by one lease.
+/// Each operation has its own connection, because each is fenced by one lease.
 #[derive(Clone)]
 pub struct ClusterAccess {
     pub endpoint: ClusterEndpoint,

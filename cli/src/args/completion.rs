@@ -108,7 +108,7 @@ fn journal(typed: &[String]) -> Option<JournalView> {
     let mut location = journal_location(named.as_deref()).ok()??;
     if let JournalLocation::Etcd(etcd) = &mut location {
         let mut options = EtcdOptions::from_env().ok()?;
-        options.patience = ETCD_LIMIT;
+        options.time_limit = ETCD_LIMIT;
         etcd.options = Some(Box::new(options));
     }
     Runner::at(Some(location), |_| {}).view().ok()

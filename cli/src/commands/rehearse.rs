@@ -96,8 +96,8 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         approvals: prepared.approvals(!args.ask, &[])?,
         ..StartOptions::default()
     };
-    let (run, begun) = starter.start(&prepared, options).await?;
-    let exit = rehearse(app, &args, begun.into_session()?, &dir)
+    let (run, driver) = starter.start(&prepared, options).await?;
+    let exit = rehearse(app, &args, driver.into_session()?, &dir)
         .await?
         .conclude_one(app, run)?;
     report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await

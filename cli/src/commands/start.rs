@@ -132,8 +132,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.consent.reason.clone(),
         replica: args.consent.replica.options(),
     };
-    let (run, begun) = starter.start(&prepared, options).await?;
-    let exit = args.consent.follow(app, run, begun).await?;
+    let (run, driver) = starter.start(&prepared, options).await?;
+    let exit = args.consent.follow(app, run, driver).await?;
     if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
     }
@@ -142,9 +142,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 impl Consent {
     /// Drives a run that has just started, or follows it in its worker.
-    async fn follow(&self, app: &App, run: RunId, begun: Started) -> Outcome {
+    async fn follow(&self, app: &App, run: RunId, driver: Started) -> Outcome {
         app.ui.info(&format!("run {run:#}"));
-        Ok(match begun {
+        Ok(match driver {
             Started::Here(session) => drive(app, *session).await?.conclude_one(app, run)?,
             Started::HandedOver => follow_handed_over(app, run, self.detach).await?,
             Started::Recorded => {

@@ -105,7 +105,7 @@ impl WorkerGroup {
     /// A run's state, from the journal.
     pub fn state(&mut self, run: RunId) -> Result<Option<OpenRun>, JournalError> {
         let state = StoredRun::read(&mut self.journal, run)?.map(|stored| stored.state);
-        // In a journal with several writers, it may have begun or ended elsewhere.
+        // In a journal with several writers, it may have started or ended elsewhere.
         let open = &mut self.journal.lock().open;
         if state.as_ref().is_some_and(|state| state.ended.is_none()) {
             open.entry(run).or_insert(RunDriver::Unassigned);

@@ -44,7 +44,7 @@ impl TestGroup {
         }
     }
 
-    /// Serves the group until the request is answered, and returns what it reported meanwhile.
+    /// Serves the group until the request is answered, and returns what it reported.
     async fn send(&mut self, run: RunId, what: Action) -> Vec<GroupEvent> {
         let handle = self.group.handle();
         let request = Request {

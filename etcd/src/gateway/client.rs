@@ -26,7 +26,7 @@ use crate::tls;
 const ATTEMPT_SECONDS: [u64; 7] = [1, 1, 2, 2, 4, 4, 8];
 
 /// Checking a password is slow by design.
-const MIN_LOGIN_PATIENCE: Duration = Duration::from_secs(3);
+const MIN_LOGIN_TIME_LIMIT: Duration = Duration::from_secs(3);
 
 /// Keeps members that fail at once from being called in a tight loop.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -45,7 +45,7 @@ pub(crate) struct GatewayClient {
     members: Vec<Arc<GatewayEndpoint>>,
     /// Counts failovers; selects the member in use.
     turn: Arc<AtomicUsize>,
-    patience: Duration,
+    time_limit: Duration,
     login: Option<EtcdLogin>,
     /// Empty if etcd has authentication disabled.
     token: Mutex<Option<HeaderValue>>,
@@ -116,7 +116,7 @@ impl GatewayClient {
             io: IoThread::start()?,
             members: address.members().iter().map(endpoint).collect(),
             turn: Arc::default(),
-            patience: options.patience,
+            time_limit: options.time_limit,
             login: options.login.clone(),
             token: Mutex::default(),
             cluster_id: OnceLock::new(),
@@ -139,13 +139,13 @@ impl GatewayClient {
         loop {
             let turn = self.turn.load(Relaxed);
             let seconds = ATTEMPT_SECONDS[failed.count.min(ATTEMPT_SECONDS.len() - 1)];
-            let patience = Duration::from_secs(seconds + (body.len() >> 19) as u64);
-            let outcome = self.authenticate(turn, patience).and_then(|token| {
+            let time_limit = Duration::from_secs(seconds + (body.len() >> 19) as u64);
+            let outcome = self.authenticate(turn, time_limit).and_then(|token| {
                 let post = GatewayPost {
                     path: call.path,
                     body: body.clone(),
                     token,
-                    patience,
+                    time_limit,
                 };
                 attempt(turn, post)
             });
@@ -221,7 +221,7 @@ impl GatewayClient {
             self.cluster_id.get().is_none() && failed.not_sent >= 2 * self.members.len();
         limit == RetryLimit::Bounded
             && has_tried_all
-            && (was_never_reached || started.elapsed() >= self.patience)
+            && (was_never_reached || started.elapsed() >= self.time_limit)
     }
 
     fn member(&self, turn: usize) -> Arc<GatewayEndpoint> {
@@ -232,14 +232,18 @@ impl GatewayClient {
         self.token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn authenticate(&self, turn: usize, patience: Duration) -> GatewayResult<Option<HeaderValue>> {
+    fn authenticate(
+        &self,
+        turn: usize,
+        time_limit: Duration,
+    ) -> GatewayResult<Option<HeaderValue>> {
         let Some(login) = &self.login else {
             return Ok(None);
         };
         let known = self.token().clone();
         let token = match known {
             Some(token) => token,
-            None => self.log_in(login, turn, patience)?,
+            None => self.log_in(login, turn, time_limit)?,
         };
         Ok((!token.is_empty()).then_some(token))
     }
@@ -251,7 +255,7 @@ impl GatewayClient {
             path: "/v3/auth/authenticate",
             body: body.to_string().into(),
             token: None,
-            patience: wait.max(MIN_LOGIN_PATIENCE),
+            time_limit: wait.max(MIN_LOGIN_TIME_LIMIT),
         };
         let text = match self.exchange(turn, post) {
             Ok(reply) => reply.token,

@@ -82,7 +82,7 @@ pub(super) struct GatewayPost {
     pub(super) body: Bytes,
     pub(super) token: Option<HeaderValue>,
     /// The limit for connecting, for the reply's start, and for each pause within it.
-    pub(super) patience: Duration,
+    pub(super) time_limit: Duration,
 }
 
 pub(super) struct GatewayEndpoint {
@@ -104,7 +104,7 @@ impl GatewayEndpoint {
     pub(super) async fn call(self: Arc<Self>, post: GatewayPost) -> GatewayResult<Vec<u8>> {
         let (sender, response) = self.send(&post).await?;
         let status = response.status();
-        let body = collect(response.into_body(), post.patience).await?;
+        let body = collect(response.into_body(), post.time_limit).await?;
         let mut idle = self.idle();
         if idle.len() < MAX_IDLE_CONNECTIONS {
             idle.push(sender);
@@ -120,7 +120,7 @@ impl GatewayEndpoint {
         let (_, response) = self.send(&post).await?;
         let status = response.status();
         if status != StatusCode::OK {
-            let body = collect(response.into_body(), post.patience).await?;
+            let body = collect(response.into_body(), post.time_limit).await?;
             return Err(GatewayFailure::of_reply(status, &body));
         }
         Ok(response.into_body())
@@ -146,12 +146,12 @@ impl GatewayEndpoint {
         let request = request
             .body(Full::new(post.body.clone()))
             .map_err(|error| GatewayFailure::NotSent(error.to_string()))?;
-        let mut sender = timeout(post.patience, self.sender())
+        let mut sender = timeout(post.time_limit, self.sender())
             .await
             .map_err(|_| GatewayFailure::NotSent("connecting timed out".to_owned()))??;
-        let response = timeout(post.patience, sender.send_request(request))
+        let response = timeout(post.time_limit, sender.send_request(request))
             .await
-            .map_err(|_| silent(post.patience))?
+            .map_err(|_| silent(post.time_limit))?
             .map_err(|error| self.broken(&error))?;
         Ok((sender, response))
     }
@@ -210,11 +210,11 @@ async fn handshake(
     Ok(sender)
 }
 
-async fn collect(mut body: Incoming, patience: Duration) -> GatewayResult<Vec<u8>> {
+async fn collect(mut body: Incoming, time_limit: Duration) -> GatewayResult<Vec<u8>> {
     let mut bytes = Vec::new();
-    while let Some(frame) = timeout(patience, body.frame())
+    while let Some(frame) = timeout(time_limit, body.frame())
         .await
-        .map_err(|_| silent(patience))?
+        .map_err(|_| silent(time_limit))?
     {
         let frame = frame.map_err(|error| GatewayFailure::Unknown(root_cause(&error)))?;
         if let Some(data) = frame.data_ref() {
@@ -231,8 +231,8 @@ fn oversized() -> GatewayFailure {
     GatewayFailure::Unknown(format!("its reply is over {} MiB", MAX_REPLY_BYTES >> 20))
 }
 
-fn silent(patience: Duration) -> GatewayFailure {
-    GatewayFailure::Unknown(format!("no reply within {} s", patience.as_secs()))
+fn silent(time_limit: Duration) -> GatewayFailure {
+    GatewayFailure::Unknown(format!("no reply within {} s", time_limit.as_secs()))
 }
 
 pub(super) fn root_cause(mut error: &dyn Error) -> String {

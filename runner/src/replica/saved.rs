@@ -85,7 +85,7 @@ impl SavedReplica {
         self.cluster.is_some()
     }
 
-    /// Saves this replica's state, and keeps what was saved for other clusters meanwhile.
+    /// Saves this replica's state, and keeps what was saved for other clusters in the meantime.
     pub(super) fn update(self, dir: &Path, last_known: LastKnownReplica) -> Result<(), Failure> {
         let cluster = self.cluster.clone();
         let mut saved = Self::read(dir)?.unwrap_or(self);

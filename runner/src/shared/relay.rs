@@ -106,7 +106,7 @@ impl JournalRelay {
         self.board.borrow().open.keys().copied().collect()
     }
 
-    /// Returns when `stop` completes, or when all handles are gone. A watch that fails for good
+    /// Returns when `stop` completes, or when all handles are gone. A watch that fails permanently
     /// stops the group.
     pub(crate) async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), Failure> {
         let mut own = self.group.as_ref().map(|group| group.handle.watch());

@@ -1,7 +1,7 @@
 //! Keeps a worker that has waited long for etcd from sending writes that it prepared before.
 //!
 //! A call to the journal blocks the thread that also talks to the clusters. A write may have passed
-//! its check of the lease, and be queued there. If the claim was lost meanwhile, a successor may
+//! its check of the lease, and be queued there. If the claim was lost by then, a successor may
 //! have waited that write out and repeated the step. Nothing can recall it, so the thread must not
 //! go on.
 
@@ -28,7 +28,7 @@ pub(crate) struct StallGuard {
 }
 
 impl StallGuard {
-    /// The future completes if the worker's thread is halted for good.
+    /// The future completes if the worker's thread is halted permanently.
     pub(crate) fn around(
         journal: Box<dyn Journal>,
         member: &JournalMember,

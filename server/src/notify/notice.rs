@@ -24,7 +24,7 @@ pub enum NotifyEvent {
     WindowEnding,
     Ended,
     TakenOver,
-    /// A fleet has begun a wave.
+    /// A fleet has started a wave.
     Wave,
 }
 

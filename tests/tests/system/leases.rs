@@ -702,7 +702,7 @@ fn effects(test_cluster: &TestCluster) -> Vec<String> {
     test_cluster.effects().iter().filter(own).cloned().collect()
 }
 
-/// Catches: a move and another run of one server take the target's lease from each other for ever.
+/// Catches: a move and another run of one server keep taking a lease from each other.
 #[tokio::test(start_paused = true)]
 async fn a_worker_holds_each_lease_only_once() {
     let sim = Sim::start(

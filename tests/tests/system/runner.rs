@@ -73,11 +73,11 @@ async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
         approvals: prepared.plan.gates(),
         ..StartOptions::default()
     };
-    let (_, begun) = starter
+    let (_, driver) = starter
         .start(&prepared, options)
         .await
         .expect("the run starts");
-    begun.into_session().expect("no other worker runs")
+    driver.into_session().expect("no other worker runs")
 }
 
 async fn stop_at_first_change(worker: &ActiveWorker) {

@@ -46,8 +46,8 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
             replica: consent.replica.options(),
         },
     };
-    let (run, begun) = app.runner.start_fleet(start, &clock).await?;
-    let exit = consent.follow(app, run, begun).await?;
+    let (run, driver) = app.runner.start_fleet(start, &clock).await?;
+    let exit = consent.follow(app, run, driver).await?;
     if app.ui.format != Format::Table || !consent.detach {
         crate::commands::status::print(app, &run.to_string()).await?;
     }

@@ -92,7 +92,7 @@ fn certificates_and_logins_work_and_their_failures_are_explained() {
                 .map(|v| v.1.to_owned())
         };
         let mut options = EtcdOptions::from_variables(&lookup).unwrap();
-        options.patience = Duration::from_millis(1);
+        options.time_limit = Duration::from_millis(1);
         let store = EtcdStore::connect(&address.parse().unwrap(), &options).unwrap();
         // On a loaded machine an attempt can time out first.
         windlass_tests::served::try_until(phrase, || {

@@ -37,7 +37,7 @@ fn reissue(etcd: &mut EtcdMembers, server_usages: &[ExtendedKeyUsagePurpose]) {
 
 fn await_error(etcd: &EtcdMembers, phrase: &str) {
     let mut options = variables_of(etcd);
-    options.patience = Duration::from_millis(1);
+    options.time_limit = Duration::from_millis(1);
     let store = connect_with(&etcd.journal("p"), &options);
     try_until(phrase, || {
         let error = store.journal_id().unwrap_err().to_string();

@@ -124,7 +124,7 @@ fn a_reader_gives_up_and_a_worker_waits_until_it_is_stopped() {
     let mut journal = session.journal();
     journal.append(&[started(run(1))]).unwrap();
     let mut options = EtcdOptions::default();
-    options.patience = Duration::from_millis(1);
+    options.time_limit = Duration::from_millis(1);
     let reader = connect_with(&etcd.journal("p"), &options);
     etcd.freeze(0);
     let append = thread::spawn(move || (step(&mut journal, run(1), 2), journal));

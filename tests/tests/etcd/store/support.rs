@@ -12,9 +12,9 @@ use windlass_tests::served::poll;
 
 pub(super) const CLUSTER: &str = "cluster-a";
 
-/// Neither a lease nor a reader's patience runs out on a loaded machine.
+/// Neither a lease nor a reader's time limit runs out on a loaded machine.
 pub(super) fn generous(mut options: EtcdOptions) -> EtcdOptions {
-    options.patience = Duration::from_secs(60);
+    options.time_limit = Duration::from_secs(60);
     options.lease = Duration::from_secs(300);
     options
 }

@@ -73,17 +73,17 @@ impl StormWeather<'_> {
             }
             let now = Instant::now();
             for over in active.extract_if(.., |active| active.until <= now) {
-                self.mend(&over);
+                self.undo(&over);
             }
             if (next..calm).contains(&now) {
                 let harm = first.take().unwrap_or_else(|| HARMS[self.below(6)]);
-                let begun = self.inflict(harm, &active, calm);
-                active.extend(begun);
+                let inflicted = self.inflict(harm, &active, calm);
+                active.extend(inflicted);
                 next = now + self.span(PAUSE_MILLIS);
             }
         }
         for over in &active {
-            self.mend(over);
+            self.undo(over);
         }
         self.tally
     }
@@ -117,7 +117,7 @@ impl StormWeather<'_> {
         })
     }
 
-    fn mend(&mut self, &ActiveHarm { harm, victim, .. }: &ActiveHarm) {
+    fn undo(&mut self, &ActiveHarm { harm, victim, .. }: &ActiveHarm) {
         match harm {
             StormHarm::KillWorker => self.workers[victim].start(),
             StormHarm::FreezeWorker | StormHarm::SuspendWorker => {

@@ -88,7 +88,7 @@ impl StormWorker {
     pub(super) fn start(&mut self) {
         let mut command = self.machine.command(windlass_tests::windlass());
         command.args(["serve", "--listen", "127.0.0.1:0"]);
-        // A connection that comes meanwhile waits for the list.
+        // A connection that comes in the meantime waits for the list.
         let mut pids = self.pids.lock().unwrap();
         let process = Daemon::spawn(command, &self.machine.path("serve"));
         pids.insert(process.pid());

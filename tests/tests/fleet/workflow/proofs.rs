@@ -27,14 +27,14 @@ enum AttemptFault {
 struct FaultAtAttempt {
     fault: AttemptFault,
     at: usize,
-    begun: AtomicUsize,
+    attempts: AtomicUsize,
     ended: AtomicUsize,
     journal: MemoryJournal,
 }
 
 impl AttemptHook for FaultAtAttempt {
     fn before(&self, _: &AttemptInfo) -> Before {
-        let is_due = self.begun.fetch_add(1, Ordering::Relaxed) == self.at;
+        let is_due = self.attempts.fetch_add(1, Ordering::Relaxed) == self.at;
         match self.fault {
             AttemptFault::Repeat => Before::Repeat,
             _ if !is_due => Before::Proceed,
@@ -80,14 +80,14 @@ async fn disturbed(
         Arc::new(FaultAtAttempt {
             fault,
             at,
-            begun: AtomicUsize::default(),
+            attempts: AtomicUsize::default(),
             ended: AtomicUsize::default(),
             journal: fleet.journal.clone(),
         })
     });
     fleet.drive(crash_after, hook.clone().map(|hook| hook as _));
     sleep(24 * HOUR).await;
-    let was_hit = hook.is_none_or(|hook| hook.begun.load(Ordering::Relaxed) > hook.at);
+    let was_hit = hook.is_none_or(|hook| hook.attempts.load(Ordering::Relaxed) > hook.at);
     assert!(was_hit && (crash_after.is_none() || fleet.ending() == "open"));
     fleet.drive(None, None);
     sleep(24 * HOUR).await;

@@ -107,8 +107,8 @@ impl SimulatedFleet {
         };
         let access = access_to(&self.sims[cluster]);
         let starter = self.runner.starter(&access).await.unwrap();
-        let (run, begun) = starter.start(&prepared, options).await.unwrap();
-        close(begun).await;
+        let (run, driver) = starter.start(&prepared, options).await.unwrap();
+        close(driver).await;
         run
     }
 

@@ -85,8 +85,8 @@ impl Estate {
             approvals: prepared.plan.gates(),
             ..StartOptions::default()
         };
-        let (run, begun) = starter.start(&prepared, options).await.unwrap();
-        if let Started::Here(session) = begun {
+        let (run, driver) = starter.start(&prepared, options).await.unwrap();
+        if let Started::Here(session) = driver {
             session.close().await.unwrap();
         }
         run

@@ -4,7 +4,6 @@ metadata:
   name: windlass
 spec:
   version: v@VERSION@
-  homepage: @REPOSITORY@
   shortDescription: Run resumable cluster maintenance
   description: |
     Runs OpenShift EUS updates, network migrations and ovn-central member
@@ -17,6 +16,7 @@ spec:
         matchLabels:
           os: linux
           arch: @ARCH@
-      uri: @REPOSITORY@/releases/download/v@VERSION@/@ARCHIVE@
+      # krew requires a value. The archive is not published, so install it with --archive.
+      uri: @ARCHIVE@
       sha256: @SHA256@
       bin: windlass

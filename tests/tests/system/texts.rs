@@ -334,13 +334,18 @@ mod tests {
 }
 
 #[test]
-fn the_readme_installs_the_command_before_it_uses_it() {
+fn the_readme_begins_with_two_commands_for_a_fresh_checkout() {
     let first = include_str!("../../../README.md")
         .split("```")
         .nth(1)
         .unwrap();
-    assert!(
-        first.trim_start().starts_with("cargo install --locked"),
-        "{first}"
+    let commands: Vec<&str> = first
+        .trim()
+        .lines()
+        .map(|line| line.split('#').next().unwrap().trim())
+        .collect();
+    assert_eq!(
+        commands,
+        ["cargo run --release -- rehearse eus-update", "tests/run"]
     );
 }

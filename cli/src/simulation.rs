@@ -17,7 +17,7 @@ use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
 use windlass_sim::kube_ovn::{self, KubeOvnShape};
 use windlass_sim::scenario::BUILT_IN;
 use windlass_sim::serve::random_id;
-use windlass_sim::shape::{CniPlugin, PoolShape};
+use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -44,7 +44,7 @@ pub(crate) struct ShapeArgs {
     kube_ovn: Option<String>,
     /// Pod network plugin
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
-    network: Option<CniPlugin>,
+    network: Option<NetworkPlugin>,
     /// What else the cluster has: windows, image-mode, virtual-machines, databases,
     /// node-health-checks, aro, multi-arch, hosted, second-management
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
@@ -157,9 +157,9 @@ impl ShapeArgs {
         if let Some(plugin) = self.network {
             shape.network = plugin;
             // Naming a plugin implies testing migrations, so add egress. Kuryr has no equivalent.
-            shape.egress = plugin != CniPlugin::Kuryr;
+            shape.egress = plugin != NetworkPlugin::Kuryr;
         }
-        if shape.network == CniPlugin::Kuryr {
+        if shape.network == NetworkPlugin::Kuryr {
             shape.suit_kuryr();
         }
         if let Some(pools) = &self.pools {
@@ -329,9 +329,9 @@ fn kube_ovn_version(text: &str) -> Result<String, String> {
         .map_err(said)
 }
 
-fn network(text: &str) -> Result<CniPlugin, String> {
-    let known = CniPlugin::ALL.map(CniPlugin::name).join(", ");
-    CniPlugin::named(text)
+fn network(text: &str) -> Result<NetworkPlugin, String> {
+    let known = NetworkPlugin::ALL.map(NetworkPlugin::name).join(", ");
+    NetworkPlugin::named(text)
         .ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
 }
 

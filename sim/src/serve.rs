@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::api::ApiService;
 use crate::clock::SimClock;
-use crate::openstack::SimAccount;
+use crate::openstack::Account;
 use crate::tls::{accept, acceptor, loopback_names};
 use crate::update_service::UpdateServer;
 
@@ -97,12 +97,12 @@ impl SimServer {
     }
 
     /// Writes `clouds.yaml` beside the kubeconfig, with the cloud called `openstack`.
-    pub(crate) fn introduce(&mut self, account: &SimAccount) -> io::Result<()> {
+    pub(crate) fn introduce(&mut self, account: &Account) -> io::Result<()> {
         let dir = self.kubeconfig.parent().unwrap_or(Path::new("."));
         let clouds = dir.join("clouds.yaml");
         let certificate = dir.join("ca.pem");
         write_private(&certificate, &self.certificate)?;
-        let SimAccount {
+        let Account {
             auth_path,
             region,
             application_credential_id: id,

@@ -17,7 +17,7 @@ use crate::controllers::Controllers;
 use crate::controllers::cvo::updates::retrieve;
 use crate::controllers::ledger::{Ledger, Reboot};
 use crate::faults::{FaultInjector, FaultScript};
-use crate::hosted::{SimHosted, TARGET_PATH};
+use crate::hosted::{Hosted, TARGET_PATH};
 use crate::kube_ovn::objects::KUBELET;
 use crate::kube_ovn::{self, Backend, KubeOvn};
 use crate::kuryr;
@@ -31,9 +31,9 @@ use crate::store::resources::{
 use crate::store::{ApiError, Store};
 use crate::update_service::UpdateServer;
 use crate::world::alerts::active;
-use crate::world::graph::{SimGraph, SimRelease};
+use crate::world::graph::{Release, UpdateGraph};
 use crate::world::json::{name, text};
-use crate::world::shape::{ClusterShape, CniPlugin, Platform};
+use crate::world::shape::{ClusterShape, NetworkPlugin, Platform};
 use crate::world::{overlay, populate};
 
 /// A running simulated cluster; dropping it stops its controllers.
@@ -41,14 +41,14 @@ use crate::world::{overlay, populate};
 pub struct Sim {
     service: ApiService,
     ledger: Arc<Mutex<Ledger>>,
-    graph: Arc<Mutex<SimGraph>>,
+    graph: Arc<Mutex<UpdateGraph>>,
     cluster_id: String,
     disconnected: bool,
     /// Whether the update service is hosted separately, as in every served cluster.
     updates_apart: Arc<AtomicBool>,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
-    hosted: Option<SimHosted>,
+    hosted: Option<Hosted>,
     /// The second management cluster.
     target: Option<Box<Self>>,
     faults: mpsc::UnboundedSender<WorldFault>,
@@ -84,7 +84,7 @@ impl Sim {
         clock: SimClock,
         backend: Option<Arc<dyn Backend>>,
     ) -> Result<Self, ApiError> {
-        if shape.network == CniPlugin::Kuryr {
+        if shape.network == NetworkPlugin::Kuryr {
             shape.suit_kuryr();
         }
         let store = Store::new(clock, shape.seed);
@@ -103,7 +103,7 @@ impl Sim {
         }
         let mut sites = vec![sim.service()];
         sites.extend(second.iter().map(|(target, _)| target.service()));
-        let hosted = SimHosted::install(&shape, sites, &sim.graph)?;
+        let hosted = Hosted::install(&shape, sites, &sim.graph)?;
         sim.tasks.extend(controllers().spawn());
         if let Some((mut target, controllers)) = second {
             target.tasks.extend(controllers().spawn());
@@ -142,7 +142,7 @@ impl Sim {
             service.serve_openstack(openstack.clone());
         }
         let kube_ovn = run_containers(&service, &store, shape, backend, &units)?;
-        let release = graph.release(&shape.version).map(SimRelease::kubelet);
+        let release = graph.release(&shape.version).map(Release::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
             service.set_version(&version);
         }
@@ -300,7 +300,7 @@ impl Sim {
     }
 
     /// The hosted clusters, on a management cluster.
-    pub fn hosted(&self) -> Option<&SimHosted> {
+    pub fn hosted(&self) -> Option<&Hosted> {
         self.hosted.as_ref()
     }
 
@@ -359,7 +359,7 @@ impl Sim {
                 .map(drop)
         };
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
-        for key in self.hosted.iter().flat_map(SimHosted::clusters) {
+        for key in self.hosted.iter().flat_map(Hosted::clusters) {
             self.store().modify(
                 &HOSTEDCLUSTERS,
                 Some(&key.namespace),
@@ -394,7 +394,11 @@ fn second_management(first: &ClusterShape) -> ClusterShape {
 }
 
 /// An established cluster has already retrieved its available updates.
-fn retrieve_updates(store: &Store, shape: &ClusterShape, graph: &SimGraph) -> Result<(), ApiError> {
+fn retrieve_updates(
+    store: &Store,
+    shape: &ClusterShape,
+    graph: &UpdateGraph,
+) -> Result<(), ApiError> {
     if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
         let disconnected = shape.disconnected;
         let now = store.clock().now();
@@ -434,7 +438,7 @@ fn run_containers(
 fn serve_updates(
     service: &ApiService,
     store: &Store,
-    graph: &Arc<Mutex<SimGraph>>,
+    graph: &Arc<Mutex<UpdateGraph>>,
     disconnected: bool,
 ) -> Arc<AtomicBool> {
     let served = Arc::clone(graph);
@@ -450,7 +454,7 @@ fn serve_updates(
 }
 
 /// The update service's response for a channel and architecture.
-fn document(graph: &Mutex<SimGraph>, channel: &str, architecture: &str) -> Value {
+fn document(graph: &Mutex<UpdateGraph>, channel: &str, architecture: &str) -> Value {
     let graph = graph.lock().unwrap_or_else(PoisonError::into_inner).clone();
     graph.for_payload(architecture == "multi").document(channel)
 }
@@ -471,7 +475,7 @@ fn has_upstream(store: &Store) -> bool {
         .is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
 }
 
-fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>) -> Monitoring {
+fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<UpdateGraph>>) -> Monitoring {
     let store = store.clone();
     let extra = shape.alerts.clone();
     let graph = Arc::clone(graph);

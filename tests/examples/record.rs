@@ -18,7 +18,7 @@ use windlass_engine::{
 use windlass_sim::faults::{
     ApiFault, FaultEffect, FaultInjector, FaultScript, FaultTrigger, Match,
 };
-use windlass_sim::shape::{CcoMode, CredentialsShape};
+use windlass_sim::shape::{CredentialsMode, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
@@ -305,7 +305,7 @@ async fn drill(dir: &Path) -> anyhow::Result<()> {
 
 async fn credentials(dir: &Path) -> anyhow::Result<()> {
     let credentials = CredentialsShape {
-        mode: CcoMode::Manual,
+        mode: CredentialsMode::Manual,
         root_secret: false,
         ..CredentialsShape::default()
     };

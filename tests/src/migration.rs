@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
-use windlass_sim::shape::{CniPlugin, Platform};
+use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_sim::store::resources::{
     DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NAMESPACES, NETWORKS_CONFIG,
     NETWORKS_OPERATOR, PODS,
@@ -31,7 +31,7 @@ pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 /// Never: the shape is valid.
 pub fn to_ovn() -> Proof {
     let shape = ClusterShape {
-        network: CniPlugin::Sdn,
+        network: NetworkPlugin::Sdn,
         egress: true,
         ..ClusterShape::default()
     };
@@ -126,9 +126,9 @@ pub fn live(mut proof: Proof) -> Proof {
         .to_vec();
     proof.hooks.after = if proof.workflow == "sdn-to-ovn" {
         proof.input["settings"] = json!({"geneve_port": 6082});
-        |cluster| async { assert_runs_on(&cluster.sim, CniPlugin::Ovn) }.boxed_local()
+        |cluster| async { assert_runs_on(&cluster.sim, NetworkPlugin::Ovn) }.boxed_local()
     } else {
-        |cluster| async { assert_runs_on(&cluster.sim, CniPlugin::Sdn) }.boxed_local()
+        |cluster| async { assert_runs_on(&cluster.sim, NetworkPlugin::Sdn) }.boxed_local()
     };
     proof
 }
@@ -177,7 +177,7 @@ pub fn assert_migrated(cluster: &TestCluster) {
 /// # Panics
 /// If the state is wrong.
 pub fn assert_migrated_to_ovn(sim: &Sim) {
-    assert_runs_on(sim, CniPlugin::Ovn);
+    assert_runs_on(sim, NetworkPlugin::Ovn);
     let operator = sim
         .store()
         .get(&NETWORKS_OPERATOR, None, "cluster")
@@ -193,12 +193,12 @@ pub fn assert_migrated_to_ovn(sim: &Sim) {
 /// # Panics
 /// If it is wrong.
 pub fn assert_migrated_to_sdn(sim: &Sim) {
-    assert_runs_on(sim, CniPlugin::Sdn);
+    assert_runs_on(sim, NetworkPlugin::Sdn);
 }
 
 /// Asserts that the cluster runs `plugin` after two reboots per node, with no trace of the old
 /// plugin or the migration.
-fn assert_runs_on(sim: &Sim, plugin: CniPlugin) {
+fn assert_runs_on(sim: &Sim, plugin: NetworkPlugin) {
     let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
     let ovn = (
         "OVNKubernetes",
@@ -207,7 +207,7 @@ fn assert_runs_on(sim: &Sim, plugin: CniPlugin) {
         "ovnkube-node",
     );
     let ((name, _, namespace, daemons), (_, old_settings, old_namespace, _)) =
-        if plugin == CniPlugin::Sdn {
+        if plugin == NetworkPlugin::Sdn {
             (sdn, ovn)
         } else {
             (ovn, sdn)

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use windlass_activities::ovn::{Membership, RaftStatus};
 use windlass_sim::containers::Output;
 use windlass_sim::kube_ovn::real::{self, RealRaft, RealSettings};
-use windlass_sim::kube_ovn::{Backend, Health, Member, OvnDb};
+use windlass_sim::kube_ovn::{Backend, Database, Health, Member};
 
 pub use cases::{CASES, Case};
 
@@ -69,7 +69,7 @@ impl Pods {
         self.addresses.iter().position(same).map(|at| at + 1)
     }
 
-    fn raft_address(&self, node: usize, database: OvnDb) -> String {
+    fn raft_address(&self, node: usize, database: Database) -> String {
         format!("tcp:[{}]:{}", self.address(node), database.raft_port())
     }
 
@@ -104,7 +104,7 @@ impl Pods {
         self.ready(&[1]).await?;
         self.start_version(version, &[2, 3], &[1, 2, 3]);
         self.ready(&[2, 3]).await?;
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             self.members(database, &[1, 2, 3]).await?;
         }
         Ok(())
@@ -156,12 +156,17 @@ impl Pods {
     ///
     /// # Errors
     /// On timeout.
-    pub async fn members(&self, database: OvnDb, nodes: &[usize]) -> Result<usize> {
+    pub async fn members(&self, database: Database, nodes: &[usize]) -> Result<usize> {
         self.members_as(database, nodes, nodes).await
     }
 
     /// Like [`members`](Self::members), but queries only `asked`.
-    async fn members_as(&self, database: OvnDb, asked: &[usize], nodes: &[usize]) -> Result<usize> {
+    async fn members_as(
+        &self,
+        database: Database,
+        asked: &[usize],
+        nodes: &[usize],
+    ) -> Result<usize> {
         until(
             &format!("{nodes:?} to be the members of {}", database.schema()),
             async || {
@@ -192,7 +197,7 @@ impl Pods {
     }
 
     /// The leader according to a pod's server.
-    async fn leader(&self, node: usize, database: OvnDb) -> Result<usize> {
+    async fn leader(&self, node: usize, database: Database) -> Result<usize> {
         let status = self.status(node, database).await?;
         self.leader_of(node, &status)
             .with_context(|| format!("{node} knows no leader"))
@@ -204,7 +209,7 @@ impl Pods {
     }
 
     /// Kills one server of a pod.
-    pub fn crash(&self, node: usize, database: OvnDb) {
+    pub fn crash(&self, node: usize, database: Database) {
         self.backend.crash(&pod(node), database);
     }
 
@@ -218,7 +223,7 @@ impl Pods {
     }
 
     /// Whether a node has a file of this database.
-    fn has_file(&self, node: usize, database: OvnDb) -> bool {
+    fn has_file(&self, node: usize, database: Database) -> bool {
         self.home
             .path()
             .join(node.to_string())
@@ -283,7 +288,7 @@ impl Pods {
             .with_context(|| format!("nothing runs in {}", pod(node)))
     }
 
-    async fn appctl(&self, node: usize, database: OvnDb, words: &[&str]) -> Result<Output> {
+    async fn appctl(&self, node: usize, database: Database, words: &[&str]) -> Result<Output> {
         let control = format!("/var/run/ovn/{}.ctl", database.stem());
         let mut all = vec!["ovn-appctl", "-t", &control, words[0], database.schema()];
         all.extend(&words[1..]);
@@ -294,7 +299,7 @@ impl Pods {
     ///
     /// # Errors
     /// If it reports none.
-    pub async fn status(&self, node: usize, database: OvnDb) -> Result<RaftStatus> {
+    pub async fn status(&self, node: usize, database: Database) -> Result<RaftStatus> {
         let output = self.appctl(node, database, &["cluster/status"]).await?;
         ensure!(output.code == 0, "{node}: {}", summarize(&output));
         Ok(RaftStatus::parse(std::str::from_utf8(&output.stdout)?)?)
@@ -304,7 +309,7 @@ impl Pods {
     ///
     /// # Errors
     /// If the pod is not running.
-    pub async fn kick(&self, node: usize, database: OvnDb, server: &str) -> Result<String> {
+    pub async fn kick(&self, node: usize, database: Database, server: &str) -> Result<String> {
         Ok(summarize(
             &self
                 .appctl(node, database, &["cluster/kick", server])
@@ -316,7 +321,7 @@ impl Pods {
     ///
     /// # Errors
     /// If a pod is not running.
-    pub async fn view(&self, database: OvnDb, nodes: &[usize]) -> Result<String> {
+    pub async fn view(&self, database: Database, nodes: &[usize]) -> Result<String> {
         let mut view = Vec::new();
         for node in nodes {
             let output = self.appctl(*node, database, &["cluster/status"]).await?;
@@ -345,7 +350,7 @@ impl Pods {
     }
 
     /// Waits until the three nodes report this view, and returns it.
-    async fn settled(&self, database: OvnDb, wanted: &str) -> Result<String> {
+    async fn settled(&self, database: Database, wanted: &str) -> Result<String> {
         self.await_view(database, &[1, 2, 3], wanted).await?;
         Ok(wanted.to_owned())
     }
@@ -354,7 +359,12 @@ impl Pods {
     ///
     /// # Errors
     /// On timeout.
-    pub async fn await_view(&self, database: OvnDb, nodes: &[usize], wanted: &str) -> Result<()> {
+    pub async fn await_view(
+        &self,
+        database: Database,
+        nodes: &[usize],
+        wanted: &str,
+    ) -> Result<()> {
         until(&format!("{wanted:?}"), async || {
             let view = self.view(database, nodes).await?;
             ensure!(view == wanted, "{view}");

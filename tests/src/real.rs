@@ -17,7 +17,7 @@ use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{AttemptHook, OpenCommand};
 use windlass_sim::ClusterShape;
 use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
-use windlass_sim::kube_ovn::{Health, KubeOvn, KubeOvnShape, OvnDb};
+use windlass_sim::kube_ovn::{Database, Health, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 
@@ -76,9 +76,9 @@ pub struct RealOvnHarness {
     pub node: String,
     leaving: LeavingMember,
     /// The ids of the servers that leave.
-    ids: BTreeMap<OvnDb, String>,
+    ids: BTreeMap<Database, String>,
     /// Acknowledged writes, by database.
-    written: Mutex<BTreeSet<(OvnDb, String)>>,
+    written: Mutex<BTreeSet<(Database, String)>>,
     _raft: Arc<RealRaft>,
 }
 
@@ -140,7 +140,7 @@ impl RealOvnHarness {
             _raft: raft,
         };
         real.await_healthy().await?;
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             ensure!(
                 real.write("control-plane-1", database, "before").await,
                 "nothing can be written"
@@ -171,7 +171,7 @@ impl RealOvnHarness {
 
     /// Picks the leaving member's node, moving leadership as needed.
     async fn choose(&self) -> Result<String> {
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             ensure!(
                 self.leads("control-plane-0", database).await?,
                 "the first does not lead {database:?}"
@@ -183,13 +183,14 @@ impl RealOvnHarness {
                 "control-plane-0".to_owned()
             }
             LeavingMember::NorthboundLeader => {
-                self.hand_over("control-plane-0", OvnDb::Northbound).await?
+                self.hand_over("control-plane-0", Database::Northbound)
+                    .await?
             }
         })
     }
 
     /// Moves a database's leadership to another member; returns the new leader.
-    async fn hand_over(&self, from: &str, database: OvnDb) -> Result<String> {
+    async fn hand_over(&self, from: &str, database: Database) -> Result<String> {
         let words = [
             "ovn-appctl",
             "-t",
@@ -206,7 +207,7 @@ impl RealOvnHarness {
     }
 
     /// Waits until one of these leads a database, and returns which.
-    async fn led_by(&self, nodes: &[&str], database: OvnDb) -> Result<String> {
+    async fn led_by(&self, nodes: &[&str], database: Database) -> Result<String> {
         until("another to lead", async || {
             let mut leaders = Vec::new();
             for node in nodes {
@@ -238,7 +239,7 @@ impl RealOvnHarness {
         }
         let others = self.others();
         let others: Vec<&str> = others.iter().map(String::as_str).collect();
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             self.led_by(&others, database).await?;
         }
         if !self.leaving.is_dead() {
@@ -295,7 +296,7 @@ impl RealOvnHarness {
     ///
     /// # Errors
     /// If it reports none.
-    pub async fn status(&self, node: &str, database: OvnDb) -> Result<RaftStatus> {
+    pub async fn status(&self, node: &str, database: Database) -> Result<RaftStatus> {
         let text = self
             .kube_ovn()
             .status(node, database)
@@ -308,14 +309,14 @@ impl RealOvnHarness {
     ///
     /// # Errors
     /// If it reports no status.
-    pub async fn leads(&self, node: &str, database: OvnDb) -> Result<bool> {
+    pub async fn leads(&self, node: &str, database: Database) -> Result<bool> {
         Ok(self.status(node, database).await?.leader == ServerRef::Oneself)
     }
 
     /// The ids of the leaving node's servers.
-    async fn leaving_ids(&self) -> Result<BTreeMap<OvnDb, String>> {
+    async fn leaving_ids(&self) -> Result<BTreeMap<Database, String>> {
         let mut ids = BTreeMap::new();
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             ids.insert(
                 database,
                 self.status(&self.node, database).await?.server.to_string(),
@@ -416,7 +417,7 @@ impl RealOvnHarness {
         let write_on = async {
             for number in 0.. {
                 let node = &nodes[number % nodes.len()];
-                let database = OvnDb::BOTH[(number / 2) % 2];
+                let database = Database::BOTH[(number / 2) % 2];
                 self.write(node, database, &format!("during-{number}"))
                     .await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
@@ -429,7 +430,7 @@ impl RealOvnHarness {
         (done, self.written().len() - before)
     }
 
-    fn written(&self) -> BTreeSet<(OvnDb, String)> {
+    fn written(&self) -> BTreeSet<(Database, String)> {
         self.written
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -437,7 +438,7 @@ impl RealOvnHarness {
     }
 
     /// Writes a name through a node. Records it and returns true if acknowledged.
-    pub async fn write(&self, node: &str, database: OvnDb, name: &str) -> bool {
+    pub async fn write(&self, node: &str, database: Database, name: &str) -> bool {
         let done = write(self.kube_ovn(), node, database, name).await;
         if done {
             self.written
@@ -479,7 +480,7 @@ impl RealOvnHarness {
         ensure!(nodes.len() == 3 && nodes.contains(JOINING), "{nodes:?}");
         for (node, database) in nodes
             .iter()
-            .flat_map(|node| OvnDb::BOTH.map(|database| (node, database)))
+            .flat_map(|node| Database::BOTH.map(|database| (node, database)))
         {
             let status = self.status(node, database).await?;
             let old = &self.ids[&database][..4];
@@ -496,7 +497,7 @@ impl RealOvnHarness {
         until("all that was written to be everywhere", async || {
             for (node, database) in nodes
                 .iter()
-                .flat_map(|node| OvnDb::BOTH.map(|database| (node, database)))
+                .flat_map(|node| Database::BOTH.map(|database| (node, database)))
             {
                 let rows = rows(kube_ovn, node, database).await?;
                 for (_, name) in self.written().iter().filter(|(of, _)| *of == database) {

@@ -15,7 +15,7 @@ use windlass_activities::update::target::Wanted;
 use windlass_cluster::Channel;
 use windlass_runner::{Failure, Planner, PreparedRun, WorkflowInput};
 use windlass_sim::ClusterShape;
-use windlass_sim::shape::{CniPlugin, Platform};
+use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::plan::Outline;
@@ -192,12 +192,12 @@ impl Procedure {
                 shape.kube_ovn.get_or_insert_default();
             }
             Self::SdnToOvn(args) => {
-                shape.network = CniPlugin::Sdn;
+                shape.network = NetworkPlugin::Sdn;
                 suit_network(shape, args.args.needs_openstack());
             }
             Self::OvnToSdn(args) => suit_network(shape, args.args.needs_openstack()),
             Self::KuryrToOvn(_) => {
-                shape.network = CniPlugin::Kuryr;
+                shape.network = NetworkPlugin::Kuryr;
                 shape.suit_kuryr();
             }
             Self::Hosted(hosted) => {

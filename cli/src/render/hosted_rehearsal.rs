@@ -6,7 +6,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::view::{RunStatus, RunView};
 use windlass_sim::Sim;
 use windlass_sim::check::HostedBaseline;
-use windlass_sim::hosted::SimHosted;
+use windlass_sim::hosted::Hosted;
 use windlass_workflows::HOSTED_RESTORE;
 use windlass_workflows::hosted::hosted_cluster;
 
@@ -15,7 +15,7 @@ pub(super) const VERIFIED: &str = "Verified: no release requested twice, no node
 
 pub(super) struct HostedRehearsal<'a> {
     sim: &'a Sim,
-    hosted: &'a SimHosted,
+    hosted: &'a Hosted,
     cluster: HostedName,
 }
 

@@ -14,7 +14,7 @@ use windlass_sim::check::{
     CloudBaseline, ClusterBaseline, HostedBaseline, Violation, requested_targets,
 };
 use windlass_sim::openstack::OpenStack;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
 use crate::render::comparison::Comparison;
@@ -388,10 +388,10 @@ fn describe(violations: &[Violation]) -> Vec<String> {
 }
 
 /// A network migration's target plugin; `None` for other workflows.
-fn destination(workflow: &str) -> Option<CniPlugin> {
+fn destination(workflow: &str) -> Option<NetworkPlugin> {
     match workflow {
-        KURYR_TO_OVN | SDN_TO_OVN => Some(CniPlugin::Ovn),
-        OVN_TO_SDN => Some(CniPlugin::Sdn),
+        KURYR_TO_OVN | SDN_TO_OVN => Some(NetworkPlugin::Ovn),
+        OVN_TO_SDN => Some(NetworkPlugin::Sdn),
         _ => None,
     }
 }

@@ -8,14 +8,14 @@ use bytes::Bytes;
 use futures::stream::{BoxStream, Stream};
 use http_body::{Body, Frame, SizeHint};
 
-pub struct SimBody(BodyKind);
+pub struct ResponseBody(BodyKind);
 
 enum BodyKind {
     Whole(Option<Bytes>),
     Stream(BoxStream<'static, io::Result<Bytes>>),
 }
 
-impl SimBody {
+impl ResponseBody {
     /// A body that is complete.
     pub fn whole(bytes: impl Into<Bytes>) -> Self {
         Self(BodyKind::Whole(
@@ -29,7 +29,7 @@ impl SimBody {
     }
 }
 
-impl Body for SimBody {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = io::Error;
 

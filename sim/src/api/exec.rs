@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::body::SimBody;
+use super::body::ResponseBody;
 use super::query::QueryParams;
 use super::reply::Reply;
 use super::request::{RequestedResource, header_text};
@@ -155,7 +155,7 @@ impl ExecSession {
     pub(super) fn serve(self, parts: Parts, containers: Arc<dyn Containers>) -> Reply {
         let mut request = Request::from_parts(parts, ());
         let upgrade = hyper::upgrade::on(&mut request);
-        let mut reply = Response::new(SimBody::whole(""));
+        let mut reply = Response::new(ResponseBody::whole(""));
         *reply.status_mut() = http::StatusCode::SWITCHING_PROTOCOLS;
         let headers = reply.headers_mut();
         headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));

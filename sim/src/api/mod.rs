@@ -31,7 +31,7 @@ mod validate;
 mod watch;
 mod write;
 
-pub use body::SimBody;
+pub use body::ResponseBody;
 pub use eviction::BudgetAllowance;
 pub(crate) use eviction::evict_pod;
 pub(crate) use prometheus::Monitoring;

@@ -4,10 +4,10 @@ use http::{HeaderValue, Response, StatusCode, header};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::body::SimBody;
+use super::body::ResponseBody;
 use crate::store::ApiError;
 
-pub(super) type Reply = Response<SimBody>;
+pub(super) type Reply = Response<ResponseBody>;
 
 pub(super) fn json<T: Serialize + ?Sized>(code: u16, value: &T) -> Reply {
     typed_json(code, value, HeaderValue::from_static("application/json"))
@@ -33,10 +33,10 @@ pub(super) fn text(text: &'static str) -> Reply {
 }
 
 pub(super) fn raw(code: u16, bytes: Vec<u8>, media: HeaderValue) -> Reply {
-    with_body(code, SimBody::whole(bytes), media)
+    with_body(code, ResponseBody::whole(bytes), media)
 }
 
-pub(super) fn with_body(code: u16, body: SimBody, media: HeaderValue) -> Reply {
+pub(super) fn with_body(code: u16, body: ResponseBody, media: HeaderValue) -> Reply {
     let mut reply = Response::new(body);
     *reply.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     reply.headers_mut().insert(header::CONTENT_TYPE, media);

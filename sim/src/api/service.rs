@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
 use super::auth::Authenticator;
-use super::body::SimBody;
+use super::body::ResponseBody;
 use super::incoming::{IncomingRequest, is_host};
 use super::prometheus::{Monitoring, PROMETHEUS_PATH};
 use super::refusal::{forbidden, scripted};
@@ -281,7 +281,10 @@ impl ApiService {
     }
 
     /// Handles one request.
-    pub async fn handle<B>(&self, request: Request<B>) -> Result<Response<SimBody>, ConnectionLost>
+    pub async fn handle<B>(
+        &self,
+        request: Request<B>,
+    ) -> Result<Response<ResponseBody>, ConnectionLost>
     where
         B: Body<Data = Bytes> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -300,7 +303,11 @@ impl ApiService {
         reply
     }
 
-    async fn respond<B>(&self, parts: Parts, body: B) -> Result<Response<SimBody>, ConnectionLost>
+    async fn respond<B>(
+        &self,
+        parts: Parts,
+        body: B,
+    ) -> Result<Response<ResponseBody>, ConnectionLost>
     where
         B: Body<Data = Bytes> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -623,7 +630,7 @@ impl ApiService {
         let media = HeaderValue::from_static("application/json");
         Ok(reply::with_body(
             200,
-            SimBody::stream(watch.into_stream()),
+            ResponseBody::stream(watch.into_stream()),
             media,
         ))
     }
@@ -720,9 +727,9 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    type Response = Response<SimBody>;
+    type Response = Response<ResponseBody>;
     type Error = ConnectionLost;
-    type Future = BoxFuture<'static, Result<Response<SimBody>, ConnectionLost>>;
+    type Future = BoxFuture<'static, Result<Response<ResponseBody>, ConnectionLost>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectionLost>> {
         Poll::Ready(Ok(()))
@@ -786,5 +793,5 @@ where
             .map_err(|_| ConnectionLost::Reset)?
             .to_bytes()
     };
-    Ok(Response::from_parts(parts, SimBody::whole(body)))
+    Ok(Response::from_parts(parts, ResponseBody::whole(body)))
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{Violation, cordoned_nodes, pause_requests};
-use crate::hosted::{ClusterKey, SimHosted};
+use crate::hosted::{ClusterKey, Hosted};
 use crate::sim::Sim;
 use crate::store::resources::{
     AGENTCLUSTERS, AGENTMACHINES, CAPI_CLUSTERS, CAPI_MACHINEDEPLOYMENTS, CAPI_MACHINEHEALTHCHECKS,
@@ -162,7 +162,7 @@ impl HostedBaseline {
         let now = Self::of(sim);
         let records = sim.audit().records();
         let mut found = vec![];
-        for key in sim.hosted().map(SimHosted::clusters).unwrap_or_default() {
+        for key in sim.hosted().map(Hosted::clusters).unwrap_or_default() {
             let both = self
                 .clusters
                 .get(&key.name)
@@ -195,7 +195,7 @@ impl HostedBaseline {
 }
 
 impl HostedFootprint {
-    fn of(store: &Store, hosted: &SimHosted, key: &ClusterKey) -> Self {
+    fn of(store: &Store, hosted: &Hosted, key: &ClusterKey) -> Self {
         let mut all: Vec<_> = WATCHED
             .iter()
             .flat_map(|r| store.list_in(r, &key.control_plane()))

@@ -7,14 +7,14 @@ use crate::sim::Sim;
 use crate::store::resources::{DAEMONSETS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
 use crate::world::json::{condition_is, has_annotation, name, node_ready, text};
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 
 /// Offline: one rollout, and one reboot into the new plugin. Live: two rollouts.
 const REBOOTS: usize = 2;
 
 impl ClusterBaseline {
     /// Checks all invariants of a migration to this plugin.
-    pub fn check_migration(&self, sim: &Sim, to: CniPlugin) -> Vec<Violation> {
+    pub fn check_migration(&self, sim: &Sim, to: NetworkPlugin) -> Vec<Violation> {
         let store = sim.store();
         let ledger = sim.ledger();
         let mut found = vec![];
@@ -50,7 +50,10 @@ impl ClusterBaseline {
                 "node {node} booted without br-ex under OVN-Kubernetes and had no pod network"
             )));
         }
-        for plugin in CniPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
+        for plugin in NetworkPlugin::ALL
+            .into_iter()
+            .filter(|plugin| *plugin != to)
+        {
             let (namespace, set) = plugin.daemon_set();
             if store.get(&DAEMONSETS, Some(namespace), set).is_some()
                 || store.get(&NAMESPACES, None, namespace).is_some()

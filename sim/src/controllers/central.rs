@@ -7,13 +7,13 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::hosts::SimHost;
+use super::hosts::Host;
 use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::kube_ovn::disks::Disks;
 use crate::kube_ovn::objects::{CENTRAL, DATABASES};
-use crate::kube_ovn::{Backend, Health, KubeOvn, Member, OvnDb};
+use crate::kube_ovn::{Backend, Database, Health, KubeOvn, Member};
 use crate::store::resources::PODS;
 use crate::world::json::{label, text};
 use crate::world::nodes::address_of;
@@ -133,11 +133,11 @@ impl CentralController {
     fn follow_hosts(&mut self, cx: &ReconcileContext<'_>) {
         for container in self.containers.values_mut() {
             let host = cx.shared.hosts.get(&container.member.node);
-            let off = matches!(host, Some(SimHost::Down(outage)) if outage.is_off());
-            let silent = matches!(host, Some(SimHost::Down(outage)) if !outage.is_off());
+            let off = matches!(host, Some(Host::Down(outage)) if outage.is_off());
+            let silent = matches!(host, Some(Host::Down(outage)) if !outage.is_off());
             if off && !container.is_off {
-                if matches!(host, Some(SimHost::Down(outage)) if outage.is_unpowered()) {
-                    for database in OvnDb::BOTH {
+                if matches!(host, Some(Host::Down(outage)) if outage.is_unpowered()) {
+                    for database in Database::BOTH {
                         self.backend.crash(&container.member.pod, database);
                     }
                 }

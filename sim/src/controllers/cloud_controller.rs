@@ -13,7 +13,7 @@ use crate::openstack::{CloudKind, CloudOwner, CloudState, OpenStack};
 use crate::store::resources::{NETWORKS_CONFIG, SERVICES};
 use crate::world::json::{name, namespace, text};
 use crate::world::network::Network;
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 
 const FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
 /// Description prefix of floating IPs that the controller allocated. It deletes only those.
@@ -129,7 +129,7 @@ impl Controller for CloudController {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        if Network::read(cx.store).running == CniPlugin::Kuryr {
+        if Network::read(cx.store).running == NetworkPlugin::Kuryr {
             return None;
         }
         let enabled_at = *self.enabled_at.get_or_insert(cx.now + RESTART);

@@ -17,7 +17,7 @@ use crate::world::json::{ConditionValue, annotate, annotation, set_condition};
 use crate::world::pools::{machine_config, mco};
 use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
-use crate::world::workloads::{SimWorkload, budget_object};
+use crate::world::workloads::{Workload, budget_object};
 
 /// How far into a drain another actor uncordons the node. Falls between two polls by the operator,
 /// which would cordon it again immediately.
@@ -246,8 +246,8 @@ fn degrade(cx: &ReconcileContext<'_>, operator: &str, reported: &ConditionValue)
     });
 }
 
-fn blocker(node: &str) -> SimWorkload {
-    SimWorkload {
+fn blocker(node: &str) -> Workload {
+    Workload {
         namespace: LEGACY.into(),
         name: format!("till-{node}"),
         replicas: 1,

@@ -12,12 +12,12 @@ use crate::store::Preconditions;
 use crate::store::resources::{
     MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, NODENETWORKSTATES, NODES, PODS,
 };
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotation, set_condition, text};
 use crate::world::network::Network;
 use crate::world::nodes::{beat, install, kubelet_conditions};
 use crate::world::pools::{mco, prepared_for};
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 
 /// How long a kubelet may be unresponsive before its node is marked NotReady
@@ -34,7 +34,7 @@ const SIGMA: f64 = 0.3;
 
 /// The state of one node's hardware.
 #[derive(Clone, Debug, Default)]
-pub(super) enum SimHost {
+pub(super) enum Host {
     /// The kubelet is reporting.
     #[default]
     Up,
@@ -68,7 +68,7 @@ enum OutageCause {
     /// Unknown cause; the node's processes are frozen.
     Silence,
     /// Its node boots into this release.
-    Reboot(SimRelease),
+    Reboot(Release),
     /// Its node has no power.
     NoPower,
 }
@@ -107,7 +107,7 @@ impl WorldState {
     pub(super) fn reboot(
         &mut self,
         node: &str,
-        release: SimRelease,
+        release: Release,
         now: DateTime<Utc>,
         rng: &mut Rng,
     ) {
@@ -161,7 +161,7 @@ impl WorldState {
             evicted: alone,
             ..outage
         };
-        self.hosts.insert(node.to_owned(), SimHost::Down(outage));
+        self.hosts.insert(node.to_owned(), Host::Down(outage));
         self.wake("kubelets");
     }
 
@@ -173,7 +173,7 @@ impl WorldState {
             };
             let is_up = matches!(
                 self.hosts.get(&node),
-                Some(SimHost::Up | SimHost::Starting { .. } | SimHost::Stranded)
+                Some(Host::Up | Host::Starting { .. } | Host::Stranded)
             );
             let boot_id = text(object, "/status/nodeInfo/bootID");
             if (is_up || unit.hard) && unit.boot_id.is_none_or(|named| named == boot_id) {
@@ -184,7 +184,7 @@ impl WorldState {
     }
 
     /// The release that a node runs.
-    fn installed(&self, node: &Value) -> SimRelease {
+    fn installed(&self, node: &Value) -> Release {
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
         let known = self
             .graph
@@ -192,12 +192,12 @@ impl WorldState {
             .iter()
             .find(|release| release.kubelet() == kubelet)
             .cloned();
-        known.unwrap_or_else(|| SimRelease::unlisted(&self.shape.version))
+        known.unwrap_or_else(|| Release::unlisted(&self.shape.version))
     }
 
     /// Whether a node's kubelet is reporting.
     pub(super) fn is_up(&self, node: &str) -> bool {
-        matches!(self.hosts.get(node), Some(SimHost::Up))
+        matches!(self.hosts.get(node), Some(Host::Up))
     }
 }
 
@@ -220,13 +220,13 @@ impl Kubelets {
     fn follow_api(&mut self, cx: &mut ReconcileContext<'_>) {
         let single = cx.shared.shape.control_plane == 1;
         let takes = single || cx.shared.shape.api_outage_on_master_reboot;
-        let away = |host: &SimHost| match host {
-            SimHost::Down(outage) => {
+        let away = |host: &Host| match host {
+            Host::Down(outage) => {
                 matches!(outage.cause, OutageCause::Reboot(_))
                     && (single || cx.now < outage.since + FAILOVER)
             }
-            SimHost::Starting { .. } => single,
-            SimHost::Up | SimHost::Stranded => false,
+            Host::Starting { .. } => single,
+            Host::Up | Host::Stranded => false,
         };
         let masters = || {
             cx.informer
@@ -236,7 +236,7 @@ impl Kubelets {
         };
         // etcd is unavailable without quorum.
         let down = masters()
-            .filter(|host| matches!(host, SimHost::Down(outage) if outage.is_off()))
+            .filter(|host| matches!(host, Host::Down(outage) if outage.is_off()))
             .count();
         let away = (takes && masters().any(away))
             || down * 2 > masters().count()
@@ -257,21 +257,22 @@ impl Kubelets {
         }
     }
 
-    fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, host: SimHost) -> SimHost {
+    fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, host: Host) -> Host {
         let now = cx.now;
         match host {
-            SimHost::Up => SimHost::Up,
+            Host::Up => Host::Up,
             // OpenShift SDN needs no bridge.
-            SimHost::Stranded
-                if !cx.shared.both_plugins && Network::read(cx.store).running == CniPlugin::Sdn =>
+            Host::Stranded
+                if !cx.shared.both_plugins
+                    && Network::read(cx.store).running == NetworkPlugin::Sdn =>
             {
-                self.connect(cx, node, CniPlugin::Sdn)
+                self.connect(cx, node, NetworkPlugin::Sdn)
             }
-            SimHost::Stranded => SimHost::Stranded,
-            SimHost::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => {
+            Host::Stranded => Host::Stranded,
+            Host::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => {
                 self.come_back(cx, node, &outage)
             }
-            SimHost::Down(mut outage) => {
+            Host::Down(mut outage) => {
                 if !outage.shown && outage.since + GRACE <= now {
                     show_unreachable(cx, node);
                     outage.shown = true;
@@ -280,13 +281,13 @@ impl Kubelets {
                     evict_all(cx, node);
                     outage.evicted = true;
                 }
-                SimHost::Down(outage)
+                Host::Down(outage)
             }
-            SimHost::Starting { ready_at } if ready_at <= now => {
+            Host::Starting { ready_at } if ready_at <= now => {
                 show_ready(cx, node);
-                SimHost::Up
+                Host::Up
             }
-            SimHost::Starting { ready_at } => SimHost::Starting { ready_at },
+            Host::Starting { ready_at } => Host::Starting { ready_at },
         }
     }
 
@@ -295,10 +296,10 @@ impl Kubelets {
         cx: &mut ReconcileContext<'_>,
         node: &str,
         outage: &KubeletOutage,
-    ) -> SimHost {
+    ) -> Host {
         let OutageCause::Reboot(release) = &outage.cause else {
             show_ready(cx, node);
-            return SimHost::Up;
+            return Host::Up;
         };
         let boot_id = self.rng.uuid().to_string();
         let now = cx.now;
@@ -332,7 +333,7 @@ impl Kubelets {
         if cx.shared.faults.boots_again(node) {
             let back_at = Some(now + minutes(cx.shared.shape.timing.reboot_minutes));
             let cause = OutageCause::Reboot(release.clone());
-            return SimHost::Down(KubeletOutage {
+            return Host::Down(KubeletOutage {
                 cause,
                 scripted: true,
                 ..KubeletOutage::new(now, back_at)
@@ -344,27 +345,32 @@ impl Kubelets {
             .unwrap_or(network.running);
         // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes
         // does not start.
-        if plugin == CniPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
+        if plugin == NetworkPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
             cx.shared
                 .ledger()
                 .boots_without_bridge
                 .push(node.to_owned());
-            return SimHost::Stranded;
+            return Host::Stranded;
         }
-        if plugin == CniPlugin::Ovn && is_held_by_policy(cx, node) {
-            return SimHost::Stranded;
+        if plugin == NetworkPlugin::Ovn && is_held_by_policy(cx, node) {
+            return Host::Stranded;
         }
         self.connect(cx, node, plugin)
     }
 
     /// Starts a plugin on a host that has booted.
-    fn connect(&mut self, cx: &mut ReconcileContext<'_>, node: &str, plugin: CniPlugin) -> SimHost {
+    fn connect(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        plugin: NetworkPlugin,
+    ) -> Host {
         let was = cx.shared.plugins.insert(node.to_owned(), plugin);
         cx.shared.stranded.remove(node);
         if was.is_some_and(|was| was != plugin) && cx.shared.faults.strands_pods(node) {
             cx.shared.stranded.insert(node.to_owned());
         }
-        SimHost::Starting {
+        Host::Starting {
             ready_at: cx.in_seconds(self.rng.range(20..50)),
         }
     }
@@ -439,11 +445,11 @@ impl Controller for Kubelets {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         cx.shared
             .reboot_by_units(cx.now, cx.informer, &mut self.rng);
-        let busy: Vec<(String, SimHost)> = cx
+        let busy: Vec<(String, Host)> = cx
             .shared
             .hosts
             .iter()
-            .filter(|(_, h)| !matches!(h, SimHost::Up))
+            .filter(|(_, h)| !matches!(h, Host::Up))
             .map(|(n, h)| (n.clone(), h.clone()))
             .collect();
         for (node, host) in busy {
@@ -455,10 +461,10 @@ impl Controller for Kubelets {
                 cx.shared.hosts.remove(node);
                 collect_pods(cx, node);
             } else if !cx.shared.hosts.contains_key(node) {
-                cx.shared.hosts.insert(node.clone(), SimHost::Up);
+                cx.shared.hosts.insert(node.clone(), Host::Up);
             }
         }
-        let is_off = |host: &SimHost| matches!(host, SimHost::Down(outage) if outage.is_off());
+        let is_off = |host: &Host| matches!(host, Host::Down(outage) if outage.is_off());
         cx.shared.units.note_off(
             cx.shared
                 .hosts
@@ -475,9 +481,9 @@ impl Controller for Kubelets {
             .hosts
             .values()
             .fold(cx.shared.units.next_due(), |next, host| match host {
-                SimHost::Up | SimHost::Stranded => next,
-                SimHost::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
-                SimHost::Starting { ready_at } => earlier(next, Some(*ready_at)),
+                Host::Up | Host::Stranded => next,
+                Host::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
+                Host::Starting { ready_at } => earlier(next, Some(*ready_at)),
             })
     }
 }

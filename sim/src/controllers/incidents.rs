@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::ReconcileContext;
 use super::fault_schedule::node_name;
 use super::hosts::{add_taint, remove_taints};
-use crate::kube_ovn::OvnDb;
+use crate::kube_ovn::Database;
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
@@ -17,7 +17,7 @@ use crate::world::network::{CLUSTER, Network};
 use crate::world::nodes::MACHINE_API;
 use crate::world::pools::mco;
 use crate::world::shape::PodRequests;
-use crate::world::workloads::{SimWorkload, deployment_objects, pod_of, start};
+use crate::world::workloads::{Workload, deployment_objects, pod_of, start};
 
 /// The namespace of the pods that block drains.
 pub(super) const LEGACY: &str = "legacy";
@@ -123,7 +123,7 @@ fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) 
     } else if matches!(fault, WorldFault::RaftRejoins { .. }) {
         kube_ovn.rejoin(node);
     } else {
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             kube_ovn.crash(node, database);
         }
     }
@@ -221,8 +221,8 @@ fn approve(cx: &ReconcileContext<'_>, request: &str) {
     });
 }
 
-fn stuck(node: &str) -> SimWorkload {
-    SimWorkload {
+fn stuck(node: &str) -> Workload {
+    Workload {
         namespace: LEGACY.into(),
         name: format!("ledger-{node}"),
         replicas: 1,
@@ -257,7 +257,7 @@ fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
 /// Pins a single-pod workload with these finalizers to a node; returns the pod's name.
 pub(super) fn pin_workload(
     cx: &ReconcileContext<'_>,
-    workload: &SimWorkload,
+    workload: &Workload,
     node: &str,
     finalizers: &[&str],
 ) -> Option<String> {

@@ -15,7 +15,7 @@ use crate::store::Preconditions;
 use crate::store::resources::{INFRASTRUCTURES, KURYRNETWORKS, KURYRPORTS, PODS};
 use crate::world::json::{name, namespace, text};
 use crate::world::network::Network;
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 
 pub(super) struct Kuryr {
     openstack: OpenStack,
@@ -156,7 +156,7 @@ impl Controller for Kuryr {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        if Network::read(cx.store).running == CniPlugin::Kuryr {
+        if Network::read(cx.store).running == NetworkPlugin::Kuryr {
             for key in &cx.change_set.pods {
                 self.on_pod_changed(cx, key);
             }

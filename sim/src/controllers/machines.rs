@@ -14,7 +14,7 @@ use crate::store::Preconditions;
 use crate::store::resources::{
     DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODES, PODS,
 };
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{
     condition, has_annotation, name, namespace, node_ready, selects, text, time,
 };
@@ -373,7 +373,7 @@ fn pool_and_zone(cx: &ReconcileContext<'_>, set: &str) -> (String, String) {
 }
 
 /// The config and the release that a new node of a pool starts with.
-fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, SimRelease)> {
+fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, Release)> {
     let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
     let config = text(&pool, "/status/configuration/name").to_owned();
     let rendered = cx
@@ -383,7 +383,7 @@ fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, Sim
     let release = cx.shared.graph.release(version).cloned();
     Some((
         config,
-        release.unwrap_or_else(|| SimRelease::unlisted(version)),
+        release.unwrap_or_else(|| Release::unlisted(version)),
     ))
 }
 

@@ -51,12 +51,12 @@ use crate::scenario::WorldFault;
 use crate::store::resources::{NAMESPACES, NODES};
 use crate::store::{ResourceType, Store};
 use crate::world::CLUSTER_AGE;
-use crate::world::graph::{SimGraph, ordinal, parse};
+use crate::world::graph::{UpdateGraph, ordinal, parse};
 use crate::world::json::{node_ready, text, time};
 use crate::world::network::Network;
-use crate::world::shape::{ClusterShape, CniPlugin};
+use crate::world::shape::{ClusterShape, NetworkPlugin};
 use crate::world::signers::ClientCa;
-use hosts::SimHost;
+use hosts::Host;
 use informer::{ChangeSet, Informer};
 use ledger::Ledger;
 
@@ -90,17 +90,17 @@ struct WorldState {
     shape: ClusterShape,
     /// OVN's databases, on a cluster with Kube-OVN.
     kube_ovn: Option<KubeOvn>,
-    graph: SimGraph,
+    graph: UpdateGraph,
     /// Number of changes to the update graph.
     graph_changes: usize,
     /// The update service's copy of the graph.
-    published: Arc<Mutex<SimGraph>>,
+    published: Arc<Mutex<UpdateGraph>>,
     faults: FaultSchedule,
     /// The kubelets' client CA bundle.
     client_ca: ClientCa,
-    hosts: BTreeMap<String, SimHost>,
+    hosts: BTreeMap<String, Host>,
     /// The plugin that each node's pods have used since its last boot.
-    plugins: BTreeMap<String, CniPlugin>,
+    plugins: BTreeMap<String, NetworkPlugin>,
     /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live
     /// migration.
     both_plugins: bool,
@@ -122,7 +122,7 @@ impl WorldState {
     }
 
     /// Changes the published update graph.
-    fn republish(&mut self, change: impl Fn(&mut SimGraph)) {
+    fn republish(&mut self, change: impl Fn(&mut UpdateGraph)) {
         change(&mut self.graph);
         change(
             &mut self
@@ -290,7 +290,7 @@ impl Controllers {
     pub(crate) fn new(
         api: ApiService,
         shape: ClusterShape,
-        published: Arc<Mutex<SimGraph>>,
+        published: Arc<Mutex<UpdateGraph>>,
         (faults, more_faults): (Vec<WorldFault>, mpsc::UnboundedReceiver<WorldFault>),
         ledger: Arc<Mutex<Ledger>>,
         (kube_ovn, openstack): (Option<&KubeOvn>, Option<&OpenStack>),
@@ -316,7 +316,7 @@ impl Controllers {
         let hosts = informer
             .nodes
             .keys()
-            .map(|name| (name.clone(), SimHost::default()))
+            .map(|name| (name.clone(), Host::default()))
             .collect();
         let plugins = informer
             .nodes

@@ -15,7 +15,7 @@ use crate::rng::Rng;
 use crate::store::resources::{
     CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS,
 };
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotation, condition, condition_is, name, node_ready, selects, set_condition,
     text, time,
@@ -173,7 +173,7 @@ impl RemediationController {
             .graph
             .release(&version)
             .cloned()
-            .unwrap_or(SimRelease::unlisted(&version));
+            .unwrap_or(Release::unlisted(&version));
         self.in_flight.insert(node.to_owned(), cx.now);
         cx.shared.ledger().remediations.push(Remediated {
             check: check.to_owned(),

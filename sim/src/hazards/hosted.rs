@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::{Hazard, no_faults, overlay};
 use crate::hosted::shape::{managed, target};
-use crate::hosted::{HostedEvent, HostedMoment, NodePoolShape, SimHostedPlatform, SimUpgradeType};
-use crate::world::graph::{SimRelease, parse};
+use crate::hosted::{HostedEvent, HostedMoment, HostedPlatform, NodePoolShape, UpgradeType};
+use crate::world::graph::{Release, parse};
 use crate::world::shape::ClusterShape;
 
 const fn hazard(number: u8, title: &'static str, apply: fn(&mut ClusterShape)) -> Hazard {
@@ -44,7 +44,7 @@ pub(super) const ALL: &[Hazard] = &[
         "shop is not upgradeable and has a force annotation for an older release",
         |shape| {
             upgradeable(shape, 0.0, "False");
-            let image = SimRelease::unlisted(&shape.version).image();
+            let image = Release::unlisted(&shape.version).image();
             let annotations = json!({ "hypershift.openshift.io/force-upgrade-to": image });
             let object =
                 hosted_cluster(shape, json!({ "metadata": { "annotations": annotations } }));
@@ -66,9 +66,9 @@ pub(super) const ALL: &[Hazard] = &[
         |shape| {
             managed(shape).spare_agents = 0;
             let cluster = target(shape, "shop");
-            cluster.platform = SimHostedPlatform::Agent;
+            cluster.platform = HostedPlatform::Agent;
             for pool in &mut cluster.pools {
-                pool.upgrade = SimUpgradeType::Replace;
+                pool.upgrade = UpgradeType::Replace;
             }
         },
     ),
@@ -90,7 +90,7 @@ pub(super) const ALL: &[Hazard] = &[
         "nodes of shop reboot for longer than their health check waits",
         |shape| {
             let pool = first_pool(shape);
-            pool.upgrade = SimUpgradeType::InPlace;
+            pool.upgrade = UpgradeType::InPlace;
             pool.reboot_minutes = Some(25.0);
         },
     ),
@@ -163,7 +163,7 @@ pub(super) const ALL: &[Hazard] = &[
         "a node of shop degrades in its in-place update",
         |shape| {
             let pool = first_pool(shape);
-            pool.upgrade = SimUpgradeType::InPlace;
+            pool.upgrade = UpgradeType::InPlace;
             pool.degrades = true;
         },
     ),

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Hazard, no_faults, of, overlay};
 use crate::scenario::{When, WorldFault};
 use crate::world::egress::LOST;
-use crate::world::shape::{ClusterShape, CniPlugin};
+use crate::world::shape::{ClusterShape, NetworkPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {
@@ -148,7 +148,7 @@ fn after_switch(after_minutes: f64) -> When {
 
 /// A cluster that has OpenShift SDN.
 fn of_sdn(shape: &mut ClusterShape) {
-    shape.network = CniPlugin::Sdn;
+    shape.network = NetworkPlugin::Sdn;
 }
 
 fn live_migration(shape: &mut ClusterShape) {

@@ -9,7 +9,7 @@ use super::etcd;
 use super::objects::deployment;
 use crate::store::ResourceType;
 use crate::store::resources::{CONTROLPLANECOMPONENTS, DEPLOYMENTS, PDBS, STATEFULSETS};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition, condition_is, has_annotation, name, namespace,
     set_condition, text,
@@ -24,7 +24,7 @@ pub(super) const VERSION_OPERATOR: &str = "cluster-version-operator";
 const ETCD: &str = "etcd";
 const OPENSHIFT_APISERVER: &str = "openshift-apiserver";
 
-pub(super) struct SimComponent {
+pub(super) struct Component {
     pub(super) name: &'static str,
     /// Whether it has a budget, and three replicas in a highly available control plane.
     is_critical: bool,
@@ -36,8 +36,8 @@ const fn component(
     name: &'static str,
     is_critical: bool,
     after: &'static [&'static str],
-) -> SimComponent {
-    SimComponent {
+) -> Component {
+    Component {
         name,
         is_critical,
         after,
@@ -45,14 +45,14 @@ const fn component(
 }
 
 /// The components that the hypershift operator manages.
-pub(super) const OPERATORS: [SimComponent; 3] = [
+pub(super) const OPERATORS: [Component; 3] = [
     component(CONTROL_PLANE_OPERATOR, false, &[]),
     component("cluster-api", false, &[]),
     component("capi-provider", false, &[]),
 ];
 
 /// The components that the control-plane operator manages, each after those it waits for.
-pub(super) const OPERANDS: [SimComponent; 6] = [
+pub(super) const OPERANDS: [Component; 6] = [
     component(ETCD, true, &[]),
     component(KUBE_APISERVER, true, &[ETCD]),
     component(CONFIG_OPERATOR, false, &[KUBE_APISERVER]),
@@ -69,7 +69,7 @@ pub(super) const OPERANDS: [SimComponent; 6] = [
     ),
 ];
 
-impl SimComponent {
+impl Component {
     pub(super) fn resource(&self) -> &'static ResourceType {
         if self.name == ETCD {
             &STATEFULSETS
@@ -90,7 +90,7 @@ pub(super) fn image_of(plane: &Value) -> &str {
 }
 
 /// Updates each component whose dependencies are rolled out, and reports on all.
-pub(super) fn roll_out(cx: &HostedContext<'_>, plane: &Value, components: &[SimComponent]) {
+pub(super) fn roll_out(cx: &HostedContext<'_>, plane: &Value, components: &[Component]) {
     let Some(release) = cx.state.release(image_of(plane)) else {
         return;
     };
@@ -151,7 +151,7 @@ pub(super) fn is_available(workload: &Value) -> bool {
     }
 }
 
-fn availability(component: &SimComponent, workload: &Value) -> ConditionValue {
+fn availability(component: &Component, workload: &Value) -> ConditionValue {
     let what = format!("{} {}", component.resource().kind, component.name);
     if workload.is_null() {
         no("NotFound", format!("{what} not found"))
@@ -162,7 +162,7 @@ fn availability(component: &SimComponent, workload: &Value) -> ConditionValue {
     }
 }
 
-fn rollout(component: &SimComponent, workload: &Value) -> ConditionValue {
+fn rollout(component: &Component, workload: &Value) -> ConditionValue {
     let r = component.resource();
     let name = component.name;
     if is_rolled_out(workload) {
@@ -181,8 +181,8 @@ fn rollout(component: &SimComponent, workload: &Value) -> ConditionValue {
 fn report(
     cx: &HostedContext<'_>,
     plane: &Value,
-    release: &SimRelease,
-    component: &SimComponent,
+    release: &Release,
+    component: &Component,
     conditions: &[(&str, ConditionValue); 2],
 ) {
     let fields = || json!({ "spec": {} });
@@ -213,7 +213,7 @@ fn report(
 }
 
 /// Creates a component's workload and budget, or resets the workload's spec.
-fn apply(cx: &HostedContext<'_>, plane: &Value, release: &SimRelease, component: &SimComponent) {
+fn apply(cx: &HostedContext<'_>, plane: &Value, release: &Release, component: &Component) {
     let ns = namespace(plane);
     let r = component.resource();
     let wanted = || workload(cx, plane, release, component);
@@ -256,8 +256,8 @@ fn is_single(plane: &Value) -> bool {
 fn workload(
     cx: &HostedContext<'_>,
     plane: &Value,
-    release: &SimRelease,
-    component: &SimComponent,
+    release: &Release,
+    component: &Component,
 ) -> Value {
     let app = component.name;
     let replicas = if component.is_critical && !is_single(plane) {
@@ -304,7 +304,7 @@ fn workload(
     object
 }
 
-fn make_stateful(spec: &mut Value, plane: &Value, release: &SimRelease) {
+fn make_stateful(spec: &mut Value, plane: &Value, release: &Release) {
     let volume = &plane["spec"]["etcd"]["managed"]["storage"]["persistentVolume"];
     spec["template"] = etcd::pod_template(plane, release);
     spec["serviceName"] = json!("etcd-discovery");

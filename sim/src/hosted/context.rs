@@ -6,8 +6,8 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::guest::SimGuest;
-use super::state::{ClusterKey, SimHostedState};
+use super::guest::Guest;
+use super::state::{ClusterKey, HostedState};
 use crate::clock::minutes;
 use crate::controllers::earlier;
 use crate::store::resources::{DEPLOYMENTS, HOSTEDCLUSTERS};
@@ -28,7 +28,7 @@ pub(crate) const RESTART_DATE: &str = "hypershift.openshift.io/restart-date";
 
 /// A controller on one management cluster.
 pub(crate) trait HostedController: Send {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool;
+    fn concerns(&self, changes: &HostedChanges) -> bool;
 
     /// Moves toward the desired state; returns when to run again if nothing changes.
     fn reconcile(&mut self, cx: &HostedContext<'_>) -> Option<DateTime<Utc>>;
@@ -36,14 +36,14 @@ pub(crate) trait HostedController: Send {
 
 /// The changes since the last pass, in one management cluster and in the hosted APIs.
 #[derive(Debug, Default)]
-pub(crate) struct SimHostedChanges {
+pub(crate) struct HostedChanges {
     /// Whether anything may have changed.
     pub(crate) all: bool,
     pub(crate) here: Vec<Arc<StoreChange>>,
     pub(crate) inside: Vec<(ClusterKey, Vec<Arc<StoreChange>>)>,
 }
 
-impl SimHostedChanges {
+impl HostedChanges {
     pub(crate) fn of(&self, r: &ResourceType) -> bool {
         self.all || self.here.iter().any(|change| change.resource == *r)
     }
@@ -67,8 +67,8 @@ pub(crate) struct HostedContext<'a> {
     pub(crate) store: &'a Store,
     /// The index of the management cluster.
     pub(crate) site: usize,
-    pub(crate) state: &'a SimHostedState,
-    pub(crate) changes: &'a SimHostedChanges,
+    pub(crate) state: &'a HostedState,
+    pub(crate) changes: &'a HostedChanges,
     pub(crate) now: DateTime<Utc>,
     /// Whether the clusters are being built before the start, when nothing takes time.
     pub(crate) warm: bool,
@@ -80,7 +80,7 @@ pub(crate) struct HostedContext<'a> {
 
 impl<'a> HostedContext<'a> {
     /// The same context on a hosted cluster's own objects.
-    pub(crate) fn inside(&self, guest: &'a SimGuest) -> Self {
+    pub(crate) fn inside(&self, guest: &'a Guest) -> Self {
         Self {
             store: guest.api.store(),
             ..*self

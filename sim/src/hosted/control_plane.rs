@@ -14,12 +14,12 @@ use super::components::{
 use super::context::{
     HostedContext, count, is_deleting, no, reconciliation_active, spec_id, stamp, yes,
 };
-use super::etcd::SimHostedEtcd;
+use super::etcd::EtcdClusters;
 use super::objects::{ADMIN_KUBECONFIG, secret};
 use super::state::ClusterKey;
 use crate::clock::rfc3339;
 use crate::store::resources::{HOSTEDCONTROLPLANES, PODS, SECRETS};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotation, condition, condition_is, label, name, text};
 
 /// The first minor release that reports `status.controlPlaneVersion`.
@@ -59,7 +59,7 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
 }
 
 /// Starts and stops the hosted API with its pods and its etcd.
-pub(super) fn follow_api(cx: &HostedContext<'_>, key: &ClusterKey, etcd: &SimHostedEtcd) {
+pub(super) fn follow_api(cx: &HostedContext<'_>, key: &ClusterKey, etcd: &EtcdClusters) {
     let up = cx.runs(&key.control_plane(), KUBE_APISERVER) && etcd.has_quorum(cx, key);
     if cx.state.guests[key].set_up_on(cx.site, up) {
         cx.state.wake();
@@ -183,7 +183,7 @@ fn conditions(
     ]
 }
 
-fn report_version(plane: &mut Value, release: &SimRelease, is_complete: bool, now: DateTime<Utc>) {
+fn report_version(plane: &mut Value, release: &Release, is_complete: bool, now: DateTime<Utc>) {
     let desired = json!({ "version": release.version, "image": image_of(plane) });
     let mut history = plane["status"]["controlPlaneVersion"]["history"]
         .as_array()

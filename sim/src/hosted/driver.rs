@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::backup::SimHostedBackups;
+use super::backup::HostedBackups;
 use super::context::{
-    AGENT_NAMESPACE, HostedContext, HostedController, SimHostedChanges, has_ready_pod,
+    AGENT_NAMESPACE, HostedChanges, HostedContext, HostedController, has_ready_pod,
 };
-use super::etcd::SimHostedEtcd;
+use super::etcd::EtcdClusters;
 use super::ledger::RecordedRelease;
-use super::state::{ClusterKey, SimHostedState};
+use super::state::{ClusterKey, HostedState};
 use super::{control_plane, events, operator, pools, stateful, version};
 use crate::controllers::earlier;
 use crate::store::resources::{
@@ -29,7 +29,7 @@ use crate::world::json::{name, namespace, text};
 const MAX_PASSES: u32 = 1_000;
 
 pub(crate) struct HostedDriver {
-    state: Arc<SimHostedState>,
+    state: Arc<HostedState>,
     /// For each management cluster, its controllers.
     sites: Vec<Vec<Slot>>,
     /// The revision seen last of each store, in the order of [`stores`].
@@ -51,9 +51,9 @@ pub(super) enum HostedStage {
 
 impl HostedDriver {
     pub(super) fn new(
-        state: &Arc<SimHostedState>,
-        etcd: &SimHostedEtcd,
-        backups: &SimHostedBackups,
+        state: &Arc<HostedState>,
+        etcd: &EtcdClusters,
+        backups: &HostedBackups,
     ) -> Self {
         let of_site = |site| {
             let mut all = control_plane_controllers(etcd);
@@ -113,7 +113,7 @@ impl HostedDriver {
                 .iter()
                 .flatten()
                 .fold(None, |next, (_, due)| earlier(next, *due));
-            if changes.iter().all(SimHostedChanges::is_empty) && next.is_none_or(|at| at > now) {
+            if changes.iter().all(HostedChanges::is_empty) && next.is_none_or(|at| at > now) {
                 return next;
             }
             for (site, (slots, changes)) in self.sites.iter_mut().zip(&changes).enumerate() {
@@ -143,7 +143,7 @@ impl HostedDriver {
     }
 
     /// The changes that each management cluster's controllers have not seen yet.
-    fn catch_up(&mut self, stage: HostedStage) -> Vec<SimHostedChanges> {
+    fn catch_up(&mut self, stage: HostedStage) -> Vec<HostedChanges> {
         let mut all = self.state.take_wake();
         let mut lists = vec![];
         for (store, revision) in stores(&self.state).zip(&mut self.revisions) {
@@ -171,7 +171,7 @@ impl HostedDriver {
                 note_request(&self.state, change);
             }
         }
-        let of_site = |here: Vec<Arc<StoreChange>>| SimHostedChanges {
+        let of_site = |here: Vec<Arc<StoreChange>>| HostedChanges {
             all: all || here.iter().any(|change| starts_or_stops(change)),
             here,
             inside: inside.clone(),
@@ -180,7 +180,7 @@ impl HostedDriver {
     }
 }
 
-fn stores(state: &SimHostedState) -> impl Iterator<Item = &Store> {
+fn stores(state: &HostedState) -> impl Iterator<Item = &Store> {
     let guests = state.guests.values().map(|guest| &guest.api);
     state
         .sites
@@ -197,7 +197,7 @@ fn starts_or_stops(change: &StoreChange) -> bool {
                 != has_ready_pod(&change.object))
 }
 
-fn note_request(state: &SimHostedState, change: &StoreChange) {
+fn note_request(state: &HostedState, change: &StoreChange) {
     let is_pool = change.resource == NODEPOOLS;
     let object = &change.object;
     let Some(previous) = change
@@ -253,7 +253,7 @@ fn per_cluster(
 }
 
 impl PerCluster {
-    fn is_touched(&self, changes: &SimHostedChanges, key: &ClusterKey) -> bool {
+    fn is_touched(&self, changes: &HostedChanges, key: &ClusterKey) -> bool {
         let control_plane = key.control_plane();
         let fits = |change: &Arc<StoreChange>| {
             self.here.contains(&&change.resource)
@@ -267,7 +267,7 @@ impl PerCluster {
 }
 
 impl HostedController for PerCluster {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         self.here.iter().any(|r| changes.of(r))
             || !(self.inside.is_empty() || changes.inside.is_empty())
     }
@@ -287,7 +287,7 @@ impl HostedController for PerCluster {
     }
 }
 
-fn control_plane_controllers(etcd: &SimHostedEtcd) -> Vec<Box<dyn HostedController>> {
+fn control_plane_controllers(etcd: &EtcdClusters) -> Vec<Box<dyn HostedController>> {
     let etcd = etcd.clone();
     let follow_api =
         move |cx: &HostedContext<'_>, key: &ClusterKey| control_plane::follow_api(cx, key, &etcd);

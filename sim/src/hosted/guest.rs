@@ -8,21 +8,21 @@ use chrono::{DateTime, Utc};
 
 use super::ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll};
 use crate::api::ApiService;
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 
 /// A hosted cluster's API and machines. Both outlive its control planes.
 #[derive(Debug)]
-pub(crate) struct SimGuest {
+pub(crate) struct Guest {
     pub(crate) api: ApiService,
     name: String,
     ledger: Arc<Mutex<HostedLedger>>,
-    inner: Mutex<SimGuestState>,
+    inner: Mutex<GuestState>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct SimGuestState {
+pub(super) struct GuestState {
     /// By provider id.
-    pub(super) instances: BTreeMap<String, SimInstance>,
+    pub(super) instances: BTreeMap<String, Instance>,
     /// The number of instances ever started.
     pub(super) started: usize,
     /// Whether the nodes can't reach the API.
@@ -38,11 +38,11 @@ pub(super) struct SimGuestState {
 
 /// A cloud instance, virtual machine or host.
 #[derive(Clone, Debug)]
-pub(super) struct SimInstance {
+pub(super) struct Instance {
     pub(super) machine: String,
     pub(super) pool: String,
     pub(super) node: String,
-    pub(super) release: SimRelease,
+    pub(super) release: Release,
     /// When its kubelet first starts.
     pub(super) joins_at: DateTime<Utc>,
     /// The readiness that its Node was last given; `None` before it registered.
@@ -55,7 +55,7 @@ pub(super) struct SimInstance {
     pub(super) cause: Option<DestructionCause>,
 }
 
-impl SimGuest {
+impl Guest {
     pub(super) fn new(api: ApiService, name: &str, ledger: Arc<Mutex<HostedLedger>>) -> Self {
         api.set_reachable(false);
         Self {
@@ -66,7 +66,7 @@ impl SimGuest {
         }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, SimGuestState> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, GuestState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -110,11 +110,11 @@ impl SimGuest {
         self.lock().instances.keys().cloned().collect()
     }
 
-    pub(super) fn instance(&self, provider_id: &str) -> Option<SimInstance> {
+    pub(super) fn instance(&self, provider_id: &str) -> Option<Instance> {
         self.lock().instances.get(provider_id).cloned()
     }
 
-    pub(super) fn change(&self, provider_id: &str, change: impl FnOnce(&mut SimInstance)) {
+    pub(super) fn change(&self, provider_id: &str, change: impl FnOnce(&mut Instance)) {
         if let Some(instance) = self.lock().instances.get_mut(provider_id) {
             change(instance);
         }
@@ -140,7 +140,7 @@ impl SimGuest {
         self.ledger().destroyed.push(destroyed);
     }
 
-    pub(super) fn note_roll(&self, instance: &SimInstance) {
+    pub(super) fn note_roll(&self, instance: &Instance) {
         self.ledger().rolls.push(NodeRoll {
             cluster: self.name.clone(),
             pool: instance.pool.clone(),

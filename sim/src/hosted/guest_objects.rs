@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::objects::{deployment, ensure_namespace, named_release};
-use super::shape::{HostedClusterShape, SimHostedPlatform};
-use super::state::{ClusterKey, SimHostedState};
+use super::shape::{HostedClusterShape, HostedPlatform};
+use super::state::{ClusterKey, HostedState};
 use super::warm;
 use crate::store::resources::{
     ALL, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, INFRASTRUCTURES, NODEHEALTHCHECKS, NODES, PDBS,
@@ -21,7 +21,7 @@ const WORKLOADS: [(&str, &str); 2] = [
     ("store", "checkout"),
 ];
 
-pub(super) fn install(state: &SimHostedState, shape: &HostedClusterShape) -> Result<(), ApiError> {
+pub(super) fn install(state: &HostedState, shape: &HostedClusterShape) -> Result<(), ApiError> {
     let key = ClusterKey::from(shape);
     let guest = &state.guests[&key];
     let store = guest.api.store();
@@ -104,9 +104,9 @@ users:
 
 fn infrastructure(shape: &HostedClusterShape) -> Value {
     let platform = match shape.platform {
-        SimHostedPlatform::Agent => "None",
-        SimHostedPlatform::KubeVirt => "KubeVirt",
-        SimHostedPlatform::Aws => "AWS",
+        HostedPlatform::Agent => "None",
+        HostedPlatform::KubeVirt => "KubeVirt",
+        HostedPlatform::Aws => "AWS",
     };
     json!({
         "metadata": { "name": "cluster" },

@@ -4,41 +4,41 @@ use std::sync::{Arc, Mutex};
 
 use chrono::TimeDelta;
 
-use super::backup::SimHostedBackups;
+use super::backup::HostedBackups;
 use super::driver::{HostedDriver, HostedStage};
-use super::etcd::SimHostedEtcd;
-use super::guest::SimGuest;
+use super::etcd::EtcdClusters;
+use super::guest::Guest;
 use super::ledger::{DestroyedMachine, HostedLedger, NodeRoll};
-use super::state::{ClusterKey, SimHostedState};
+use super::state::{ClusterKey, HostedState};
 use super::{guest_objects, objects, warm};
 use crate::api::ApiService;
 use crate::store::ApiError;
-use crate::world::graph::{SimGraph, SimRelease};
+use crate::world::graph::{Release, UpdateGraph};
 use crate::world::shape::ClusterShape;
 use crate::world::workloads::POD_AGE;
 
 /// The facts about a management cluster's hosted clusters. They are named without their namespace.
 #[derive(Clone, Debug)]
-pub struct SimHosted {
-    state: Arc<SimHostedState>,
-    etcd: SimHostedEtcd,
-    backups: SimHostedBackups,
+pub struct Hosted {
+    state: Arc<HostedState>,
+    etcd: EtcdClusters,
+    backups: HostedBackups,
 }
 
-impl SimHosted {
+impl Hosted {
     /// Builds the shape's hosted clusters, if it has any, on the first of these management
     /// clusters.
     pub(crate) fn install(
         shape: &ClusterShape,
         sites: Vec<ApiService>,
-        graph: &Arc<Mutex<SimGraph>>,
+        graph: &Arc<Mutex<UpdateGraph>>,
     ) -> Result<Option<(Self, HostedDriver)>, ApiError> {
         let Some(hosted) = &shape.hosted else {
             return Ok(None);
         };
-        let state = Arc::new(SimHostedState::new(shape, hosted, sites, graph));
-        let etcd = SimHostedEtcd::install(&state)?;
-        let backups = SimHostedBackups::install(&state, &etcd)?;
+        let state = Arc::new(HostedState::new(shape, hosted, sites, graph));
+        let etcd = EtcdClusters::install(&state)?;
+        let backups = HostedBackups::install(&state, &etcd)?;
         let mut driver = HostedDriver::new(&state, &etcd, &backups);
         let clock = state.sites[0].store().clock();
         let age = |age: TimeDelta| clock.jump(age.num_milliseconds());
@@ -71,11 +71,11 @@ impl SimHosted {
         }
     }
 
-    pub fn etcd(&self) -> &SimHostedEtcd {
+    pub fn etcd(&self) -> &EtcdClusters {
         &self.etcd
     }
 
-    pub fn backups(&self) -> &SimHostedBackups {
+    pub fn backups(&self) -> &HostedBackups {
         &self.backups
     }
 
@@ -91,18 +91,18 @@ impl SimHosted {
 
     /// Whether a hosted cluster's API answers.
     pub fn is_up(&self, cluster: &str) -> bool {
-        self.guest(cluster).is_some_and(SimGuest::is_up)
+        self.guest(cluster).is_some_and(Guest::is_up)
     }
 
     /// The image of a release in the update graph, by digest.
     pub fn image(&self, version: &str) -> Option<String> {
-        self.state.release_of(version).map(SimRelease::image)
+        self.state.release_of(version).map(Release::image)
     }
 
     /// The provider ids of a cluster's living machines.
     pub fn instances(&self, cluster: &str) -> Vec<String> {
         self.guest(cluster)
-            .map(SimGuest::instances)
+            .map(Guest::instances)
             .unwrap_or_default()
     }
 
@@ -138,7 +138,7 @@ impl SimHosted {
         all.filter(|machine| machine.cause.is_loss()).collect()
     }
 
-    fn guest(&self, cluster: &str) -> Option<&SimGuest> {
+    fn guest(&self, cluster: &str) -> Option<&Guest> {
         let mut all = self.state.guests.iter();
         all.find(|(key, _)| key.name == cluster)
             .map(|(_, guest)| &**guest)
@@ -146,7 +146,7 @@ impl SimHosted {
 }
 
 /// Lets the controllers build healthy clusters from their specs, with pods that start at once.
-fn build(state: &SimHostedState, driver: &mut HostedDriver) -> Result<(), ApiError> {
+fn build(state: &HostedState, driver: &mut HostedDriver) -> Result<(), ApiError> {
     objects::install(state)?;
     for cluster in &state.shape.clusters {
         guest_objects::install(state, cluster)?;

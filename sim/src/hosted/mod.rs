@@ -22,11 +22,11 @@ mod stateful;
 mod version;
 mod warm;
 
-pub use handle::SimHosted;
+pub use handle::Hosted;
 pub use ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll, RecordedRelease};
 pub use shape::{
-    HostedClusterShape, HostedEvent, HostedMoment, HostedShape, NodePoolShape, SimHostedPlatform,
-    SimUpgradeType,
+    HostedClusterShape, HostedEvent, HostedMoment, HostedPlatform, HostedShape, NodePoolShape,
+    UpgradeType,
 };
 pub use state::ClusterKey;
 

@@ -7,22 +7,22 @@ use serde_json::{Value, json};
 
 use super::admission;
 use super::context::{AGENT_NAMESPACE, FINALIZER, OPERATOR_NAMESPACE};
-use super::shape::{HostedClusterShape, NodePoolShape, SimHostedPlatform, SimUpgradeType};
-use super::state::{ClusterKey, SimHostedState};
+use super::shape::{HostedClusterShape, HostedPlatform, NodePoolShape, UpgradeType};
+use super::state::{ClusterKey, HostedState};
 use crate::rng::Rng;
 use crate::store::resources::{
     AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS, SECRETS,
     every,
 };
 use crate::store::{ApiError, Store};
-use crate::world::graph::{SimRelease, name_of};
+use crate::world::graph::{Release, name_of};
 
 /// The oldest minor release that the operator supports.
 pub(super) const OLDEST_SUPPORTED: u64 = 14;
 /// The Secret in a control plane's namespace that holds the administrator's kubeconfig.
 pub(super) const ADMIN_KUBECONFIG: &str = "admin-kubeconfig";
 
-pub(super) fn install(state: &SimHostedState) -> Result<(), ApiError> {
+pub(super) fn install(state: &HostedState) -> Result<(), ApiError> {
     for site in &state.sites {
         operator(state, site.store())?;
     }
@@ -87,7 +87,7 @@ pub(super) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &s
     }
 }
 
-fn operator(state: &SimHostedState, store: &Store) -> Result<(), ApiError> {
+fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
     store.serve(every());
     store.set_admission(if state.shape.validates_pause {
         admission::newer
@@ -120,9 +120,9 @@ fn operator(state: &SimHostedState, store: &Store) -> Result<(), ApiError> {
 
 /// The release that a shape names.
 pub(super) fn named_release<'a>(
-    state: &'a SimHostedState,
+    state: &'a HostedState,
     version: &str,
-) -> Result<&'a SimRelease, ApiError> {
+) -> Result<&'a Release, ApiError> {
     state.release_of(version).ok_or_else(|| {
         ApiError::bad_request(format!(
             "the hosted release {version} is not in the update graph; name one that is"
@@ -131,7 +131,7 @@ pub(super) fn named_release<'a>(
 }
 
 fn hosted_cluster(
-    state: &SimHostedState,
+    state: &HostedState,
     store: &Store,
     shape: &HostedClusterShape,
 ) -> Result<(), ApiError> {
@@ -157,7 +157,7 @@ fn hosted_cluster(
     )?;
     let mut finalizers = vec![FINALIZER];
     finalizers.extend(
-        (shape.platform == SimHostedPlatform::Aws).then_some("hypershift.io/aws-oidc-discovery"),
+        (shape.platform == HostedPlatform::Aws).then_some("hypershift.io/aws-oidc-discovery"),
     );
     let metadata = json!({ "name": name, "namespace": ns, "finalizers": finalizers });
     let spec = cluster_spec(shape, release, &mut rng);
@@ -172,7 +172,7 @@ fn hosted_cluster(
     Ok(())
 }
 
-fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng) -> Value {
+fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) -> Value {
     let name = &shape.name;
     let policy = if shape.single_replica {
         "SingleReplica"
@@ -180,11 +180,11 @@ fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng)
         "HighlyAvailable"
     };
     let platform = match shape.platform {
-        SimHostedPlatform::Agent => {
+        HostedPlatform::Agent => {
             json!({ "type": "Agent", "agent": { "agentNamespace": AGENT_NAMESPACE } })
         }
-        SimHostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
-        SimHostedPlatform::Aws => {
+        HostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
+        HostedPlatform::Aws => {
             json!({ "type": "AWS", "aws": { "region": "us-east-2", "endpointAccess": "Public" } })
         }
     };
@@ -220,14 +220,14 @@ fn cluster_spec(shape: &HostedClusterShape, release: &SimRelease, rng: &mut Rng)
     spec
 }
 
-fn services(cluster: &str, platform: SimHostedPlatform) -> Value {
+fn services(cluster: &str, platform: HostedPlatform) -> Value {
     let published = |service: &str, host: &str, (kind, field): (&str, &str)| {
         let hostname = format!("{host}.{cluster}.example.com");
         let strategy = json!({ "type": kind, field: { "hostname": hostname } });
         json!({ "service": service, "servicePublishingStrategy": strategy })
     };
     let route = ("Route", "route");
-    let api = if platform == SimHostedPlatform::Aws {
+    let api = if platform == HostedPlatform::Aws {
         route
     } else {
         ("LoadBalancer", "loadBalancer")
@@ -240,27 +240,27 @@ fn services(cluster: &str, platform: SimHostedPlatform) -> Value {
     ])
 }
 
-fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &SimRelease) -> Value {
+fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &Release) -> Value {
     let mut management = json!({
         "upgradeType": "Replace",
         "replace": admission::rolling_update(),
         "autoRepair": pool.auto_repair,
     });
     match pool.upgrade {
-        SimUpgradeType::InPlace => management["upgradeType"] = json!("InPlace"),
-        SimUpgradeType::OnDelete => management["replace"] = json!({ "strategy": "OnDelete" }),
-        SimUpgradeType::Replace => {}
+        UpgradeType::InPlace => management["upgradeType"] = json!("InPlace"),
+        UpgradeType::OnDelete => management["replace"] = json!({ "strategy": "OnDelete" }),
+        UpgradeType::Replace => {}
     }
     let platform = match cluster.platform {
-        SimHostedPlatform::Agent => {
+        HostedPlatform::Agent => {
             let selector = json!({ "matchLabels": { "size": "medium" } });
             json!({ "type": "Agent", "agent": { "agentLabelSelector": selector } })
         }
-        SimHostedPlatform::KubeVirt => {
+        HostedPlatform::KubeVirt => {
             let compute = json!({ "cores": 4, "memory": "16Gi" });
             json!({ "type": "KubeVirt", "kubevirt": { "compute": compute } })
         }
-        SimHostedPlatform::Aws => json!({ "type": "AWS", "aws": { "instanceType": "m6i.xlarge" } }),
+        HostedPlatform::Aws => json!({ "type": "AWS", "aws": { "instanceType": "m6i.xlarge" } }),
     };
     json!({
         "metadata": { "name": pool.name, "namespace": cluster.namespace },
@@ -276,12 +276,12 @@ fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &SimRe
 }
 
 /// One Agent for each node on that platform, and the spare ones.
-fn agents(state: &SimHostedState, store: &Store) -> Result<(), ApiError> {
+fn agents(state: &HostedState, store: &Store) -> Result<(), ApiError> {
     let mut clusters = state
         .shape
         .clusters
         .iter()
-        .filter(|cluster| cluster.platform == SimHostedPlatform::Agent)
+        .filter(|cluster| cluster.platform == HostedPlatform::Agent)
         .peekable();
     if clusters.peek().is_none() {
         return Ok(());

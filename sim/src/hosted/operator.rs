@@ -16,7 +16,7 @@ use crate::store::resources::{
     AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
     KUBEVIRTCLUSTERS, NAMESPACES, NODEPOOLS, SECRETS,
 };
-use crate::world::graph::{SimRelease, name_of, ordinal, parse};
+use crate::world::graph::{Release, name_of, ordinal, parse};
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition, condition_is, drop_condition, has_annotation,
     name, namespace, put, text,
@@ -188,11 +188,7 @@ fn copy_status(cx: &HostedContext<'_>, cluster: &mut Value, plane: &Value) {
 }
 
 /// Sets the conditions that the operator finds out itself.
-fn judge(
-    cx: &HostedContext<'_>,
-    cluster: &mut Value,
-    release: &Result<&SimRelease, ConditionValue>,
-) {
+fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release, ConditionValue>) {
     let valid = match release {
         Err(unreadable) => unreadable.clone(),
         Ok(release) => {
@@ -247,7 +243,7 @@ fn judge(
 }
 
 /// True only until the hosted version operator begins the wanted release.
-fn progressing(cluster: &Value, release: &SimRelease) -> ConditionValue {
+fn progressing(cluster: &Value, release: &Release) -> ConditionValue {
     if let Some(why) = held_back(cluster, release) {
         return no(
             "Blocked",
@@ -276,7 +272,7 @@ fn progressing(cluster: &Value, release: &SimRelease) -> ConditionValue {
 }
 
 /// Why a cluster that is not upgradeable must not get the wanted release.
-fn held_back(cluster: &Value, release: &SimRelease) -> Option<&'static str> {
+fn held_back(cluster: &Value, release: &Release) -> Option<&'static str> {
     let wanted = control_plane_image(cluster);
     if text(cluster, "/status/version/desired/image") == wanted
         || condition_is(cluster, "ClusterVersionUpgradeable", "True")

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::context::{HostedContext, no};
 use super::objects::OLDEST_SUPPORTED;
 use crate::store::resources::SECRETS;
-use crate::world::graph::{SimRelease, name_of, ordinal, parse};
+use crate::world::graph::{Release, name_of, ordinal, parse};
 use crate::world::json::{ConditionValue, namespace, text};
 
 /// Reads a release from the registry with the cluster's pull secret.
@@ -13,7 +13,7 @@ pub(super) fn look_up<'a>(
     cx: &HostedContext<'a>,
     cluster: &Value,
     image: &str,
-) -> Result<&'a SimRelease, ConditionValue> {
+) -> Result<&'a Release, ConditionValue> {
     let secret = text(cluster, "/spec/pullSecret/name");
     if cx.get(&SECRETS, namespace(cluster), secret).is_none() {
         return Err(no(
@@ -22,7 +22,7 @@ pub(super) fn look_up<'a>(
         ));
     }
     let state = cx.state;
-    let is_mirrored = |release: &&SimRelease| {
+    let is_mirrored = |release: &&Release| {
         let mut clusters = state.shape.clusters.iter();
         !state.shape.stale_mirror
             || clusters.any(|cluster| {
@@ -43,11 +43,7 @@ pub(super) fn look_up<'a>(
 }
 
 /// Why a release is refused. Only minor releases are compared, and the path is not.
-pub(super) fn unsupported(
-    wanted: &SimRelease,
-    current: Option<&str>,
-    newest: &str,
-) -> Option<String> {
+pub(super) fn unsupported(wanted: &Release, current: Option<&str>, newest: &str) -> Option<String> {
     let version = &wanted.version;
     if let Some(current) = current.filter(|current| ordinal(&parse(current)) > wanted.ordinal()) {
         Some(format!(

@@ -40,7 +40,7 @@ pub struct HostedShape {
 pub struct HostedClusterShape {
     pub namespace: String,
     pub name: String,
-    pub platform: SimHostedPlatform,
+    pub platform: HostedPlatform,
     /// A release of the update graph; by default the management cluster's.
     pub version: Option<String>,
     /// By default the stable channel of its release; empty for none.
@@ -60,7 +60,7 @@ pub struct HostedClusterShape {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SimHostedPlatform {
+pub enum HostedPlatform {
     Agent,
     KubeVirt,
     Aws,
@@ -72,7 +72,7 @@ pub enum SimHostedPlatform {
 pub struct NodePoolShape {
     pub name: String,
     pub nodes: usize,
-    pub upgrade: SimUpgradeType,
+    pub upgrade: UpgradeType,
     /// By default its cluster's.
     pub version: Option<String>,
     /// Whether it has a MachineHealthCheck.
@@ -88,7 +88,7 @@ pub struct NodePoolShape {
 /// How a pool's nodes get a new release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum SimUpgradeType {
+pub enum UpgradeType {
     InPlace,
     /// A rolling update with one extra machine.
     Replace,
@@ -137,19 +137,19 @@ impl Default for HostedShape {
                 .collect(),
             ..HostedClusterShape::default()
         };
-        let replace = SimUpgradeType::Replace;
+        let replace = UpgradeType::Replace;
         Self {
             clusters: vec![
                 cluster(
                     "shop",
-                    SimHostedPlatform::Agent,
-                    SimUpgradeType::InPlace,
+                    HostedPlatform::Agent,
+                    UpgradeType::InPlace,
                     &[("shop-a", 2), ("shop-b", 1)],
                 ),
-                cluster("lab", SimHostedPlatform::KubeVirt, replace, &[("lab-a", 2)]),
+                cluster("lab", HostedPlatform::KubeVirt, replace, &[("lab-a", 2)]),
                 cluster(
                     "web",
-                    SimHostedPlatform::Aws,
+                    HostedPlatform::Aws,
                     replace,
                     &[("web-a", 2), ("web-b", 1)],
                 ),
@@ -195,7 +195,7 @@ impl Default for HostedClusterShape {
         Self {
             namespace: "clusters".into(),
             name: "shop".into(),
-            platform: SimHostedPlatform::Agent,
+            platform: HostedPlatform::Agent,
             version: None,
             channel: None,
             single_replica: false,
@@ -210,7 +210,7 @@ impl Default for HostedClusterShape {
 }
 
 impl NodePoolShape {
-    pub fn new(name: &str, nodes: usize, upgrade: SimUpgradeType) -> Self {
+    pub fn new(name: &str, nodes: usize, upgrade: UpgradeType) -> Self {
         Self {
             name: name.into(),
             nodes,
@@ -226,7 +226,7 @@ impl NodePoolShape {
 
 impl Default for NodePoolShape {
     fn default() -> Self {
-        Self::new("workers", 2, SimUpgradeType::Replace)
+        Self::new("workers", 2, UpgradeType::Replace)
     }
 }
 

@@ -9,12 +9,12 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::guest::SimGuest;
+use super::guest::Guest;
 use super::ledger::HostedLedger;
 use super::shape::{HostedClusterShape, HostedShape};
 use crate::api::{ApiService, HOSTED_PATH};
 use crate::store::Store;
-use crate::world::graph::{SimGraph, SimRelease, digest, ordinal, parse};
+use crate::world::graph::{Release, UpdateGraph, digest, ordinal, parse};
 use crate::world::json::{name, namespace};
 use crate::world::shape::ClusterShape;
 
@@ -60,7 +60,7 @@ impl fmt::Display for ClusterKey {
 }
 
 #[derive(Debug)]
-pub(crate) struct SimHostedState {
+pub(crate) struct HostedState {
     pub(crate) shape: HostedShape,
     /// The first management cluster's shape.
     pub(crate) management: ClusterShape,
@@ -68,25 +68,25 @@ pub(crate) struct SimHostedState {
     pub(crate) sites: Vec<ApiService>,
     pub(crate) started: DateTime<Utc>,
     pub(crate) seed: u64,
-    pub(super) guests: BTreeMap<ClusterKey, Arc<SimGuest>>,
+    pub(super) guests: BTreeMap<ClusterKey, Arc<Guest>>,
     /// The update service's graph.
-    pub(super) graph: Arc<Mutex<SimGraph>>,
+    pub(super) graph: Arc<Mutex<UpdateGraph>>,
     pub(super) woken: Notify,
     is_woken: AtomicBool,
     /// By digest.
-    releases: HashMap<String, SimRelease>,
+    releases: HashMap<String, Release>,
     ledger: Arc<Mutex<HostedLedger>>,
     /// When each named thing was first seen.
     seen: Mutex<HashMap<String, DateTime<Utc>>>,
 }
 
-impl SimHostedState {
+impl HostedState {
     /// Mounts an empty API for each hosted cluster on the first of `sites`, which must exist.
     pub(super) fn new(
         management: &ClusterShape,
         shape: &HostedShape,
         sites: Vec<ApiService>,
-        graph: &Arc<Mutex<SimGraph>>,
+        graph: &Arc<Mutex<UpdateGraph>>,
     ) -> Self {
         let ledger = Arc::default();
         let clock = sites[0].store().clock().clone();
@@ -96,7 +96,7 @@ impl SimHostedState {
             let api = sites[0].mount(key.path(), store);
             (
                 key,
-                Arc::new(SimGuest::new(api, &cluster.name, Arc::clone(&ledger))),
+                Arc::new(Guest::new(api, &cluster.name, Arc::clone(&ledger))),
             )
         };
         let guests = shape.clusters.iter().zip(100..).map(guest).collect();
@@ -105,7 +105,7 @@ impl SimHostedState {
             .unwrap_or_else(PoisonError::into_inner)
             .releases
             .clone();
-        let by_digest = |release: SimRelease| (digest(&release.image()).to_owned(), release);
+        let by_digest = |release: Release| (digest(&release.image()).to_owned(), release);
         Self {
             shape: shape.clone(),
             management: management.clone(),
@@ -132,7 +132,7 @@ impl SimHostedState {
         self.is_woken.swap(false, Ordering::AcqRel)
     }
 
-    pub(crate) fn guest(&self, key: &ClusterKey) -> Option<Arc<SimGuest>> {
+    pub(crate) fn guest(&self, key: &ClusterKey) -> Option<Arc<Guest>> {
         self.guests.get(key).cloned()
     }
 
@@ -144,14 +144,14 @@ impl SimHostedState {
     }
 
     /// The release of an image, by digest or by a tag such as `4.17.11-x86_64`.
-    pub(crate) fn release(&self, image: &str) -> Option<&SimRelease> {
+    pub(crate) fn release(&self, image: &str) -> Option<&Release> {
         self.releases.get(digest(image)).or_else(|| {
             let (_, tag) = image.rsplit_once(':')?;
             self.release_of(tag.rsplit_once('-')?.0)
         })
     }
 
-    pub(crate) fn release_of(&self, version: &str) -> Option<&SimRelease> {
+    pub(crate) fn release_of(&self, version: &str) -> Option<&Release> {
         self.releases
             .values()
             .find(|release| release.version == version)

@@ -14,7 +14,7 @@ use crate::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCONTROLPLANES, NODES, PODS,
 };
 use crate::world::config::{ADMIN_ACKS, ADMIN_GATES, gates};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, condition, condition_is, drop_condition, label, name, node_ready, put,
     set_condition, text, time,
@@ -180,15 +180,11 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     });
 }
 
-fn has_version(operator: &Value, release: &SimRelease) -> bool {
+fn has_version(operator: &Value, release: &Release) -> bool {
     text(operator, "/status/versions/0/version") == release.version
 }
 
-fn update_operators(
-    cx: &HostedContext<'_>,
-    version: &Value,
-    release: &SimRelease,
-) -> Vec<Arc<Value>> {
+fn update_operators(cx: &HostedContext<'_>, version: &Value, release: &Release) -> Vec<Arc<Value>> {
     let has_nodes = cx.warm || cx.store.list(&NODES).iter().any(|node| node_ready(node));
     let mut due = time(version, "/status/history/0/startedTime").unwrap_or(cx.now);
     let mut all = vec![];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::context::{OPERATOR_NAMESPACE, count, owned_by};
-use super::state::{ClusterKey, SimHostedState};
+use super::state::{ClusterKey, HostedState};
 use crate::clock::rfc3339;
 use crate::store::resources::{DEPLOYMENTS, NODES, PODS, REPLICASETS};
 use crate::store::{ApiError, Store};
@@ -15,7 +15,7 @@ use crate::world::workloads::{REVISION, is_probed, mark_ready, pod_of, revision_
 
 /// Starts what is new in the namespaces of operator and control planes; returns whether there was
 /// anything.
-pub(super) fn start_management_pods(state: &SimHostedState) -> Result<bool, ApiError> {
+pub(super) fn start_management_pods(state: &HostedState) -> Result<bool, ApiError> {
     let mut started = false;
     for site in &state.sites {
         let store = site.store();

@@ -9,14 +9,14 @@ use crate::containers::Output;
 
 /// One of OVN's two databases.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum OvnDb {
+pub enum Database {
     /// `OVN_Northbound`, clients on 6641, raft on 6643.
     Northbound,
     /// `OVN_Southbound`, clients on 6642, raft on 6644.
     Southbound,
 }
 
-impl OvnDb {
+impl Database {
     /// In the start script's order.
     pub const BOTH: [Self; 2] = [Self::Northbound, Self::Southbound];
 
@@ -97,7 +97,7 @@ pub trait Backend: Send + Sync + 'static {
     fn suspend(&self, pod: &str, suspended: bool);
 
     /// Crashes one of a pod's servers.
-    fn crash(&self, pod: &str, database: OvnDb);
+    fn crash(&self, pod: &str, database: Database);
 
     /// Runs a command in the pod's container: `ovn-appctl`, `ovs-appctl`, `ovsdb-client`,
     /// `ovsdb-tool`, `ovn-nbctl`, `ovn-sbctl`, with the pod's paths; `None` for any other command,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::objects::{CENTRAL, MONITOR};
-use super::{KubeOvn, OvnDb};
+use super::{Database, KubeOvn};
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES, PODS};
 use crate::world::json::{label, name, text};
 use crate::world::nodes::address_of;
@@ -28,7 +28,7 @@ impl KubeOvn {
             .flat_map(|ips| ips.split(','))
             .map(str::to_owned)
             .collect();
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             broken.extend(self.database_violations(database, &wanted).await);
         }
         for ((database, server), times) in self
@@ -94,7 +94,11 @@ impl KubeOvn {
             .collect()
     }
 
-    async fn database_violations(&self, database: OvnDb, wanted: &BTreeSet<String>) -> Vec<String> {
+    async fn database_violations(
+        &self,
+        database: Database,
+        wanted: &BTreeSet<String>,
+    ) -> Vec<String> {
         let mut broken = Vec::new();
         let mut leaders = 0;
         let mut clusters = BTreeSet::new();

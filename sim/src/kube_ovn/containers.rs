@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::disks::Disks;
 use super::objects::CENTRAL;
-use super::{Backend, OvnDb, commands};
+use super::{Backend, Database, commands};
 use crate::clock::SimClock;
 use crate::containers::{Containers, Output};
 use crate::world::json::{label, name, text};
@@ -23,7 +23,7 @@ pub struct Kick {
     /// The pod that it was sent to.
     pub pod: String,
     pub node: String,
-    pub database: OvnDb,
+    pub database: Database,
     /// The server name as given; empty for a leave command.
     pub server: String,
     pub answer: Output,
@@ -136,12 +136,12 @@ impl Containers for OvnContainers {
 }
 
 /// The database and server that a command kicks.
-fn kick_of(command: &[String]) -> Option<(OvnDb, String)> {
+fn kick_of(command: &[String]) -> Option<(Database, String)> {
     let at = command
         .iter()
         .position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
     let schema = command.get(at + 1)?;
-    let database = OvnDb::BOTH
+    let database = Database::BOTH
         .into_iter()
         .find(|database| database.schema() == schema)?;
     Some((database, command.get(at + 2).cloned().unwrap_or_default()))

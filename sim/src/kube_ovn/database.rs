@@ -2,9 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use super::OvnDb;
+use super::Database;
 
-impl OvnDb {
+impl Database {
     /// The database's file in its directory.
     pub fn file(self) -> &'static str {
         match self {

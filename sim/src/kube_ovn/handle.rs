@@ -10,7 +10,7 @@ use super::containers::{Kick, OvnContainers};
 use super::disks::Disks;
 use super::model::Modelled;
 use super::objects::CENTRAL;
-use super::{Backend, Health, KubeOvnShape, OvnDb};
+use super::{Backend, Database, Health, KubeOvnShape};
 use crate::containers::{Containers as _, Output};
 use crate::store::resources::PODS;
 use crate::store::{Removal, Store};
@@ -82,7 +82,7 @@ impl KubeOvn {
     }
 
     /// The cluster status reported by a node's database server.
-    pub async fn status(&self, node: &str, database: OvnDb) -> Option<String> {
+    pub async fn status(&self, node: &str, database: Database) -> Option<String> {
         let words = [
             "ovn-appctl",
             "-t",
@@ -110,7 +110,7 @@ impl KubeOvn {
     }
 
     /// Crashes one server on a node.
-    pub fn crash(&self, node: &str, database: OvnDb) {
+    pub fn crash(&self, node: &str, database: Database) {
         if let Some(pod) = self.pod(node) {
             self.backend.crash(&pod, database);
         }
@@ -146,7 +146,7 @@ impl KubeOvn {
     pub fn hang(&self, node: &str, hangs: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
-            Some(model) => OvnDb::BOTH
+            Some(model) => Database::BOTH
                 .into_iter()
                 .for_each(|database| model.hang(&pod, database, hangs)),
             None => self.backend.suspend(&pod, hangs),
@@ -172,7 +172,7 @@ impl KubeOvn {
     }
 
     /// Counts of accepted kicks, by database and server name as given.
-    pub fn accepted_kicks(&self) -> BTreeMap<(OvnDb, String), usize> {
+    pub fn accepted_kicks(&self) -> BTreeMap<(Database, String), usize> {
         let mut accepted = BTreeMap::new();
         for kick in self
             .kicks()

@@ -26,7 +26,7 @@ use crate::world::workloads::mark_ready;
 use disks::Disks;
 use objects::CENTRAL;
 
-pub use backend::{Backend, Health, Member, OvnDb};
+pub use backend::{Backend, Database, Health, Member};
 pub use containers::Kick;
 pub(crate) use containers::OvnContainers;
 pub use handle::KubeOvn;

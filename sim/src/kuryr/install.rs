@@ -23,7 +23,7 @@ use crate::store::{ApiError, ResourceType, Store};
 use crate::world::CLUSTER_AGE;
 use crate::world::json::{name, namespace, text};
 use crate::world::nodes::address_of;
-use crate::world::shape::{ClusterShape, CniPlugin};
+use crate::world::shape::{ClusterShape, NetworkPlugin};
 
 /// The namespace of Kuryr's own pods.
 const KURYR: &str = "openshift-kuryr";
@@ -54,7 +54,7 @@ pub(crate) fn install(
         tags,
         at,
     };
-    let has_kuryr = shape.network == CniPlugin::Kuryr;
+    let has_kuryr = shape.network == NetworkPlugin::Kuryr;
     let machine_network = machine_network::provision(&mut tenant, &nodes, shape.kuryr);
     set_provider_ids(store, &machine_network)?;
     if has_kuryr {

@@ -4,7 +4,7 @@ use crate::rng::Rng;
 
 /// Client credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SimAccount {
+pub struct Account {
     /// Keystone's path.
     pub auth_path: &'static str,
     /// The region of every service.
@@ -23,7 +23,7 @@ pub struct SimAccount {
     pub project_id: String,
 }
 
-impl SimAccount {
+impl Account {
     pub(super) fn invent(rng: &mut Rng) -> Self {
         let mut id = || rng.uuid().simple().to_string();
         Self {

@@ -3,11 +3,11 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::account::SimAccount;
+use super::account::Account;
 use super::protocol::{CloudApi, ServiceRequest, ServiceResponse};
 
 /// The catalog, using the scheme and host of the request.
-pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
+pub(super) fn catalog(account: &Account, base: &str) -> Value {
     let entry = |service: CloudApi| {
         let (kind, name, path) = match service {
             CloudApi::Identity => ("identity", "keystone", "identity"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::account::SimAccount;
+use super::account::Account;
 use super::protocol::CloudApi;
 use super::state::{CloudKind, CloudObject, CloudRecord, CloudState, Transition};
 use crate::clock::SimClock;
@@ -59,7 +59,7 @@ impl OpenStack {
     }
 
     /// The valid credentials.
-    pub fn account(&self) -> SimAccount {
+    pub fn account(&self) -> Account {
         self.lock().account.clone()
     }
 

@@ -4,7 +4,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use http::{HeaderMap, Method};
 use serde_json::{Value, json};
 
-use super::account::SimAccount;
+use super::account::Account;
 use super::catalog::catalog;
 use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use super::state::CloudState;
@@ -97,7 +97,7 @@ fn issue(
 }
 
 /// Checks the user's password and the project scope.
-fn knows_password(account: &SimAccount, auth: &Value) -> bool {
+fn knows_password(account: &Account, auth: &Value) -> bool {
     let user = &auth["identity"]["password"]["user"];
     let project = &auth["scope"]["project"];
     let fits_project = names(
@@ -112,7 +112,7 @@ fn knows_password(account: &SimAccount, auth: &Value) -> bool {
 }
 
 /// Checks the application credential, given by id or by name and user.
-fn knows_secret(account: &SimAccount, given: &Value) -> bool {
+fn knows_secret(account: &Account, given: &Value) -> bool {
     let by_id = text(given, "/id") == account.application_credential_id;
     let by_name = text(given, "/name") == account.application_credential_name
         && names(

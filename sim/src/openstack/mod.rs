@@ -15,7 +15,7 @@ mod protocol;
 mod service;
 mod state;
 
-pub use account::SimAccount;
+pub use account::Account;
 pub(crate) use compute::server;
 pub use handle::OpenStack;
 pub(crate) use load_balancer::balancer;

@@ -9,7 +9,7 @@ use super::handle::OpenStack;
 use super::protocol::{CloudApi, ServiceError, ServiceRequest, ServiceResponse};
 use super::state::{CloudRecord, CloudState};
 use super::{catalog, compute, identity, load_balancer, network};
-use crate::api::{ConnectionLost, SimBody};
+use crate::api::{ConnectionLost, ResponseBody};
 
 /// Whether a path belongs to the cloud.
 pub(crate) fn serves(path: &str) -> bool {
@@ -32,7 +32,7 @@ impl OpenStack {
         &self,
         parts: &Parts,
         body: &Bytes,
-    ) -> Result<Response<SimBody>, ConnectionLost> {
+    ) -> Result<Response<ResponseBody>, ConnectionLost> {
         let path = parts.uri.path();
         let Some(service) = service_of(path) else {
             return Err(ConnectionLost::Reset);
@@ -160,7 +160,7 @@ fn base(parts: &Parts) -> String {
     host.map_or_else(|| NAMELESS.to_owned(), |host| format!("https://{host}"))
 }
 
-fn render(answer: &ServiceResponse) -> Response<SimBody> {
+fn render(answer: &ServiceResponse) -> Response<ResponseBody> {
     let body = if answer.body.is_null() {
         vec![]
     } else {
@@ -178,15 +178,15 @@ fn render(answer: &ServiceResponse) -> Response<SimBody> {
 }
 
 /// The proxy's response when no backend is available.
-fn unavailable() -> Response<SimBody> {
+fn unavailable() -> Response<ResponseBody> {
     let page = "<html><body><h1>503 Service Unavailable</h1>\nNo server is available to handle \
          this request.\n</body></html>\n";
     plain(503, page.as_bytes().to_vec(), "text/html")
 }
 
-fn plain(code: u16, body: Vec<u8>, media: &'static str) -> Response<SimBody> {
+fn plain(code: u16, body: Vec<u8>, media: &'static str) -> Response<ResponseBody> {
     let empty = body.is_empty();
-    let mut reply = Response::new(SimBody::whole(body));
+    let mut reply = Response::new(ResponseBody::whole(body));
     *reply.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if !empty {
         reply

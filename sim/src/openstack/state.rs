@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::account::SimAccount;
+use super::account::Account;
 use crate::machine_daemon::PowerCycle;
 use crate::rng::Rng;
 use crate::world::json::text;
@@ -97,7 +97,7 @@ pub struct CloudObject {
 pub(crate) struct CloudState {
     tables: BTreeMap<CloudKind, BTreeMap<String, Value>>,
     owners: BTreeMap<String, CloudOwner>,
-    pub(super) account: SimAccount,
+    pub(super) account: Account,
     /// When each token expires.
     pub(super) tokens: BTreeMap<String, DateTime<Utc>>,
     /// Pending load balancer transitions.
@@ -122,7 +122,7 @@ pub(crate) struct CloudState {
 impl CloudState {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed).fork("openstack");
-        let account = SimAccount::invent(&mut rng);
+        let account = Account::invent(&mut rng);
         Self {
             tables: BTreeMap::new(),
             owners: BTreeMap::new(),

@@ -3,7 +3,7 @@
 use thiserror::Error;
 
 use super::{Scenario, WorldFault};
-use crate::world::graph::SimGraph;
+use crate::world::graph::UpdateGraph;
 use crate::world::operators::OPERATORS;
 use crate::world::shape::ClusterShape;
 
@@ -52,7 +52,7 @@ fn resolve_node(fault: &mut WorldFault, shape: &ClusterShape) {
     }
 }
 
-fn check(fault: &WorldFault, shape: &ClusterShape, graph: &SimGraph) -> Result<(), UnknownName> {
+fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Result<(), UnknownName> {
     let terms = fault.terms();
     if let Some(node) = terms.node
         && shape.node_named(node).is_none()

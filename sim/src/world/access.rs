@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::shape::{CcoMode, MirrorShape};
+use super::shape::{CredentialsMode, MirrorShape};
 use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{
     AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
@@ -90,7 +90,7 @@ fn authentication(plan: &BuildContext<'_>) -> ObjectDraft {
 /// The cloud's root credentials, which an administrator may have removed or never provided.
 fn root_secret(plan: &BuildContext<'_>) -> Option<ObjectDraft> {
     let shape = &plan.shape.credentials;
-    let kept = shape.root_secret && shape.mode != CcoMode::Manual;
+    let kept = shape.root_secret && shape.mode != CredentialsMode::Manual;
     let name = plan.shape.platform.root_secret().filter(|_| kept)?;
     Some(ObjectDraft::new(
         SECRETS,

@@ -11,7 +11,7 @@ use crate::store::Store;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NODES, PDBS};
 
 /// An alert whose condition holds.
-struct SimAlert {
+struct Alert {
     name: &'static str,
     severity: &'static str,
     /// When its condition became true.
@@ -49,7 +49,7 @@ pub(crate) fn active(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
     listed
 }
 
-impl SimAlert {
+impl Alert {
     fn to_value(&self, now: DateTime<Utc>) -> Value {
         let mut labels: Map<String, Value> = self
             .labels
@@ -75,8 +75,8 @@ impl SimAlert {
 }
 
 /// Always fires, to distinguish a healthy cluster from broken monitoring.
-fn watchdog(store: &Store) -> SimAlert {
-    SimAlert {
+fn watchdog(store: &Store) -> Alert {
+    Alert {
         name: "Watchdog",
         severity: "none",
         since: store.clock().epoch(),
@@ -95,7 +95,7 @@ fn holds(object: &Value, kind: &str, status: &str) -> Option<DateTime<Utc>> {
         .and_then(|c| time(c, "/lastTransitionTime"))
 }
 
-fn of_operator(operator: &Value) -> Vec<SimAlert> {
+fn of_operator(operator: &Value) -> Vec<Alert> {
     let of = |kind: &str,
               status: &str,
               alert: (&'static str, &'static str),
@@ -103,7 +103,7 @@ fn of_operator(operator: &Value) -> Vec<SimAlert> {
               what: &str| {
         let since = holds(operator, kind, status)?;
         let reason = condition(operator, kind).map_or("", |c| text(c, "/reason"));
-        Some(SimAlert {
+        Some(Alert {
             name: alert.0,
             severity: alert.1,
             since,
@@ -136,11 +136,11 @@ fn of_operator(operator: &Value) -> Vec<SimAlert> {
     down.into_iter().chain(degraded).collect()
 }
 
-fn of_node(node: &Value) -> Vec<SimAlert> {
+fn of_node(node: &Value) -> Vec<Alert> {
     let labels = |key: &'static str| vec![(key, name(node).to_owned())];
     let mut all = vec![];
     let silent = holds(node, "Ready", "Unknown").or_else(|| holds(node, "Ready", "False"));
-    all.extend(silent.map(|since| SimAlert {
+    all.extend(silent.map(|since| Alert {
         name: "KubeNodeNotReady",
         severity: "warning",
         since,
@@ -150,7 +150,7 @@ fn of_node(node: &Value) -> Vec<SimAlert> {
     }));
     let reason = annotation(node, &mco("reason"));
     if annotation(node, &mco("state")) == "Degraded" && reason.starts_with("failed to drain") {
-        all.push(SimAlert {
+        all.push(Alert {
             name: "MCCDrainError",
             severity: "warning",
             since: cordoned_at(node).unwrap_or(DateTime::UNIX_EPOCH) + TimeDelta::hours(1),
@@ -176,7 +176,7 @@ fn cordoned_at(node: &Value) -> Option<DateTime<Utc>> {
         .and_then(|t| time(t, "/timeAdded"))
 }
 
-fn of_budget(budget: &Value) -> Option<SimAlert> {
+fn of_budget(budget: &Value) -> Option<Alert> {
     let count = |key: &str| budget["status"][key].as_u64().unwrap_or(0);
     let expected = count("expectedPods");
     let healthy = count("currentHealthy");
@@ -197,7 +197,7 @@ fn of_budget(budget: &Value) -> Option<SimAlert> {
             "at the minimum that its disruption budget allows",
         )
     };
-    Some(SimAlert {
+    Some(Alert {
         name: alert,
         severity,
         since,
@@ -210,9 +210,9 @@ fn of_budget(budget: &Value) -> Option<SimAlert> {
     })
 }
 
-fn not_upgradeable(version: &Value) -> Option<SimAlert> {
+fn not_upgradeable(version: &Value) -> Option<Alert> {
     let since = holds(version, "Upgradeable", "False")?;
-    Some(SimAlert {
+    Some(Alert {
         name: "ClusterNotUpgradeable",
         severity: "info",
         since,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::operators::OPERATORS;
-use super::shape::{CniPlugin, Platform};
+use super::shape::{NetworkPlugin, Platform};
 use super::signers::SIGNERS;
 use super::{BuildContext, CLUSTER_AGE, ObjectDraft};
 use crate::store::resources::{
@@ -24,10 +24,10 @@ pub(crate) const ADMIN_GATES: (&str, &str) = ("openshift-config-managed", "admin
 /// The ConfigMap of acknowledgements.
 pub(crate) const ADMIN_ACKS: (&str, &str) = ("openshift-config", "admin-acks");
 
-pub(super) fn namespaces(network: CniPlugin) -> Vec<ObjectDraft> {
+pub(super) fn namespaces(network: NetworkPlugin) -> Vec<ObjectDraft> {
     // An inactive plugin has no namespace.
     let absent = |name: &str| {
-        CniPlugin::ALL
+        NetworkPlugin::ALL
             .iter()
             .any(|plugin| *plugin != network && plugin.daemon_set().0 == name)
     };

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::config::namespace;
 use super::shape::PodRequests;
-use super::workloads::{POD_AGE, SimWorkload, deployment_drafts, pod_object, start};
+use super::workloads::{POD_AGE, Workload, deployment_drafts, pod_object, start};
 use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{
     PDBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS,
@@ -68,11 +68,11 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
     all
 }
 
-fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> SimWorkload {
+fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> Workload {
     let namespace = ns.to_owned();
     let name = name.to_owned();
     let role = "worker".to_owned();
-    SimWorkload {
+    Workload {
         namespace,
         name,
         replicas: 1,
@@ -134,7 +134,7 @@ fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDr
 }
 
 fn doubly_guarded(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
-    let workload = SimWorkload {
+    let workload = Workload {
         replicas: 2,
         ..one_replica(
             DOUBLE,

@@ -10,7 +10,7 @@ use super::config;
 use super::json::{annotate, annotation, label, name, namespace, put, text};
 use super::nodes::address_of;
 use super::overlays::apply;
-use super::shape::{CniPlugin, Platform};
+use super::shape::{NetworkPlugin, Platform};
 use crate::store::resources::{
     EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES,
     NODES,
@@ -37,7 +37,7 @@ const READS_RANGES_SINCE: u64 = 16;
 /// Sets up each feature in some namespaces, using the active plugin's kinds.
 pub(super) fn install(
     store: &Store,
-    plugin: CniPlugin,
+    plugin: NetworkPlugin,
     platform: Platform,
 ) -> Result<(), ApiError> {
     let allow = |host: &str| json!({ "type": "Allow", "to": { "dnsName": host } });
@@ -64,7 +64,7 @@ pub(super) fn install(
             (!rules.is_null()).then(|| firewall(plugin, name, &rules)),
             has_multicast.then(|| multicast(plugin, name)),
         ];
-        if plugin != CniPlugin::Kuryr {
+        if plugin != NetworkPlugin::Kuryr {
             objects
                 .iter()
                 .flatten()
@@ -85,9 +85,9 @@ pub(super) fn install(
             })?;
         }
         match plugin {
-            CniPlugin::Sdn => apply(store, &host_subnet(node, &json!([RANGE])))?,
-            CniPlugin::Ovn => make_assignable(store, name(node), &Value::Null)?,
-            CniPlugin::Kuryr => {}
+            NetworkPlugin::Sdn => apply(store, &host_subnet(node, &json!([RANGE])))?,
+            NetworkPlugin::Ovn => make_assignable(store, name(node), &Value::Null)?,
+            NetworkPlugin::Kuryr => {}
         }
     }
     assign(store)
@@ -114,7 +114,7 @@ impl Conversion<'_> {
     }
 
     /// Of several policies in a namespace, the last one wins.
-    fn firewalls(&self, from: &ResourceType, to: CniPlugin) -> Result<(), ApiError> {
+    fn firewalls(&self, from: &ResourceType, to: NetworkPlugin) -> Result<(), ApiError> {
         let all = self.list("egressFirewall", from);
         let last: BTreeMap<_, _> = all
             .iter()
@@ -128,13 +128,13 @@ impl Conversion<'_> {
     /// emptied.
     pub(crate) fn forward(&self) -> Result<(), ApiError> {
         let store = self.store;
-        self.firewalls(&EGRESSNETWORKPOLICIES, CniPlugin::Ovn)?;
+        self.firewalls(&EGRESSNETWORKPOLICIES, NetworkPlugin::Ovn)?;
         for object in self
             .list("multicast", &NETNAMESPACES)
             .iter()
             .filter(|o| annotation(o, SDN_MULTICAST) == "true")
         {
-            apply(store, &multicast(CniPlugin::Ovn, name(object)))?;
+            apply(store, &multicast(NetworkPlugin::Ovn, name(object)))?;
         }
         let mut hosts = self.list("egressIP", &HOSTSUBNETS);
         hosts.retain(|host| {
@@ -159,7 +159,7 @@ impl Conversion<'_> {
         {
             apply(
                 store,
-                &addresses(CniPlugin::Ovn, name(object), &object["egressIPs"]),
+                &addresses(NetworkPlugin::Ovn, name(object), &object["egressIPs"]),
             )?;
             store.modify(&NETNAMESPACES, None, name(object), empty)?;
         }
@@ -170,7 +170,7 @@ impl Conversion<'_> {
     /// NetNamespaces and HostSubnets.
     pub(crate) fn back(&self, sdn_runs: bool) -> Result<(), ApiError> {
         let store = self.store;
-        self.firewalls(&EGRESSFIREWALLS, CniPlugin::Sdn)?;
+        self.firewalls(&EGRESSFIREWALLS, NetworkPlugin::Sdn)?;
         if !sdn_runs {
             return Ok(());
         }
@@ -188,7 +188,7 @@ impl Conversion<'_> {
             .iter()
             .filter(|o| annotation(o, OVN_MULTICAST) == "true")
         {
-            apply(store, &multicast(CniPlugin::Sdn, name(object)))?;
+            apply(store, &multicast(NetworkPlugin::Sdn, name(object)))?;
             store.modify(&NAMESPACES, None, name(object), |n| {
                 put(
                     &mut n["metadata"]["annotations"],
@@ -210,7 +210,7 @@ impl Conversion<'_> {
             }
             apply(
                 store,
-                &addresses(CniPlugin::Sdn, selected, &object["spec"]["egressIPs"]),
+                &addresses(NetworkPlugin::Sdn, selected, &object["spec"]["egressIPs"]),
             )?;
         }
         let nodes = self.list("egressIP", &NODES);
@@ -246,11 +246,11 @@ impl Conversion<'_> {
 }
 
 /// Deletes a plugin's objects, as removing its CRDs would.
-pub(crate) fn forget(store: &Store, plugin: CniPlugin) -> Result<(), ApiError> {
+pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiError> {
     let kinds: &[&ResourceType] = match plugin {
-        CniPlugin::Sdn => &[&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES],
-        CniPlugin::Ovn => &[&EGRESSIPS, &EGRESSFIREWALLS],
-        CniPlugin::Kuryr => &[],
+        NetworkPlugin::Sdn => &[&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES],
+        NetworkPlugin::Ovn => &[&EGRESSIPS, &EGRESSFIREWALLS],
+        NetworkPlugin::Kuryr => &[],
     };
     for kind in kinds {
         for object in store.list(kind) {
@@ -272,8 +272,8 @@ fn has_any(object: &Value, key: &str) -> bool {
     object[key].as_array().is_some_and(|list| !list.is_empty())
 }
 
-fn firewall(plugin: CniPlugin, namespace: &str, rules: &Value) -> Value {
-    let resource = if plugin == CniPlugin::Sdn {
+fn firewall(plugin: NetworkPlugin, namespace: &str, rules: &Value) -> Value {
+    let resource = if plugin == NetworkPlugin::Sdn {
         &EGRESSNETWORKPOLICIES
     } else {
         &EGRESSFIREWALLS
@@ -282,8 +282,8 @@ fn firewall(plugin: CniPlugin, namespace: &str, rules: &Value) -> Value {
         "metadata": { "name": "default", "namespace": namespace }, "spec": { "egress": rules } })
 }
 
-fn addresses(plugin: CniPlugin, namespace: &str, ips: &Value) -> Value {
-    if plugin == CniPlugin::Sdn {
+fn addresses(plugin: NetworkPlugin, namespace: &str, ips: &Value) -> Value {
+    if plugin == NetworkPlugin::Sdn {
         return json!({
             "apiVersion": "network.openshift.io/v1",
             "kind": "NetNamespace",
@@ -303,8 +303,8 @@ fn addresses(plugin: CniPlugin, namespace: &str, ips: &Value) -> Value {
     })
 }
 
-fn multicast(plugin: CniPlugin, namespace: &str) -> Value {
-    if plugin == CniPlugin::Sdn {
+fn multicast(plugin: NetworkPlugin, namespace: &str) -> Value {
+    if plugin == NetworkPlugin::Sdn {
         return json!({
             "apiVersion": "network.openshift.io/v1",
             "kind": "NetNamespace",

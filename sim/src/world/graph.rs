@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 /// The update service's graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SimGraph {
-    pub releases: Vec<SimRelease>,
+pub struct UpdateGraph {
+    pub releases: Vec<Release>,
     /// Every update that it offers, conditional ones included.
     pub edges: Vec<Edge>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SimRelease {
+pub struct Release {
     /// Its version, e.g. `4.17.11`.
     pub version: String,
     /// The channels that carry it.
@@ -59,7 +59,7 @@ pub enum Applies {
     Unknown,
 }
 
-impl SimRelease {
+impl Release {
     /// A release for amd64 that no channel carries.
     pub fn unlisted(version: &str) -> Self {
         Self {
@@ -207,7 +207,7 @@ pub fn parse(version: &str) -> Version {
     release(version).unwrap_or(Version::new(0, 0, 0))
 }
 
-impl SimGraph {
+impl UpdateGraph {
     /// A realistic graph around `from`: several patch releases of each minor up to the next EUS
     /// release, a dead-end newest release of the next minor, and conditional edges whose risk
     /// applies, does not, or cannot be evaluated.
@@ -240,7 +240,7 @@ impl SimGraph {
                 .iter()
                 .flat_map(|name| patches.iter().map(move |patch| (name, patch)))
             {
-                releases.push(SimRelease {
+                releases.push(Release {
                     version: format!("{name}.{patch}"),
                     channels: channels(minor, last),
                     multi: false,
@@ -249,13 +249,13 @@ impl SimGraph {
         }
         // Prereleases have their own versions, such as 4.17.0-rc.2.
         if release(from).is_some() {
-            releases.push(SimRelease {
+            releases.push(Release {
                 version: from.to_owned(),
                 channels: channels(first, last),
                 multi: false,
             });
         }
-        releases.sort_by_key(SimRelease::semver);
+        releases.sort_by_key(Release::semver);
         releases.dedup_by(|a, b| a.version == b.version);
         let mut graph = Self {
             releases,
@@ -266,7 +266,7 @@ impl SimGraph {
     }
 
     fn connect(&mut self, first: u64, z: u64) {
-        let versions: Vec<Version> = self.releases.iter().map(SimRelease::semver).collect();
+        let versions: Vec<Version> = self.releases.iter().map(Release::semver).collect();
         for from in &versions {
             // The only major update from 4.y is to 5.0.
             let follows = |to: &&Version| {
@@ -304,12 +304,12 @@ impl SimGraph {
         self
     }
 
-    pub fn release(&self, version: &str) -> Option<&SimRelease> {
+    pub fn release(&self, version: &str) -> Option<&Release> {
         self.releases.iter().find(|r| r.version == version)
     }
 
     /// Finds a release by its pull spec's digest, regardless of mirror.
-    pub fn by_image(&self, image: &str) -> Option<&SimRelease> {
+    pub fn by_image(&self, image: &str) -> Option<&Release> {
         self.releases
             .iter()
             .find(|r| digest(&r.image()) == digest(image))
@@ -331,8 +331,8 @@ impl SimGraph {
 
     /// The updates that `channel` offers to `from`, newest first; `None` if `from` is not in the
     /// channel.
-    pub fn updates(&self, channel: &str, from: &str) -> Option<Vec<(&SimRelease, &Edge)>> {
-        let carried = |r: &&SimRelease| r.channels.iter().any(|c| c == channel);
+    pub fn updates(&self, channel: &str, from: &str) -> Option<Vec<(&Release, &Edge)>> {
+        let carried = |r: &&Release| r.channels.iter().any(|c| c == channel);
         self.release(from).filter(carried)?;
         let mut found: Vec<_> = self
             .edges
@@ -373,14 +373,14 @@ impl SimGraph {
 
     /// The document that the update service sends for `channel`.
     pub fn document(&self, channel: &str) -> Value {
-        let carried: Vec<&SimRelease> = self
+        let carried: Vec<&Release> = self
             .releases
             .iter()
             .filter(|r| r.channels.iter().any(|c| c == channel))
             .collect();
         let index = |version: &str| carried.iter().position(|r| r.version == version);
         let inside = |e: &&Edge| index(&e.from).is_some() && index(&e.to).is_some();
-        let node = |r: &&SimRelease| {
+        let node = |r: &&Release| {
             let mut metadata = json!({
                 "url": r.url(),
                 "io.openshift.upgrades.graph.release.channels": r.channels.join(","),
@@ -480,7 +480,7 @@ mod tests {
     use super::*;
 
     fn check(channel: &str, from: &str, plain: &[&str], conditional: &[&str]) {
-        let graph = SimGraph::eus("4.16.21");
+        let graph = UpdateGraph::eus("4.16.21");
         let found = graph
             .updates(channel, from)
             .expect("the channel carries the version");
@@ -515,7 +515,7 @@ mod tests {
         );
         check("eus-4.18", "4.17.12", &[], &[]);
         assert!(
-            SimGraph::eus("4.16.21")
+            UpdateGraph::eus("4.16.21")
                 .updates("stable-4.16", "4.17.11")
                 .is_none()
         );
@@ -528,7 +528,7 @@ mod tests {
             (name_of(22), name_of(23), name_of(25)),
             ("4.22".into(), "5.0".into(), "5.2".into())
         );
-        let graph = SimGraph::eus("4.22.9");
+        let graph = UpdateGraph::eus("4.22.9");
         let to = |from| -> Vec<String> {
             let found = graph
                 .updates("eus-5.2", from)
@@ -552,7 +552,7 @@ mod tests {
         let kubelet = graph.release("5.0.11").expect("a release").kubelet();
         assert!(kubelet.starts_with("v1.36."), "{kubelet}");
         assert!(
-            SimGraph::eus("5.2.3")
+            UpdateGraph::eus("5.2.3")
                 .releases
                 .iter()
                 .any(|r| r.version == "5.5.6")
@@ -562,7 +562,7 @@ mod tests {
     /// upstream: payload-architecture
     #[test]
     fn multi_arch_payload_differs_from_amd64() {
-        let amd64 = SimGraph::eus("4.20.21");
+        let amd64 = UpdateGraph::eus("4.20.21");
         let multi = amd64.clone().for_payload(true);
         let one = &amd64.releases[0];
         let other = &multi.releases[0];
@@ -576,14 +576,14 @@ mod tests {
 
     #[test]
     fn the_document_lists_edges_by_index() {
-        let document = SimGraph::eus("4.16.21").document("stable-4.16");
+        let document = UpdateGraph::eus("4.16.21").document("stable-4.16");
         assert_eq!(document["nodes"].as_array().map(Vec::len), Some(5));
         assert_eq!(document["edges"].as_array().map(Vec::len), Some(10));
     }
 
     #[test]
     fn release_reports_its_component_versions() {
-        let release = SimGraph::eus("4.16.21")
+        let release = UpdateGraph::eus("4.16.21")
             .release("4.17.11")
             .cloned()
             .expect("a release of the graph");

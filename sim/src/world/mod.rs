@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::{ApiError, ResourceType, Store};
-use graph::{SimGraph, SimRelease};
+use graph::{Release, UpdateGraph};
 pub(crate) use overlays::served_as;
 use shape::ClusterShape;
 use signers::ClientCa;
@@ -87,8 +87,8 @@ pub(crate) const CLUSTER_AGE: TimeDelta = TimeDelta::days(115);
 /// State shared by the builders.
 pub(crate) struct BuildContext<'a> {
     pub(crate) shape: &'a ClusterShape,
-    pub(crate) graph: &'a SimGraph,
-    pub(crate) release: SimRelease,
+    pub(crate) graph: &'a UpdateGraph,
+    pub(crate) release: Release,
     pub(crate) now: DateTime<Utc>,
     pub(crate) rng: Rng,
     /// The infrastructure's name, a prefix of machine names.
@@ -99,10 +99,10 @@ pub(crate) struct BuildContext<'a> {
 
 impl<'a> BuildContext<'a> {
     /// Derives the plan from a shape. Synthesizes the installed release if the graph lacks it.
-    pub(crate) fn new(shape: &'a ClusterShape, graph: &'a SimGraph, now: DateTime<Utc>) -> Self {
+    pub(crate) fn new(shape: &'a ClusterShape, graph: &'a UpdateGraph, now: DateTime<Utc>) -> Self {
         let mut rng = Rng::new(shape.seed).fork("world");
         let release = graph.release(&shape.version).cloned();
-        let release = release.unwrap_or_else(|| SimRelease::unlisted(&shape.version));
+        let release = release.unwrap_or_else(|| Release::unlisted(&shape.version));
         let infra = format!("harbour-{}", rng.suffix());
         Self {
             shape,
@@ -146,7 +146,7 @@ impl<'a> BuildContext<'a> {
 pub(crate) fn populate(
     store: &Store,
     shape: &ClusterShape,
-    graph: &SimGraph,
+    graph: &UpdateGraph,
 ) -> Result<(), ApiError> {
     let now = store.clock().now();
     let mut plan = BuildContext::new(shape, graph, now);

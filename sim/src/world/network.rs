@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::config::namespace;
-use super::shape::CniPlugin;
+use super::shape::NetworkPlugin;
 use super::{BuildContext, ObjectDraft};
 use crate::store::Store;
 use crate::store::resources::{CONFIGMAPS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
@@ -19,17 +19,17 @@ pub(crate) const IN_PROGRESS: &str = "NetworkTypeMigrationInProgress";
 pub(crate) const PROBED_MTU: (&str, &str) = ("openshift-network-operator", "mtu");
 
 /// Per-packet overhead of a plugin's overlay, in bytes.
-pub(crate) fn overhead(plugin: CniPlugin) -> u64 {
+pub(crate) fn overhead(plugin: NetworkPlugin) -> u64 {
     match plugin {
-        CniPlugin::Ovn => 100,
-        CniPlugin::Sdn => 50,
-        CniPlugin::Kuryr => 0,
+        NetworkPlugin::Ovn => 100,
+        NetworkPlugin::Sdn => 50,
+        NetworkPlugin::Kuryr => 0,
     }
 }
 
 /// The hosts' MTU in a cluster that was installed with this plugin.
-pub(crate) fn default_host_mtu(plugin: CniPlugin) -> u64 {
-    if plugin == CniPlugin::Kuryr {
+pub(crate) fn default_host_mtu(plugin: NetworkPlugin) -> u64 {
+    if plugin == NetworkPlugin::Kuryr {
         1450
     } else {
         9001
@@ -45,13 +45,13 @@ pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         operator(plugin),
         ObjectDraft::new(CONFIGMAPS, probed),
     ];
-    if plugin != CniPlugin::default() {
+    if plugin != NetworkPlugin::default() {
         all.push(namespace(plugin.daemon_set().0));
     }
     all
 }
 
-fn config(plugin: CniPlugin) -> ObjectDraft {
+fn config(plugin: NetworkPlugin) -> ObjectDraft {
     let ranges = json!([{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }]);
     let spec = json!({
         "clusterNetwork": ranges,
@@ -72,18 +72,18 @@ fn config(plugin: CniPlugin) -> ObjectDraft {
     )
 }
 
-fn operator(plugin: CniPlugin) -> ObjectDraft {
+fn operator(plugin: NetworkPlugin) -> ObjectDraft {
     let mut default = json!({ "type": plugin.name() });
     match plugin {
-        CniPlugin::Ovn => {
+        NetworkPlugin::Ovn => {
             default["ovnKubernetesConfig"] =
                 json!({ "mtu": 8901, "genevePort": 6081, "policyAuditConfig": {} });
         }
-        CniPlugin::Sdn => {
+        NetworkPlugin::Sdn => {
             default["openshiftSDNConfig"] =
                 json!({ "mode": "NetworkPolicy", "mtu": 8951, "vxlanPort": 4789 });
         }
-        CniPlugin::Kuryr => {
+        NetworkPlugin::Kuryr => {
             default["kuryrConfig"] = json!({
                 "enablePortPoolsPrepopulation": false,
                 "poolBatchPorts": 3,
@@ -109,8 +109,8 @@ fn operator(plugin: CniPlugin) -> ObjectDraft {
 
 /// The running plugin and, during a migration, the one that nodes are being prepared for.
 pub(crate) struct Network {
-    pub(crate) running: CniPlugin,
-    pub(crate) prepared: Option<CniPlugin>,
+    pub(crate) running: NetworkPlugin,
+    pub(crate) prepared: Option<NetworkPlugin>,
     routable_mtu: Option<u64>,
 }
 
@@ -118,13 +118,13 @@ pub(crate) struct Network {
 #[derive(Clone, Copy)]
 pub(crate) struct NodeNetworkConfig {
     /// The argument of `configure-ovs.sh`.
-    pub(crate) plugin: CniPlugin,
+    pub(crate) plugin: NetworkPlugin,
     /// The MTU of routes to pods, during a migration that needs one.
     pub(crate) routable_mtu: Option<u64>,
 }
 
-impl From<CniPlugin> for NodeNetworkConfig {
-    fn from(plugin: CniPlugin) -> Self {
+impl From<NetworkPlugin> for NodeNetworkConfig {
+    fn from(plugin: NetworkPlugin) -> Self {
         Self {
             plugin,
             routable_mtu: None,
@@ -139,7 +139,7 @@ impl Network {
         let named = |at: &str| {
             config
                 .as_deref()
-                .and_then(|c: &Value| CniPlugin::named(text(c, at)))
+                .and_then(|c: &Value| NetworkPlugin::named(text(c, at)))
         };
         Self {
             running: named("/status/networkType").unwrap_or_default(),

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::graph::SimRelease;
+use super::graph::Release;
 use super::json::{ConditionValue, set_condition};
 use super::pools::mco;
 use super::shape::{ARBITER, ClusterShape, NodeSize};
@@ -31,7 +31,7 @@ pub(crate) struct NodePlan<'a> {
     pub(crate) index: usize,
     pub(crate) machine: &'a str,
     pub(crate) config: &'a str,
-    pub(crate) release: &'a SimRelease,
+    pub(crate) release: &'a Release,
     pub(crate) now: DateTime<Utc>,
     pub(crate) shape: &'a ClusterShape,
 }
@@ -249,7 +249,7 @@ pub(crate) fn allocatable(size: NodeSize) -> Value {
 }
 
 /// Makes a node run the kubelet and the operating system of a release.
-pub(crate) fn install(node: &mut Value, release: &SimRelease) {
+pub(crate) fn install(node: &mut Value, release: &Release) {
     let info = &mut node["status"]["nodeInfo"];
     info["kubeletVersion"] = json!(release.kubelet());
     info["kubeProxyVersion"] = json!(release.kubelet());

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::graph::SimRelease;
+use super::graph::Release;
 use super::json::{ConditionValue, name, selects, set_condition, text};
 use super::network::NodeNetworkConfig;
-use super::shape::{ARBITER, CniPlugin, PoolShape};
+use super::shape::{ARBITER, NetworkPlugin, PoolShape};
 use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS};
 
@@ -144,12 +144,12 @@ pub(crate) fn selected<'a>(
 pub(crate) fn rendered_name(
     pool: &str,
     sources: &[&Value],
-    release: &SimRelease,
+    release: &Release,
     network: NodeNetworkConfig,
 ) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(release.version.as_bytes());
-    if network.plugin != CniPlugin::default() {
+    if network.plugin != NetworkPlugin::default() {
         hasher.update(network.plugin.name().as_bytes());
     }
     if let Some(mtu) = network.routable_mtu {
@@ -167,7 +167,7 @@ pub(crate) fn rendered_name(
 pub(crate) fn rendered_object<'a>(
     pool: &Value,
     all: impl IntoIterator<Item = &'a Value>,
-    release: &SimRelease,
+    release: &Release,
     network: NodeNetworkConfig,
 ) -> Value {
     let sources = selected(&pool["spec"]["machineConfigSelector"], all.into_iter());
@@ -193,7 +193,7 @@ pub(crate) fn rendered_object<'a>(
 }
 
 /// The version of a release's machine-config controller: a commit.
-pub(crate) fn controller_version(release: &SimRelease) -> String {
+pub(crate) fn controller_version(release: &Release) -> String {
     blake3::hash(release.version.as_bytes()).to_hex()[..40].to_owned()
 }
 
@@ -231,7 +231,7 @@ pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
 }
 
 /// The unit that creates the host's bridges before the kubelet starts.
-fn ovs_configuration(plugin: CniPlugin) -> String {
+fn ovs_configuration(plugin: NetworkPlugin) -> String {
     format!(
         "[Unit]\nBefore=kubelet.service\n[Service]\nType=oneshot\nExecStart={CONFIGURE_OVS} {}\n\
          [Install]\nWantedBy=network-online.target\n",
@@ -240,13 +240,13 @@ fn ovs_configuration(plugin: CniPlugin) -> String {
 }
 
 /// The plugin that a rendered config prepares its nodes for.
-pub(crate) fn prepared_for(rendered: &Value) -> Option<CniPlugin> {
+pub(crate) fn prepared_for(rendered: &Value) -> Option<NetworkPlugin> {
     let units = rendered.pointer("/spec/config/systemd/units")?.as_array()?;
     let unit = units
         .iter()
         .find(|unit| unit["name"] == "ovs-configuration.service")?;
     let words = text(unit, "/contents").split_once(CONFIGURE_OVS)?.1;
-    CniPlugin::named(words.split_whitespace().next()?)
+    NetworkPlugin::named(words.split_whitespace().next()?)
 }
 
 /// A pool's `spec.configuration` for a rendered config.

@@ -6,15 +6,15 @@ mod parts;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::graph::{SimGraph, kubernetes, name_of, ordinal, parse};
+use super::graph::{UpdateGraph, kubernetes, name_of, ordinal, parse};
 use super::snapshot::SnapshotFile;
 use crate::hosted::shape::HostedShape;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
 pub use parts::{
-    AlertShape, CcoMode, CniPlugin, CredentialsShape, Extra, MirrorShape, NodeSize, Platform,
-    PodRequests,
+    AlertShape, CredentialsMode, CredentialsShape, Extra, MirrorShape, NetworkPlugin, NodeSize,
+    Platform, PodRequests,
 };
 
 /// The size, versions and options of a simulated cluster. With the scenario, it fully determines
@@ -76,7 +76,7 @@ pub struct ClusterShape {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<Extra>,
     pub platform: Platform,
-    pub network: CniPlugin,
+    pub network: NetworkPlugin,
     /// Whether namespaces have egress IPs, egress firewalls and multicast, if the plugin supports
     /// them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -101,7 +101,7 @@ pub struct ClusterShape {
     pub add_ons: AddOns,
     pub timing: Timing,
     /// The update graph; `None` derives an EUS-to-EUS graph from `version`.
-    pub graph: Option<SimGraph>,
+    pub graph: Option<UpdateGraph>,
     /// Overlays: merged into the generated object of the same kind and name, or added.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<serde_json::Value>,
@@ -246,7 +246,7 @@ impl Default for ClusterShape {
             overrides: false,
             extras: vec![],
             platform: Platform::default(),
-            network: CniPlugin::default(),
+            network: NetworkPlugin::default(),
             egress: false,
             kuryr: KuryrShape::default(),
             credentials: CredentialsShape::default(),
@@ -435,7 +435,7 @@ impl ClusterShape {
 
     /// Adapts the shape for Kuryr: OpenStack, and a release that still supports it.
     pub fn suit_kuryr(&mut self) {
-        self.network = CniPlugin::Kuryr;
+        self.network = NetworkPlugin::Kuryr;
         self.platform = Platform::OpenStack;
         let version = super::graph::parse(&self.version);
         if version.minor > LAST_WITH_KURYR {
@@ -444,11 +444,11 @@ impl ClusterShape {
         }
     }
 
-    pub fn update_graph(&self) -> SimGraph {
+    pub fn update_graph(&self) -> UpdateGraph {
         let graph = self
             .graph
             .clone()
-            .unwrap_or_else(|| SimGraph::eus(&self.version));
+            .unwrap_or_else(|| UpdateGraph::eus(&self.version));
         if self.has(Extra::MultiArch) {
             graph.for_payload(true)
         } else {

@@ -3,7 +3,7 @@
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::graph::SimRelease;
+use super::graph::Release;
 use super::json::{ConditionValue, set_condition};
 use super::operators::{OPERATORS, PayloadOperator};
 use super::shape::Extra;
@@ -92,7 +92,7 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
 }
 
 /// The message of ReleaseAccepted once a release is loaded.
-pub(crate) fn payload_loaded(release: &SimRelease) -> String {
+pub(crate) fn payload_loaded(release: &Release) -> String {
     let version = &release.version;
     let image = release.image();
     let architecture = release.architecture();
@@ -102,7 +102,7 @@ pub(crate) fn payload_loaded(release: &SimRelease) -> String {
 }
 
 /// `status.versionHash`.
-pub(crate) fn version_hash(release: &SimRelease) -> String {
+pub(crate) fn version_hash(release: &Release) -> String {
     let hash = blake3::hash(release.image().as_bytes()).to_hex();
     format!("{}=", &hash[..11])
 }
@@ -125,7 +125,7 @@ const CAPABILITIES: [&str; 14] = [
 ];
 
 fn history(plan: &BuildContext<'_>) -> Value {
-    let entry = |release: &SimRelease, age: TimeDelta, verified: bool| {
+    let entry = |release: &Release, age: TimeDelta, verified: bool| {
         json!({
             "state": "Completed",
             "startedTime": plan.ago(age),

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::shape::{ARBITER, CniPlugin, PodRequests};
+use super::shape::{ARBITER, NetworkPlugin, PodRequests};
 use super::{BuildContext, ObjectDraft};
 use crate::clock::rfc3339;
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, PDBS, PODS, REPLICASETS};
@@ -18,7 +18,7 @@ const DAEMONS: [(&str, &str); 5] = [
 ];
 
 /// All daemon sets of a platform with this network.
-pub(super) fn daemons(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(super) fn daemons(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     DAEMONS.into_iter().chain([plugin.daemon_set()])
 }
 
@@ -34,7 +34,7 @@ pub(crate) const STATIC_PODS: [(&str, &str); 4] = [
 ];
 
 /// A deployment with its budget.
-pub(crate) struct SimWorkload {
+pub(crate) struct Workload {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) replicas: usize,
@@ -67,7 +67,7 @@ pub(super) fn nodes_by_role(plan: &BuildContext<'_>) -> Vec<(String, Vec<String>
         .collect()
 }
 
-pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
+pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<Workload> {
     let workers = if plan.shape.workers() == 0 {
         plan.shape.control_plane
     } else {
@@ -83,7 +83,7 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
             1 => Some(json!({ "maxUnavailable": "25%" })),
             _ => None,
         };
-        all.push(SimWorkload {
+        all.push(Workload {
             namespace: format!("shop-{}", i / 4),
             name: ["web", "api", "cart", "search"][i % 4].into(),
             replicas: APP_REPLICAS.min(pods - i * APP_REPLICAS),
@@ -104,8 +104,8 @@ fn platform(
     role: &str,
     grace: u64,
     budget: Option<Value>,
-) -> SimWorkload {
-    SimWorkload {
+) -> Workload {
+    Workload {
         namespace: ns.into(),
         name: name.into(),
         replicas,
@@ -116,7 +116,7 @@ fn platform(
     }
 }
 
-fn control_plane_workloads(masters: usize) -> Vec<SimWorkload> {
+fn control_plane_workloads(masters: usize) -> Vec<Workload> {
     let one_away = || Some(json!({ "maxUnavailable": 1 }));
     vec![
         platform(
@@ -147,7 +147,7 @@ fn control_plane_workloads(masters: usize) -> Vec<SimWorkload> {
 }
 
 /// Platform workloads that run on infra nodes, or on workers if there are too few.
-fn infra_workloads(plan: &BuildContext<'_>, workers: usize) -> Vec<SimWorkload> {
+fn infra_workloads(plan: &BuildContext<'_>, workers: usize) -> Vec<Workload> {
     let has_infra = plan
         .shape
         .pools
@@ -257,7 +257,7 @@ pub(super) fn daemon_pod(
 }
 
 /// A daemon set's pod on a node that joined.
-pub(crate) fn daemon_pods(node: &str, plugin: CniPlugin) -> Vec<(&'static str, Value)> {
+pub(crate) fn daemon_pods(node: &str, plugin: NetworkPlugin) -> Vec<(&'static str, Value)> {
     let pod = |(ns, name): (&'static str, &'static str)| {
         let mut pod = pod_object(ns, "", &json!({ "app": name }), name, 30);
         pod["metadata"]["generateName"] = json!(format!("{name}-"));
@@ -289,7 +289,7 @@ pub(crate) const POD_AGE: TimeDelta = TimeDelta::days(38);
 /// The drafts of a deployment: itself, its replica set, its pods spread over `nodes`, its budget.
 pub(super) fn deployment_drafts(
     plan: &mut BuildContext<'_>,
-    workload: &SimWorkload,
+    workload: &Workload,
     nodes: &[&String],
 ) -> Vec<ObjectDraft> {
     let ns = workload.namespace.as_str();
@@ -321,8 +321,8 @@ pub(super) fn deployment_drafts(
 }
 
 /// A deployment and its replica set, all replicas available.
-pub(crate) fn deployment_objects(workload: &SimWorkload) -> (Value, Value) {
-    let SimWorkload {
+pub(crate) fn deployment_objects(workload: &Workload) -> (Value, Value) {
+    let Workload {
         namespace,
         name,
         replicas,
@@ -371,7 +371,7 @@ pub(crate) fn deployment_objects(workload: &SimWorkload) -> (Value, Value) {
 }
 
 /// The budget of a workload, its status filled in.
-pub(crate) fn budget_object(workload: &SimWorkload, now: DateTime<Utc>) -> Option<Value> {
+pub(crate) fn budget_object(workload: &Workload, now: DateTime<Utc>) -> Option<Value> {
     let mut spec = workload.budget.clone()?;
     spec["selector"] = json!({ "matchLabels": { "app": workload.name } });
     let mut object = json!({

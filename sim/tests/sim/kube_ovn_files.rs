@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::json;
 use windlass_sim::containers::Output;
+use windlass_sim::kube_ovn::Database::Northbound;
 use windlass_sim::kube_ovn::KubeOvnShape;
-use windlass_sim::kube_ovn::OvnDb::Northbound;
 use windlass_sim::kube_ovn::real::{self, RealRaft, RealSettings};
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};

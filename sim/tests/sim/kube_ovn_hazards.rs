@@ -2,8 +2,8 @@
 
 use chrono::DateTime;
 use windlass_sim::hazards::{Faults, KUBE_OVN};
+use windlass_sim::kube_ovn::Database::{self, Northbound, Southbound};
 use windlass_sim::kube_ovn::Health;
-use windlass_sim::kube_ovn::OvnDb::{self, Northbound, Southbound};
 use windlass_sim::store::resources::{DAEMONSETS, PODS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
@@ -172,7 +172,7 @@ async fn f56_leader_labels_are_on_the_wrong_pod() {
         })
         .collect();
     assert_eq!(labelled, [NODES[2]]);
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         assert!(
             status(&sim, NODES[0], database)
                 .await
@@ -192,7 +192,7 @@ async fn f58_pods_of_ovs_wait_to_be_deleted() {
 async fn f57_a_ghost_server_is_listed() {
     let sim = with("F57");
     settle(&sim, 1).await;
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         let status = status(&sim, NODES[0], database).await;
         assert_eq!(servers(&status).len(), 4, "{status}");
         assert!(

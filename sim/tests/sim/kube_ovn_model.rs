@@ -1,7 +1,7 @@
 //! The Raft model of a Kube-OVN cluster, tested through commands in its pods.
 
-use windlass_sim::kube_ovn::OvnDb::{Northbound, Southbound};
-use windlass_sim::kube_ovn::{Health, OvnDb};
+use windlass_sim::kube_ovn::Database::{Northbound, Southbound};
+use windlass_sim::kube_ovn::{Database, Health};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES as NODE, PODS};
 
@@ -13,7 +13,7 @@ use crate::kube_ovn_support::{
 async fn an_established_cluster_is_healthy() {
     let sim = plain();
     settle(&sim, 1).await;
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         for node in NODES {
             let status = status(&sim, node, database).await;
             assert_eq!(servers(&status).len(), 3, "{status}");
@@ -128,7 +128,7 @@ async fn a_node_without_power_keeps_its_pod_and_nothing_runs_in_it() {
         central(&sim).health(NODES[0]),
         Some(Health::Ended(_))
     ));
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         assert_eq!(central(&sim).status(NODES[0], database).await, None);
     }
     until(&sim, 1800, "the node has power again", async |sim| {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use windlass_sim::Sim;
-use windlass_sim::kube_ovn::{Health, InstallerShape, KubeOvnShape, MemberSelection, OvnDb};
+use windlass_sim::kube_ovn::{Database, Health, InstallerShape, KubeOvnShape, MemberSelection};
 use windlass_sim::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES as NODE, PODS, REPLICASETS};
 
 use crate::kube_ovn_support::{
@@ -140,7 +140,7 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
         .collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [0, 3], "the old set is kept, empty");
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         assert_eq!(servers(&status(&sim, NODES[1], database).await).len(), 3);
     }
 }
@@ -159,7 +159,7 @@ async fn vendor_steps_replace_a_member() {
     let gone = NODES[2];
     let new = "control-plane-3";
     let mut clusters = vec![];
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         let id = id_of(&sim, gone, database).await;
         kick(&sim, NODES[0], database, &id).await.expect("a kick");
         clusters.push(cluster(&status(&sim, NODES[0], database).await));
@@ -185,7 +185,7 @@ async fn vendor_steps_replace_a_member() {
         .map(|(node, _)| node)
         .collect();
     assert_eq!(nodes, [NODES[0], NODES[1], new]);
-    for (database, cluster_before) in OvnDb::BOTH.into_iter().zip(clusters) {
+    for (database, cluster_before) in Database::BOTH.into_iter().zip(clusters) {
         for node in [NODES[0], NODES[1], new] {
             let status = status(&sim, node, database).await;
             assert_eq!(
@@ -346,7 +346,7 @@ async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     let before = central(&sim).pod(NODES[1]).expect("a pod");
     central(&sim).kill(NODES[1]);
     settle(&sim, 3).await;
-    let leader = status(&sim, NODES[0], OvnDb::Northbound).await;
+    let leader = status(&sim, NODES[0], Database::Northbound).await;
     assert!(leader.contains("(->"), "its connection is lost: {leader}");
     until(&sim, 120, "another pod is ready", async |sim| {
         central(sim).health(NODES[1]) == Some(Health::Ready)
@@ -354,7 +354,7 @@ async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     .await;
     assert_ne!(central(&sim).pod(NODES[1]), Some(before));
     assert_eq!(
-        servers(&status(&sim, NODES[1], OvnDb::Northbound).await).len(),
+        servers(&status(&sim, NODES[1], Database::Northbound).await).len(),
         3
     );
 }

@@ -7,7 +7,7 @@
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ClusterShape, Sim};
 
@@ -225,7 +225,7 @@ async fn assert_shared_resources_remain(cloud: &CloudClient, router: &str) {
 async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     let sim = start(
         ClusterShape {
-            network: CniPlugin::Kuryr,
+            network: NetworkPlugin::Kuryr,
             kuryr,
             ..ClusterShape::default()
         },

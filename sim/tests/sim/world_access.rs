@@ -3,7 +3,9 @@
 
 use http::Method;
 use serde_json::{Value, json};
-use windlass_sim::shape::{CcoMode, CredentialsShape, MirrorShape, OperatorShape, Platform};
+use windlass_sim::shape::{
+    CredentialsMode, CredentialsShape, MirrorShape, OperatorShape, Platform,
+};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
@@ -250,7 +252,7 @@ async fn updates_within_a_minor_and_by_one_minor_need_no_eus_channel() {
 
 fn manual(upgradeable_to: &str) -> ClusterShape {
     let issuer = "https://harbour-oidc.s3.us-east-2.amazonaws.com".to_owned();
-    let mode = CcoMode::Manual;
+    let mode = CredentialsMode::Manual;
     let credentials = CredentialsShape {
         mode,
         issuer,

@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::{KuryrShape, POD_FINALIZER};
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, DAEMONSETS, KURYRLOADBALANCERS, KURYRNETWORKS, KURYRPORTS, NAMESPACES,
     NETWORKS_CONFIG, NODES, PODS, SERVICES,
@@ -205,7 +205,7 @@ fn kuryr_with_fixed_address() -> Sim {
     };
     start(
         ClusterShape {
-            network: CniPlugin::Kuryr,
+            network: NetworkPlugin::Kuryr,
             kuryr,
             ..ClusterShape::default()
         },

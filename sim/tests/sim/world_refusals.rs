@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use serde_json::json;
 use windlass_sim::ClusterShape;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
-use windlass_sim::shape::{AdminGate, CcoMode};
+use windlass_sim::shape::{AdminGate, CredentialsMode};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_support::{
@@ -224,7 +224,7 @@ async fn the_gate_of_the_second_hop_appears_after_the_first() {
 fn twice_objecting() -> ClusterShape {
     let mut shape = ClusterShape::default();
     shape.installed_operators[0].max_openshift = Some("4.16".into());
-    shape.credentials.mode = CcoMode::Manual;
+    shape.credentials.mode = CredentialsMode::Manual;
     shape
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use windlass_sim::kube_ovn::OvnDb::{self, Northbound, Southbound};
+use windlass_sim::kube_ovn::Database::{self, Northbound, Southbound};
 
 use super::{Pods, until};
 
@@ -101,7 +101,7 @@ const ALL: [usize; 3] = [1, 2, 3];
 async fn three_form_one_cluster(pods: &Pods) -> Result<Vec<String>> {
     pods.three().await?;
     let mut out = Vec::new();
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         let mut clusters = Vec::new();
         for node in ALL {
             clusters.push(pods.status(node, database).await?.cluster);
@@ -320,7 +320,7 @@ async fn one_that_was_away_when_it_was_kicked(pods: &Pods) -> Result<Vec<String>
 async fn a_kicked_one_comes_back_with_new_files(pods: &Pods) -> Result<Vec<String>> {
     pods.three().await?;
     let id = pods.status(3, Northbound).await?.server;
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         pods.kick(1, database, &pods.raft_address(3, database))
             .await?;
         pods.members(database, &[1, 2]).await?;
@@ -372,7 +372,7 @@ async fn the_first_alone_founds_another_cluster(pods: &Pods) -> Result<Vec<Strin
 async fn the_first_joins_where_a_leader_is(pods: &Pods) -> Result<Vec<String>> {
     pods.three().await?;
     let cluster = pods.status(2, Northbound).await?.cluster;
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         pods.kick(2, database, &pods.raft_address(1, database))
             .await?;
         pods.members(database, &[2, 3]).await?;

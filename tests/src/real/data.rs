@@ -6,20 +6,20 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, Result, ensure};
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvn};
 
 /// Writes a name to a node's database; returns whether it was acknowledged.
-pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: OvnDb, name: &str) -> bool {
+pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: Database, name: &str) -> bool {
     let address = address_of(name).to_string();
     let words: &[&str] = match database {
-        OvnDb::Northbound => &[
+        Database::Northbound => &[
             "ovn-nbctl",
             "--timeout=2",
             "--no-leader-only",
             "ls-add",
             name,
         ],
-        OvnDb::Southbound => &[
+        Database::Southbound => &[
             "ovn-sbctl",
             "--timeout=2",
             "--no-leader-only",
@@ -44,10 +44,10 @@ fn address_of(name: &str) -> Ipv4Addr {
 }
 
 /// The names in a node's copy of a database, each followed by a space.
-pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: OvnDb) -> Result<String> {
+pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: Database) -> Result<String> {
     let words: &[&str] = match database {
-        OvnDb::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
-        OvnDb::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
+        Database::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
+        Database::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
     };
     let Output { stdout, code, .. } = kube_ovn
         .exec(node, words)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use windlass_activities::ovn::RaftStatus;
-use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvn};
 
 const NODES: [&str; 4] = [
     "control-plane-0",
@@ -22,7 +22,7 @@ pub async fn watch_quorum<T>(
 ) -> (T, Vec<String>) {
     let mut lapses = Vec::new();
     let watch = async {
-        for database in OvnDb::BOTH.into_iter().cycle() {
+        for database in Database::BOTH.into_iter().cycle() {
             lapses.extend(lapse(kube_ovn, database).await);
             tokio::time::sleep(interval).await;
         }
@@ -34,7 +34,7 @@ pub async fn watch_quorum<T>(
     (done, lapses)
 }
 
-async fn lapse(kube_ovn: &KubeOvn, database: OvnDb) -> Option<String> {
+async fn lapse(kube_ovn: &KubeOvn, database: Database) -> Option<String> {
     let texts = join_all(NODES.map(|node| kube_ovn.status(node, database))).await;
     let answers: Vec<RaftStatus> = texts
         .iter()

@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
-use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvn};
 use windlass_sim::{Audit, SimClock};
 use windlass_tests::RunOutcome;
 use windlass_tests::raft::until;
@@ -94,17 +94,17 @@ impl InjectFault {
         match self.blow {
             MemberFault::Hang => self.kube_ovn.suspend(self.node, on),
             MemberFault::Kill if !on => {}
-            MemberFault::Kill => OvnDb::BOTH
+            MemberFault::Kill => Database::BOTH
                 .iter()
                 .for_each(|database| self.kube_ovn.crash(self.node, *database)),
-            MemberFault::CutOff => OvnDb::BOTH
+            MemberFault::CutOff => Database::BOTH
                 .iter()
                 .for_each(|database| self.cut(*database, on)),
         }
     }
 
     /// Uses a separate runtime, to block the worker until it is done.
-    fn cut(&self, database: OvnDb, on: bool) {
+    fn cut(&self, database: Database, on: bool) {
         // A new failure test replaces the previous one; this one only delays elections slightly.
         let test = if on {
             "stop-raft-rpc"

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::{Cluster, Settings};
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
@@ -167,7 +167,7 @@ async fn by_hand(simulated: &TestCluster, stop: Stop) {
 fn shape() -> ClusterShape {
     // A health check would replace slow-booting nodes during the manual steps.
     let shape = ClusterShape {
-        network: CniPlugin::Sdn,
+        network: NetworkPlugin::Sdn,
         health_check_minutes: None,
         ..ClusterShape::default()
     };

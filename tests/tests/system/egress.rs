@@ -15,14 +15,14 @@ use windlass_sim::store::resources::{
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{
     ClusterShape, Scenario,
-    shape::{CniPlugin, Platform},
+    shape::{NetworkPlugin, Platform},
 };
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
-fn shape(network: CniPlugin) -> ClusterShape {
+fn shape(network: NetworkPlugin) -> ClusterShape {
     ClusterShape {
         network,
         egress: true,
@@ -96,7 +96,7 @@ fn copied(result: &str) -> Vec<Value> {
 #[test]
 fn all_egress_migrates_to_ovn_kubernetes_with_a_backup() {
     on_paused_time(async {
-        let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), json!({})).await;
+        let cluster = migrate("sdn-to-ovn", shape(NetworkPlugin::Sdn), json!({})).await;
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
@@ -130,7 +130,7 @@ fn all_egress_migrates_to_ovn_kubernetes_with_a_backup() {
 #[test]
 fn all_egress_migrates_to_openshift_sdn() {
     on_paused_time(async {
-        let cluster = migrate("ovn-to-sdn", shape(CniPlugin::Ovn), json!({})).await;
+        let cluster = migrate("ovn-to-sdn", shape(NetworkPlugin::Ovn), json!({})).await;
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
@@ -150,7 +150,7 @@ fn all_egress_migrates_to_openshift_sdn() {
 fn skipped_features_are_reported_up_front_and_open_no_gate() {
     on_paused_time(async {
         let input = json!({"features": {"egress_firewall": false, "multicast": false}});
-        let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), input).await;
+        let cluster = migrate("sdn-to-ovn", shape(NetworkPlugin::Sdn), input).await;
         let result = result(&cluster);
         assert!(result.contains("migrated: 3 egress IPs\""), "{result}");
         assert!(cluster.sim.store().list(&EGRESSFIREWALLS).is_empty());
@@ -165,7 +165,7 @@ fn skipped_features_are_reported_up_front_and_open_no_gate() {
 }
 
 fn lossy() -> ClusterShape {
-    let mut shape = shape(CniPlugin::Sdn);
+    let mut shape = shape(NetworkPlugin::Sdn);
     (hazards::numbered(46).expect("a hazard").apply)(&mut shape);
     shape
 }
@@ -264,7 +264,7 @@ fn rejecting_the_gate_keeps_the_migration_open() {
 async fn prepared(egress: bool) -> TestCluster {
     let shape = ClusterShape {
         egress,
-        ..shape(CniPlugin::Sdn)
+        ..shape(NetworkPlugin::Sdn)
     }
     .with_version("4.14.20");
     let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
@@ -360,7 +360,7 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
     on_paused_time(async {
         let shape = ClusterShape {
             platform: Platform::BareMetal,
-            ..shape(CniPlugin::Ovn)
+            ..shape(NetworkPlugin::Ovn)
         };
         let cluster = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
         let warnings = report(&cluster).warnings.join("\n");
@@ -404,7 +404,8 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
 #[test]
 fn live_plan_lists_temporarily_disabled_features() {
     on_paused_time(async {
-        let cluster = TestCluster::new("sdn-to-ovn", shape(CniPlugin::Sdn), Scenario::default());
+        let cluster =
+            TestCluster::new("sdn-to-ovn", shape(NetworkPlugin::Sdn), Scenario::default());
         let plan = cluster.plan(&json!({"live": true})).await.expect("a plan");
         let warnings = plan.warnings.join("\n");
         assert_eq!(plan.blockers, [""; 0]);

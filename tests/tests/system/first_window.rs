@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeZone as _, Utc};
 use serde_json::{Value, json};
 use windlass_engine::{Event, Record};
-use windlass_sim::shape::{CcoMode, CniPlugin, CredentialsShape};
+use windlass_sim::shape::{CredentialsMode, CredentialsShape, NetworkPlugin};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
@@ -94,7 +94,7 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     );
     let network = json!({"windows": windows()});
     let sdn = ClusterShape {
-        network: CniPlugin::Sdn,
+        network: NetworkPlugin::Sdn,
         ..ClusterShape::default()
     };
     assert_eq!(
@@ -122,7 +122,7 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
     on_paused_time(async {
         // Manual credentials are prepared for each minor release.
         let credentials = CredentialsShape {
-            mode: CcoMode::Manual,
+            mode: CredentialsMode::Manual,
             root_secret: false,
             ..CredentialsShape::default()
         };

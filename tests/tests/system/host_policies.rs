@@ -4,7 +4,7 @@
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIES, NODES};
 use windlass_sim::{ClusterShape, Scenario};
@@ -35,7 +35,7 @@ fn policy(name: &str, interface: &str, kind: &str) -> Value {
 /// bond.
 fn shape() -> ClusterShape {
     let shape = ClusterShape {
-        network: CniPlugin::Sdn,
+        network: NetworkPlugin::Sdn,
         health_check_minutes: None,
         ..ClusterShape::default()
     };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use windlass_engine::control::Action;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
@@ -23,7 +23,7 @@ enum CancelPoint {
 
 fn test_cluster() -> TestCluster {
     let shape = ClusterShape {
-        network: CniPlugin::Sdn,
+        network: NetworkPlugin::Sdn,
         ..ClusterShape::default()
     };
     TestCluster::new(

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::hazards::{self, NETWORK};
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// The expected outcome.
@@ -86,8 +86,8 @@ fn cluster_with_hazard(number: u8) -> (TestCluster, Value) {
     let hazard = hazards::numbered(number).expect("a hazard");
     (hazard.apply)(&mut shape);
     let (workflow, input) = match shape.network {
-        CniPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
-        CniPlugin::Sdn | CniPlugin::Ovn => ("sdn-to-ovn", json!({})),
+        NetworkPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
+        NetworkPlugin::Sdn | NetworkPlugin::Ovn => ("sdn-to-ovn", json!({})),
     };
     let scenario = (hazard.scenario)()
         .resolved(&shape)

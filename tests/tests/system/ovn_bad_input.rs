@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
@@ -54,7 +54,7 @@ fn kick_from_one(cluster: &TestCluster) {
     let clock = cluster.sim.clock().clone();
     tokio::spawn(async move {
         let status = ovn
-            .status("control-plane-2", OvnDb::Northbound)
+            .status("control-plane-2", Database::Northbound)
             .await
             .expect("an answer");
         let line = status
@@ -66,7 +66,7 @@ fn kick_from_one(cluster: &TestCluster) {
         let words = [
             "ovn-appctl",
             "-t",
-            OvnDb::Northbound.control(),
+            Database::Northbound.control(),
             "cluster/kick",
             "OVN_Northbound",
             &id,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvnShape, MemberSelection};
 use windlass_tests::{
     Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
     fail_every_activity, lose_every_reply, repeat_every_activity,
@@ -149,7 +149,7 @@ async fn assert_healthy(cluster: &TestCluster) {
             "{node} has lost what was written: {list:?}"
         );
     }
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         let kicks = kube_ovn.accepted_kicks();
         let kicks: Vec<_> = kicks
             .iter()

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use windlass_sim::kube_ovn::OvnDb;
+use windlass_sim::kube_ovn::Database;
 use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_tests::raft::{CASES, Pods, real_raft, until};
 
@@ -89,7 +89,7 @@ async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
         (1..=2).map(|node| raft.address(node)).collect(),
     )?;
     pods.start(&[1, 2], &[1, 2]);
-    pods.members(OvnDb::Northbound, &[1, 2]).await?;
+    pods.members(Database::Northbound, &[1, 2]).await?;
     pods.suspend(2, true);
     assert_eq!(processes(&root)?, 4);
     drop((pods, raft));

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use windlass_sim::audit::AuditedAccess;
 use windlass_sim::kube_ovn::KubeOvnShape;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{RunOutcome, TestCluster, windlass};
@@ -349,7 +349,7 @@ async fn migration_roles_match_usage() {
         ..ClusterShape::default()
     };
     let mut all = used(
-        on(CniPlugin::Sdn),
+        on(NetworkPlugin::Sdn),
         "sdn-to-ovn",
         json!({}),
         &MIGRATION_GATES,
@@ -370,7 +370,7 @@ async fn migration_roles_match_usage() {
     compare(
         "ovn-to-sdn",
         &used(
-            on(CniPlugin::Ovn),
+            on(NetworkPlugin::Ovn),
             "ovn-to-sdn",
             json!({}),
             &MIGRATION_GATES,
@@ -378,7 +378,7 @@ async fn migration_roles_match_usage() {
         .await,
     );
     let live = used(
-        on(CniPlugin::Sdn),
+        on(NetworkPlugin::Sdn),
         "sdn-to-ovn",
         json!({"live": true}),
         &["etcd-backup", "start-live-migration"],
@@ -402,7 +402,13 @@ async fn migration_roles_match_usage() {
     let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});
     compare(
         "sdn-to-ovn --with ssh",
-        &used(on(CniPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await,
+        &used(
+            on(NetworkPlugin::Sdn),
+            "sdn-to-ovn",
+            by_ssh,
+            &MIGRATION_GATES,
+        )
+        .await,
     );
 }
 

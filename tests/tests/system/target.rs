@@ -16,7 +16,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp,
     TokioClock,
 };
-use windlass_sim::shape::{CcoMode as Mode, CredentialsShape, MirrorShape};
+use windlass_sim::shape::{CredentialsMode as Mode, CredentialsShape, MirrorShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 struct Harness {

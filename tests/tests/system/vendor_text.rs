@@ -62,7 +62,7 @@ fn row_000_invalid_cidr() {
 fn migrate(verify: impl Fn(&TestCluster)) {
     on_paused_time(async {
         let shape = ClusterShape {
-            network: shape::CniPlugin::Sdn,
+            network: shape::NetworkPlugin::Sdn,
             ..ClusterShape::default()
         }
         .with_nodes("3+2")

@@ -8,19 +8,19 @@ use crate::store::Preconditions;
 use crate::store::resources::{CONFIGMAPS, DAEMONSETS, NAMESPACES, NODENETWORKSTATES};
 use crate::world::json::{ConditionValue, annotate, text};
 use crate::world::network::{PROBED_MTU, default_host_mtu};
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 use crate::world::workloads::daemon_set_object;
 
 const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 
 /// The operator's DaemonSets for a plugin. Only clusters that are copied from a snapshot have the
 /// second one.
-fn sets(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
+fn sets(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     let (namespace, on_nodes) = plugin.daemon_set();
     let control_plane = match plugin {
-        CniPlugin::Ovn => Some("ovnkube-master"),
-        CniPlugin::Sdn => Some("sdn-controller"),
-        CniPlugin::Kuryr => None,
+        NetworkPlugin::Ovn => Some("ovnkube-master"),
+        NetworkPlugin::Sdn => Some("sdn-controller"),
+        NetworkPlugin::Kuryr => None,
     };
     std::iter::once(on_nodes)
         .chain(control_plane)
@@ -28,7 +28,10 @@ fn sets(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)>
 }
 
 fn all_sets() -> impl Iterator<Item = (&'static str, &'static str)> {
-    CniPlugin::ALL.into_iter().flat_map(sets).chain([MULTUS])
+    NetworkPlugin::ALL
+        .into_iter()
+        .flat_map(sets)
+        .chain([MULTUS])
 }
 
 /// Deploys the plugins that are needed and removes the others; their namespaces stay.
@@ -38,14 +41,14 @@ pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec)
         cx.shared.switched = Some(cx.now);
         cx.shared.wake("disruptions");
     }
-    if CniPlugin::ALL
+    if NetworkPlugin::ALL
         .into_iter()
         .all(|plugin| previous.deploys(plugin) == spec.deploys(plugin))
     {
         return;
     }
     cx.shared.wake("kubelets");
-    for plugin in CniPlugin::ALL {
+    for plugin in NetworkPlugin::ALL {
         if spec.deploys(plugin) {
             let (namespace, set) = plugin.daemon_set();
             cx.create(

@@ -20,7 +20,7 @@ use crate::world::json::{
 };
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION, overhead};
 use crate::world::pools::{has_routable_mtu, prepared_for};
-use crate::world::shape::CniPlugin::{self, Ovn, Sdn};
+use crate::world::shape::NetworkPlugin::{self, Ovn, Sdn};
 
 /// The first minor release that supports the annotation.
 pub(super) const SINCE: u64 = 15;
@@ -60,7 +60,7 @@ pub(super) fn validate(
     }
     let refuse = |why: &str| Err(format!("network type live migration is {why}"));
     if !matches!(
-        CniPlugin::named(text(config, "/spec/networkType")),
+        NetworkPlugin::named(text(config, "/spec/networkType")),
         Some(Ovn | Sdn)
     ) {
         return refuse("only supported for OVNKubernetes and OpenShiftSDN CNI");
@@ -299,7 +299,7 @@ fn unstable_pool(pools: &[Arc<Value>]) -> Option<ConditionValue> {
 }
 
 /// Whether the original plugin has been removed.
-fn purge_condition(sets: &[Arc<Value>], original: CniPlugin) -> ConditionValue {
+fn purge_condition(sets: &[Arc<Value>], original: NetworkPlugin) -> ConditionValue {
     absent(sets, original).map_or_else(
         || {
             ConditionValue::new(
@@ -313,14 +313,14 @@ fn purge_condition(sets: &[Arc<Value>], original: CniPlugin) -> ConditionValue {
 }
 
 /// The message for a plugin whose namespace has no DaemonSet; an administrator's own counts, too.
-fn absent(sets: &[Arc<Value>], plugin: CniPlugin) -> Option<String> {
+fn absent(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<String> {
     let (within, _) = plugin.daemon_set();
     sets.iter()
         .all(|set| namespace(set) != within)
         .then(|| format!("No daemonSet running in the namespace {within}"))
 }
 
-fn unavailable(sets: &[Arc<Value>], plugin: CniPlugin) -> Option<ConditionValue> {
+fn unavailable(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<ConditionValue> {
     if let Some(message) = absent(sets, plugin) {
         return Some(ConditionValue::new(
             "False",

@@ -25,7 +25,7 @@ use crate::world::egress::{self, Conversion};
 use crate::world::graph::{ordinal, parse};
 use crate::world::json::{ConditionValue, set_condition, text};
 use crate::world::network::CLUSTER;
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 use connectivity::Connectivity;
 use spec::Spec;
 
@@ -268,7 +268,7 @@ fn accept(
 fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Result<(), String> {
     if spec.target().is_empty() {
         // The other plugin's CRDs exist only during a migration, and take their objects with them.
-        let mut unused = CniPlugin::ALL
+        let mut unused = NetworkPlugin::ALL
             .into_iter()
             .filter(|plugin| !previous.target().is_empty() && !spec.deploys(*plugin));
         return unused
@@ -283,13 +283,13 @@ fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Re
         minor,
         platform: cx.shared.shape.platform,
     };
-    let converted = match CniPlugin::named(spec.target()) {
-        Some(CniPlugin::Kuryr) | None => {
+    let converted = match NetworkPlugin::named(spec.target()) {
+        Some(NetworkPlugin::Kuryr) | None => {
             return Err(format!("{} is not a target of a migration", spec.target()));
         }
         Some(_) if minor >= CONVERTS_AFTER_SWITCH && spec.target() != spec.network_type() => Ok(()),
-        Some(CniPlugin::Ovn) => conversion.forward(),
-        Some(CniPlugin::Sdn) => conversion.back(previous.deploys(CniPlugin::Sdn)),
+        Some(NetworkPlugin::Ovn) => conversion.forward(),
+        Some(NetworkPlugin::Sdn) => conversion.back(previous.deploys(NetworkPlugin::Sdn)),
     };
     converted.map_err(|error| error.to_string())
 }

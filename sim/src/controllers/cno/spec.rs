@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::world::json::{put, text};
 use crate::world::network::overhead;
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 
 /// Per-packet overhead of pod-to-pod encryption, in bytes.
 const IPSEC_OVERHEAD: u64 = 46;
@@ -45,8 +45,8 @@ impl Spec {
     }
 
     /// The default plugin, unless it is a third party's.
-    pub(super) fn plugin(&self) -> Option<CniPlugin> {
-        CniPlugin::named(self.network_type())
+    pub(super) fn plugin(&self) -> Option<NetworkPlugin> {
+        NetworkPlugin::named(self.network_type())
     }
 
     /// The target of the migration; empty without one.
@@ -58,11 +58,11 @@ impl Spec {
         self.0["migration"]["mode"] == "Live"
     }
 
-    pub(super) fn deploys(&self, plugin: CniPlugin) -> bool {
-        self.plugin() == Some(plugin) || (self.is_live() && plugin != CniPlugin::Kuryr)
+    pub(super) fn deploys(&self, plugin: NetworkPlugin) -> bool {
+        self.plugin() == Some(plugin) || (self.is_live() && plugin != NetworkPlugin::Kuryr)
     }
 
-    pub(super) fn settings(&self, plugin: CniPlugin) -> &Value {
+    pub(super) fn settings(&self, plugin: NetworkPlugin) -> &Value {
         &self.0["defaultNetwork"][settings_key(plugin)]
     }
 
@@ -85,9 +85,9 @@ impl Spec {
     /// A new plugin's MTU comes from the host, whatever the old plugin's was.
     pub(super) fn fill_defaults(&mut self, previous: &Self, host_mtu: u64) {
         for (plugin, mut settings) in [
-            (CniPlugin::Ovn, json!({ "genevePort": 6081 })),
+            (NetworkPlugin::Ovn, json!({ "genevePort": 6081 })),
             (
-                CniPlugin::Sdn,
+                NetworkPlugin::Sdn,
                 json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" }),
             ),
         ] {
@@ -143,10 +143,10 @@ impl Spec {
     }
 }
 
-fn settings_key(plugin: CniPlugin) -> &'static str {
+fn settings_key(plugin: NetworkPlugin) -> &'static str {
     match plugin {
-        CniPlugin::Ovn => "ovnKubernetesConfig",
-        CniPlugin::Sdn => "openshiftSDNConfig",
-        CniPlugin::Kuryr => "kuryrConfig",
+        NetworkPlugin::Ovn => "ovnKubernetesConfig",
+        NetworkPlugin::Sdn => "openshiftSDNConfig",
+        NetworkPlugin::Kuryr => "kuryrConfig",
     }
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::spec::Spec;
 use super::{live, subnets};
 use crate::world::json::text;
-use crate::world::shape::CniPlugin;
+use crate::world::shape::NetworkPlugin;
 
 /// Errors in the settings of the default plugin. Those of a migration's target are not read before
 /// the switch.
@@ -22,7 +22,7 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
     };
     let mut errors = vec![];
     match plugin {
-        CniPlugin::Ovn => {
+        NetworkPlugin::Ovn => {
             let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) {
                 1280
             } else {
@@ -32,7 +32,7 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
             errors.extend(bounded("genevePort", "GenevePort", 1, 65535));
             errors.extend(subnets::validate_internal(&spec.0, settings, minor));
         }
-        CniPlugin::Sdn => {
+        NetworkPlugin::Sdn => {
             if subnets::service_ranges(&spec.0).count() != 1 {
                 errors.push("ServiceNetwork must have exactly 1 entry".to_owned());
             }
@@ -43,9 +43,10 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
             errors.extend(bounded("vxlanPort", "VXLANPort", 1, 65535));
             errors.extend(bounded("mtu", "MTU", 576, 65536));
         }
-        CniPlugin::Kuryr => {
+        NetworkPlugin::Kuryr => {
             let target = spec.target();
-            if minor >= 13 && !spec.0["migration"].is_null() && target != CniPlugin::Ovn.name() {
+            if minor >= 13 && !spec.0["migration"].is_null() && target != NetworkPlugin::Ovn.name()
+            {
                 errors.push(format!(
                     "when migrating from Kuryr only OVNKubernetes is supported as a target. \
                      Currently set {target}"
@@ -105,9 +106,9 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
         return errors;
     };
     let (name, mtu, fixed): (_, _, &[&str]) = match plugin {
-        CniPlugin::Ovn => ("ovn-kubernetes", "MTU", &["genevePort"]),
-        CniPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
-        CniPlugin::Kuryr => return errors,
+        NetworkPlugin::Ovn => ("ovn-kubernetes", "MTU", &["genevePort"]),
+        NetworkPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
+        NetworkPlugin::Kuryr => return errors,
     };
     let old = previous.settings(plugin);
     let new = next.settings(plugin);

@@ -16,7 +16,7 @@ use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::scenario::PayloadFailure;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS};
-use crate::world::graph::{SimRelease, digest, ordinal, parse};
+use crate::world::graph::{Release, digest, ordinal, parse};
 use crate::world::json::{
     ConditionValue, condition, condition_is, drop_condition, name, set_condition, text, time,
 };
@@ -57,7 +57,7 @@ struct UpdateRequest {
 
 /// A release that is being fetched and checked.
 struct PayloadLoad {
-    release: Option<SimRelease>,
+    release: Option<Release>,
     request: UpdateRequest,
     since: DateTime<Utc>,
     due: DateTime<Utc>,
@@ -188,9 +188,8 @@ impl Cvo {
             _ => {
                 self.load = None;
                 let known = cx.shared.graph.by_image(current).cloned();
-                let release = known.unwrap_or_else(|| {
-                    SimRelease::unlisted(text(version, "/status/desired/version"))
-                });
+                let release = known
+                    .unwrap_or_else(|| Release::unlisted(text(version, "/status/desired/version")));
                 let reported =
                     ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release));
                 write(cx, |v| {
@@ -204,11 +203,11 @@ impl Cvo {
         &mut self,
         cx: &mut ReconcileContext<'_>,
         request: UpdateRequest,
-        release: Option<SimRelease>,
+        release: Option<Release>,
     ) {
         let image = release
             .as_ref()
-            .map_or_else(|| request.image.clone(), SimRelease::image);
+            .map_or_else(|| request.image.clone(), Release::image);
         let message = format!(
             "Retrieving and verifying payload version=\"{}\" image=\"{image}\"",
             request.version
@@ -263,7 +262,7 @@ impl Cvo {
     fn accept(
         &mut self,
         cx: &mut ReconcileContext<'_>,
-        release: SimRelease,
+        release: Release,
         request: &UpdateRequest,
         risks: Option<String>,
     ) {
@@ -476,7 +475,7 @@ fn resolve(
     cx: &ReconcileContext<'_>,
     version: &Value,
     request: &UpdateRequest,
-) -> Result<Option<SimRelease>, String> {
+) -> Result<Option<Release>, String> {
     if !request.image.is_empty() {
         return Ok(cx.shared.graph.by_image(&request.image).cloned());
     }
@@ -518,7 +517,7 @@ fn verify_release(
     cx: &mut ReconcileContext<'_>,
     version: &Value,
     load: &PayloadLoad,
-) -> Result<(SimRelease, Option<String>), (&'static str, String)> {
+) -> Result<(Release, Option<String>), (&'static str, String)> {
     let request = &load.request;
     if let Some(message) = signatures::objection(cx, request, load.release.as_ref()) {
         return Err((RETRIEVE, message));
@@ -594,7 +593,7 @@ fn verification_failed(image: &str, asked: &str, is: &str) -> String {
     )
 }
 
-fn complete(version: &mut Value, release: &SimRelease, now: DateTime<Utc>) {
+fn complete(version: &mut Value, release: &Release, now: DateTime<Utc>) {
     if let Some(entry) = version["status"]["history"]
         .as_array_mut()
         .and_then(|h| h.first_mut())

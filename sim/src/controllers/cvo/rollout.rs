@@ -7,7 +7,7 @@ use crate::controllers::{ReconcileContext, earlier, minutes};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS};
 use crate::world::config::{ADMIN_GATES, MCO_IMAGES, gates};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, condition_is, set_condition, text};
 use crate::world::operators::{LEVELS, MACHINE_CONFIG, OPERATORS, PayloadOperator};
 
@@ -24,7 +24,7 @@ const GATES_LEVEL: u8 = 50;
 
 /// A release that is being applied.
 pub(super) struct PayloadRollout {
-    pub(super) release: SimRelease,
+    pub(super) release: Release,
     tasks: Vec<Task>,
     minutes: f64,
     /// When the next level may start.
@@ -60,7 +60,7 @@ pub(super) struct RolloutWait {
 impl PayloadRollout {
     pub(super) fn new(
         cx: &ReconcileContext<'_>,
-        release: SimRelease,
+        release: Release,
         revision: u64,
         rng: &mut Rng,
     ) -> Self {
@@ -311,7 +311,7 @@ fn runs(cx: &ReconcileContext<'_>, operator: &PayloadOperator, version: &str) ->
 fn start(
     cx: &mut ReconcileContext<'_>,
     operator: &PayloadOperator,
-    release: &SimRelease,
+    release: &Release,
     revision: u64,
 ) {
     if operator.name == MACHINE_CONFIG {
@@ -329,7 +329,7 @@ fn start(
 fn finish(
     cx: &mut ReconcileContext<'_>,
     operator: &PayloadOperator,
-    release: &SimRelease,
+    release: &Release,
     revision: u64,
 ) {
     let [available, progressing, degraded] =

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::UpdateRequest;
 use crate::controllers::ReconcileContext;
 use crate::store::resources::{CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS};
-use crate::world::graph::{SimRelease, digest};
+use crate::world::graph::{Release, digest};
 use crate::world::json::{label, text};
 
 /// The namespace of the ConfigMaps that hold signatures.
@@ -18,7 +18,7 @@ const LABEL: &str = "release.openshift.io/verification-signatures";
 pub(super) fn objection(
     cx: &ReconcileContext<'_>,
     request: &UpdateRequest,
-    release: Option<&SimRelease>,
+    release: Option<&Release>,
 ) -> Option<String> {
     let image = if request.image.is_empty() {
         release?.image()

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use crate::api::UPDATE_SERVICE_PATH;
 use crate::clock::rfc3339;
-use crate::world::graph::{Applies, Edge, Risk, SimGraph, SimRelease, ordinal, parse};
+use crate::world::graph::{Applies, Edge, Release, Risk, UpdateGraph, ordinal, parse};
 use crate::world::json::{ConditionValue, set_condition, text};
 
 /// Writes what the channel offers into a ClusterVersion.
 pub(crate) fn retrieve(
     version: &mut Value,
-    graph: &SimGraph,
+    graph: &UpdateGraph,
     disconnected: bool,
     now: DateTime<Utc>,
 ) {
@@ -46,7 +46,7 @@ pub(crate) fn retrieve(
     // A conditional update whose risks don't apply is a plain one, too.
     let recommended = |edge: &Edge| verdict(edge, running).0 == "True";
     let harmless = conditional.iter().filter(|(_, edge)| recommended(edge));
-    let mut available: Vec<&SimRelease> = plain
+    let mut available: Vec<&Release> = plain
         .iter()
         .chain(harmless)
         .map(|(release, _)| *release)
@@ -89,7 +89,7 @@ fn set_desired(status: &mut Value, release: Value) {
 }
 
 /// A release that the update service offers, and the edge that leads to it.
-type Offer<'a> = (&'a SimRelease, &'a Edge);
+type Offer<'a> = (&'a Release, &'a Edge);
 
 /// Splits plain from conditional updates. An update in both lists is conditional; duplicate
 /// conditional ones are dropped.
@@ -158,7 +158,7 @@ fn forget(version: &mut Value, reason: &str, message: &str, now: DateTime<Utc>) 
 
 /// One conditional update with its verdict. An unchanged verdict keeps its timestamp.
 fn conditional_update(
-    release: &SimRelease,
+    release: &Release,
     edge: &Edge,
     before: &Value,
     running: u64,
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn channel_without_the_version_offers_nothing_and_reports_why() {
-        let graph = SimGraph::eus("4.16.21");
+        let graph = UpdateGraph::eus("4.16.21");
         for (channel, reason) in [("", "NoChannel"), ("stable-4.12", "VersionNotFound")] {
             let mut v = version(channel);
             retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn unreachable_update_service_leaves_updates_unknown() {
-        let graph = SimGraph::eus("4.16.21");
+        let graph = UpdateGraph::eus("4.16.21");
         for (upstream, disconnected, expected) in [
             ("", false, ""),
             ("", true, "RemoteFailed"),
@@ -315,7 +315,7 @@ mod tests {
     /// upstream: risk-in-both-lists
     #[test]
     fn conditional_updates_carry_their_verdict_and_harmless_ones_are_plain_too() {
-        let graph = SimGraph::eus("4.16.21");
+        let graph = UpdateGraph::eus("4.16.21");
         let mut v = version("eus-4.18");
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
         assert!(condition_is(&v, "RetrievedUpdates", "True"));
@@ -342,7 +342,7 @@ mod tests {
     /// upstream: no-plain-updates-is-null
     #[test]
     fn empty_available_updates_are_null_but_retrieved() {
-        let mut graph = SimGraph::eus("4.16.21");
+        let mut graph = UpdateGraph::eus("4.16.21");
         graph.set_risk("4.16", "4", "SlowBoot", Applies::Yes);
         let mut v = version("eus-4.18");
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
@@ -366,7 +366,7 @@ mod tests {
     /// upstream: edge-in-two-groups
     #[test]
     fn an_edge_in_two_groups_is_dropped_and_a_risky_one_is_not_plain() {
-        let mut graph = SimGraph::eus("4.16.21");
+        let mut graph = UpdateGraph::eus("4.16.21");
         let risky = |to: &str, name: &str| {
             let risk = Risk {
                 name: name.into(),

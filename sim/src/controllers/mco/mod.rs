@@ -25,7 +25,7 @@ use crate::store::resources::{
     NETWORKS_CONFIG, NODES,
 };
 use crate::world::config::MCO_IMAGES;
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotate, name, set_condition, text};
 use crate::world::network::Network;
 use crate::world::pools::{
@@ -120,7 +120,7 @@ impl Controller for Mco {
 }
 
 /// The release whose templates the operator renders from.
-fn release(cx: &ReconcileContext<'_>) -> SimRelease {
+fn release(cx: &ReconcileContext<'_>) -> Release {
     let images = cx.store.get(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1);
     let version = images
         .as_ref()
@@ -128,12 +128,12 @@ fn release(cx: &ReconcileContext<'_>) -> SimRelease {
     find_release(cx, version)
 }
 
-fn find_release(cx: &ReconcileContext<'_>, version: &str) -> SimRelease {
+fn find_release(cx: &ReconcileContext<'_>, version: &str) -> Release {
     cx.shared
         .graph
         .release(version)
         .cloned()
-        .unwrap_or_else(|| SimRelease::unlisted(version))
+        .unwrap_or_else(|| Release::unlisted(version))
 }
 
 fn selectors(pool: &Value) -> [Value; 2] {
@@ -176,12 +176,7 @@ impl Mco {
     }
 
     /// Detects pools whose sources or templates changed.
-    fn plan_renders(
-        &mut self,
-        cx: &ReconcileContext<'_>,
-        pools: &[Arc<Value>],
-        release: &SimRelease,
-    ) {
+    fn plan_renders(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
         let configs = cx.store.list(&MACHINECONFIGS);
         let network = Network::read(cx.store).rendered();
         for pool in pools {
@@ -207,12 +202,7 @@ impl Mco {
     }
 
     /// Renders configs, even for paused pools, whose nodes then wait.
-    fn render_due(
-        &mut self,
-        cx: &ReconcileContext<'_>,
-        pools: &[Arc<Value>],
-        release: &SimRelease,
-    ) {
+    fn render_due(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
         let network = Network::read(cx.store).rendered();
         for pool in pools {
             let Some(state) = self.pools.get_mut(name(pool)) else {

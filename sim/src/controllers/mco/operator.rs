@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::controllers::ReconcileContext;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
-use crate::world::graph::{SimRelease, kubernetes, ordinal, parse};
+use crate::world::graph::{Release, kubernetes, ordinal, parse};
 use crate::world::json::{ConditionValue, condition, condition_is, name, set_condition, text};
 use crate::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use crate::world::pools::{RELEASE, REQUIRED, controller_version, mco};
@@ -38,7 +38,7 @@ impl Rolling {
 /// Writes the operator's status for the release it renders from; returns when it times out.
 pub(super) fn report(
     cx: &ReconcileContext<'_>,
-    release: &SimRelease,
+    release: &Release,
     rolling: &mut Rolling,
 ) -> Option<DateTime<Utc>> {
     let operator = PayloadOperator::named(MACHINE_CONFIG)?;
@@ -106,7 +106,7 @@ pub(super) fn report(
 fn show_complete(
     object: &mut Value,
     operator: &PayloadOperator,
-    release: &SimRelease,
+    release: &Release,
     now: DateTime<Utc>,
 ) {
     let [available, progressing, _] = operator.healthy(&release.version, 0, 0);
@@ -130,7 +130,7 @@ fn show_complete(
 fn failed_resync(
     cx: &ReconcileContext<'_>,
     pools: &[&Value],
-    release: &SimRelease,
+    release: &Release,
 ) -> Option<ConditionValue> {
     let pending = pools
         .iter()
@@ -173,7 +173,7 @@ impl Obstacle {
 }
 
 /// Why a pool blocks the operator: it is degraded, or it is required and not yet on the release.
-fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &SimRelease) -> Option<Obstacle> {
+fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Option<Obstacle> {
     let wait = |message| {
         Some(Obstacle {
             message,

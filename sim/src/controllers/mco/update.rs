@@ -11,7 +11,7 @@ use crate::controllers::hosts::{add_taint, remove_taints};
 use crate::controllers::{ReconcileContext, minutes};
 use crate::rng::Rng;
 use crate::store::resources::NODES;
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{annotate, annotation, cordoned, node_ready};
 use crate::world::pools::mco;
 
@@ -24,7 +24,7 @@ const SIGMA: f64 = 0.3;
 pub(super) struct NodeUpdate {
     pub(super) pool: String,
     target: String,
-    release: SimRelease,
+    release: Release,
     phase: NodeUpdatePhase,
 }
 
@@ -46,7 +46,7 @@ enum NodeUpdatePhase {
 }
 
 impl NodeUpdate {
-    pub(super) fn new(pool: &str, target: &str, release: SimRelease, due: DateTime<Utc>) -> Self {
+    pub(super) fn new(pool: &str, target: &str, release: Release, due: DateTime<Utc>) -> Self {
         Self {
             pool: pool.to_owned(),
             target: target.to_owned(),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::finalizers::{has_finalizer, hold, is_provider_paused, release};
 use crate::hosted::context::{
-    HostedContext, HostedController, SimHostedChanges, is_deleting, owned_by, unannotate,
+    HostedChanges, HostedContext, HostedController, is_deleting, owned_by, unannotate,
 };
 use crate::store::resources::{
     AGENTCLUSTERS, AGENTMACHINES, AGENTS, CAPI_MACHINES, CLUSTERDEPLOYMENTS,
@@ -19,7 +19,7 @@ const HOOK: &str = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/agentmach
 pub(super) struct AgentBindings;
 
 impl HostedController for AgentBindings {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         [
             &AGENTCLUSTERS,
             &AGENTMACHINES,

@@ -15,8 +15,8 @@ use super::plugin;
 use super::shape::BackupFault;
 use crate::clock::rfc3339;
 use crate::controllers::machines::duration;
-use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
-use crate::hosted::etcd::{SimHostedEtcd, VolumeImage};
+use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
+use crate::hosted::etcd::{EtcdClusters, VolumeImage};
 use crate::store::resources::{
     BACKUPSTORAGELOCATIONS, DATAUPLOADS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PODS, VELERO_BACKUPS,
 };
@@ -33,7 +33,7 @@ const OTHER_VOLUME_BYTES: u64 = 1 << 30;
 
 pub(super) struct VeleroBackups {
     bucket: Bucket,
-    etcd: SimHostedEtcd,
+    etcd: EtcdClusters,
     running: Option<RunningBackup>,
     /// Faults hit the first backup only.
     faults_spent: bool,
@@ -57,7 +57,7 @@ enum BackupStep {
 }
 
 impl HostedController for VeleroBackups {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&VELERO_BACKUPS)
     }
 
@@ -85,7 +85,7 @@ impl HostedController for VeleroBackups {
 }
 
 impl VeleroBackups {
-    pub(super) fn new(bucket: Bucket, etcd: SimHostedEtcd) -> Self {
+    pub(super) fn new(bucket: Bucket, etcd: EtcdClusters) -> Self {
         Self {
             bucket,
             etcd,

@@ -18,8 +18,8 @@ use super::staging::{BackupStaging, SourceResumer, vendor_backup};
 use super::sync::BucketSync;
 use super::teardown::ClusterTeardown;
 use crate::hosted::context::HostedController;
-use crate::hosted::etcd::SimHostedEtcd;
-use crate::hosted::state::SimHostedState;
+use crate::hosted::etcd::EtcdClusters;
+use crate::hosted::state::HostedState;
 use crate::store::ApiError;
 use crate::store::resources::{HOSTEDCLUSTERS, VELERO_BACKUPS};
 use crate::world::json::name;
@@ -27,18 +27,15 @@ use crate::world::json::name;
 /// The bucket, the DNS names and the OIDC documents. Hosted clusters are named without their
 /// namespace.
 #[derive(Clone, Debug)]
-pub struct SimHostedBackups {
-    state: Arc<SimHostedState>,
-    etcd: SimHostedEtcd,
+pub struct HostedBackups {
+    state: Arc<HostedState>,
+    etcd: EtcdClusters,
     bucket: Bucket,
     records: RecoveryRecords,
 }
 
-impl SimHostedBackups {
-    pub(crate) fn install(
-        state: &Arc<SimHostedState>,
-        etcd: &SimHostedEtcd,
-    ) -> Result<Self, ApiError> {
+impl HostedBackups {
+    pub(crate) fn install(state: &Arc<HostedState>, etcd: &EtcdClusters) -> Result<Self, ApiError> {
         let shape = &state.shape.backup;
         for site in state.sites.iter().filter(|_| shape.installed) {
             oadp::install(site.store(), shape)?;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::finalizers::{has_finalizer, hold};
 use super::records::RecoveryRecords;
 use crate::hosted::context::{
-    HostedContext, HostedController, SimHostedChanges, is_deleting, is_paused,
+    HostedChanges, HostedContext, HostedController, is_deleting, is_paused,
 };
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES};
@@ -19,7 +19,7 @@ const CONDITION: &str = "ValidAWSIdentityProvider";
 pub(super) struct AwsIdentity(pub(super) RecoveryRecords);
 
 impl HostedController for AwsIdentity {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&HOSTEDCLUSTERS) || changes.of(&HOSTEDCONTROLPLANES)
     }
 

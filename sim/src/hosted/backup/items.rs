@@ -13,7 +13,7 @@ use super::records::RecoveryRecords;
 use super::shape::HypershiftPlugin;
 use crate::api::check_object;
 use crate::hosted::context::HostedContext;
-use crate::hosted::etcd::SimHostedEtcd;
+use crate::hosted::etcd::EtcdClusters;
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
 use crate::store::resources::{
@@ -46,7 +46,7 @@ pub(super) struct ItemRestorer<'a> {
     pub(super) restore: &'a Value,
     pub(super) archive: &'a BackupArchive,
     pub(super) modifiers: &'a RestoreModifiers,
-    pub(super) etcd: &'a SimHostedEtcd,
+    pub(super) etcd: &'a EtcdClusters,
     pub(super) records: &'a RecoveryRecords,
 }
 

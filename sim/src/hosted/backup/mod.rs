@@ -20,5 +20,5 @@ mod staging;
 mod sync;
 mod teardown;
 
-pub use handle::SimHostedBackups;
+pub use handle::HostedBackups;
 pub use shape::{BackupFault, BackupShape, HypershiftPlugin};

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::records::RecoveryRecords;
 use crate::api::ApiService;
-use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges, is_paused};
-use crate::hosted::guest::SimGuest;
+use crate::hosted::context::{HostedChanges, HostedContext, HostedController, is_paused};
+use crate::hosted::guest::Guest;
 use crate::hosted::state::ClusterKey;
 use crate::store::Store;
 use crate::store::resources::{AGENTS, AWSMACHINES, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, ROUTES};
@@ -34,7 +34,7 @@ const ROUTE_NAMES: [(&str, &str); 4] = [
 pub(super) struct ServiceRoutes;
 
 impl HostedController for ServiceRoutes {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&HOSTEDCONTROLPLANES) || changes.of(&ROUTES)
     }
 
@@ -65,7 +65,7 @@ impl HostedController for ServiceRoutes {
 pub(super) struct SharedChanges;
 
 impl HostedController for SharedChanges {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         let mut all = changes.here.iter();
         all.any(|change| [ROUTES, AGENTS, AWSMACHINES].contains(&change.resource))
     }
@@ -99,7 +99,7 @@ impl ApiNames {
         &mut self,
         cx: &HostedContext<'_>,
         key: &ClusterKey,
-        guest: &SimGuest,
+        guest: &Guest,
         is_route: bool,
     ) -> usize {
         let switch_at = self.switch_at.remove(key);
@@ -127,7 +127,7 @@ impl ApiNames {
         other
     }
 
-    fn follow(&mut self, cx: &HostedContext<'_>, key: &ClusterKey, guest: &SimGuest) {
+    fn follow(&mut self, cx: &HostedContext<'_>, key: &ClusterKey, guest: &Guest) {
         if guest.is_up_on(0) && guest.is_up_on(1) {
             let text = format!("hosted cluster {key} was served by two control planes at once");
             self.records.violation(text);
@@ -152,7 +152,7 @@ impl ApiNames {
 }
 
 impl HostedController for ApiNames {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&HOSTEDCLUSTERS)
     }
 

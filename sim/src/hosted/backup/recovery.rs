@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::plugin::RESTORED;
 use crate::hosted::context::{
-    HostedContext, HostedController, SimHostedChanges, is_paused, unannotate,
+    HostedChanges, HostedContext, HostedController, is_paused, unannotate,
 };
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODES};
@@ -20,7 +20,7 @@ const RETRY_SECONDS: f64 = 120.0;
 pub(super) struct RestoredClusters;
 
 impl HostedController for RestoredClusters {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&HOSTEDCLUSTERS)
             || changes.of(&HOSTEDCONTROLPLANES)
             || !changes.inside.is_empty()

@@ -12,8 +12,8 @@ use super::modifiers::RestoreModifiers;
 use super::oadp::{OADP, default_to, is_new, location_error, report, transfer_completed};
 use super::records::RecoveryRecords;
 use crate::clock::rfc3339;
-use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
-use crate::hosted::etcd::SimHostedEtcd;
+use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
+use crate::hosted::etcd::EtcdClusters;
 use crate::store::resources::{DATADOWNLOADS, VELERO_BACKUPS, VELERO_RESTORES};
 use crate::world::json::{name, text};
 
@@ -34,7 +34,7 @@ const NEVER_RESTORED: [&str; 9] = [
 
 pub(super) struct VeleroRestores {
     bucket: Bucket,
-    etcd: SimHostedEtcd,
+    etcd: EtcdClusters,
     records: RecoveryRecords,
     running: Option<RunningRestore>,
 }
@@ -56,7 +56,7 @@ enum RestoreStep {
 }
 
 impl HostedController for VeleroRestores {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&VELERO_RESTORES)
     }
 
@@ -74,7 +74,7 @@ impl HostedController for VeleroRestores {
 }
 
 impl VeleroRestores {
-    pub(super) fn new(bucket: Bucket, etcd: SimHostedEtcd, records: RecoveryRecords) -> Self {
+    pub(super) fn new(bucket: Bucket, etcd: EtcdClusters, records: RecoveryRecords) -> Self {
         Self {
             bucket,
             etcd,

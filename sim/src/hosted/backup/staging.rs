@@ -10,7 +10,7 @@ use super::bucket::Bucket;
 use super::oadp::OADP;
 use super::plugin::BOOT_IMAGE;
 use super::shape::BackupFault;
-use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
+use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{
     CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, PERSISTENTVOLUMECLAIMS, VELERO_BACKUPS,
@@ -113,7 +113,7 @@ impl BackupStaging {
 }
 
 impl HostedController for BackupStaging {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&CLUSTERDEPLOYMENTS)
     }
 
@@ -144,7 +144,7 @@ pub(super) struct SourceResumer {
 }
 
 impl HostedController for SourceResumer {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         !self.is_done && changes.of(&HOSTEDCLUSTERS)
     }
 

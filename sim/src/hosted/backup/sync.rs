@@ -4,7 +4,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::bucket::Bucket;
 use super::oadp::{BACKUP_NAME, OADP, RESTORE_NAME, delete_transfers, location_error};
-use crate::hosted::context::{HostedContext, HostedController, SimHostedChanges};
+use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
 use crate::store::resources::{
     BACKUPSTORAGELOCATIONS, DATADOWNLOADS, DATAUPLOADS, VELERO_BACKUPS, VELERO_RESTORES,
 };
@@ -60,7 +60,7 @@ impl BucketSync {
 }
 
 impl HostedController for BucketSync {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.of(&VELERO_BACKUPS) || changes.of(&BACKUPSTORAGELOCATIONS)
     }
 

@@ -13,7 +13,7 @@ use super::identity::OIDC_FINALIZER;
 use super::records::RecoveryRecords;
 use crate::api::empty_namespace;
 use crate::hosted::context::{
-    CAPI_PAUSED, FINALIZER, HostedContext, HostedController, SimHostedChanges, is_deleting,
+    CAPI_PAUSED, FINALIZER, HostedChanges, HostedContext, HostedController, is_deleting,
 };
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{
@@ -108,7 +108,7 @@ impl ClusterTeardown {
 }
 
 impl HostedController for ClusterTeardown {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         let platforms = PLATFORM_CLUSTERS.iter().map(|(r, _)| *r);
         let mut watched = OWNERS
             .into_iter()

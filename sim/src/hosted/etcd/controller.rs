@@ -10,7 +10,7 @@ use super::plane::{EtcdPlane, lock};
 use super::shape::EtcdState;
 use crate::controllers::earlier;
 use crate::hosted::context::{
-    HostedContext, HostedController, SimHostedChanges, is_paused, stamp, yes,
+    HostedChanges, HostedContext, HostedController, is_paused, stamp, yes,
 };
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{
@@ -82,7 +82,7 @@ impl EtcdController {
 }
 
 impl HostedController for EtcdController {
-    fn concerns(&self, changes: &SimHostedChanges) -> bool {
+    fn concerns(&self, changes: &HostedChanges) -> bool {
         changes.here.iter().any(|change| {
             let object = &change.object;
             let is_own = [PODS, STATEFULSETS, JOBS].contains(&change.resource)

@@ -39,24 +39,24 @@ use self::controller::EtcdController;
 use self::plane::{EtcdPlane, SnapshotUrls, lock};
 use super::context::{HostedContext, HostedController};
 use super::shape::HostedClusterShape;
-use super::state::{ClusterKey, SimHostedState};
+use super::state::{ClusterKey, HostedState};
 use crate::store::ApiError;
 
 /// The etcd members of all hosted clusters. A `site` is the index of a management cluster.
 #[derive(Clone)]
-pub struct SimHostedEtcd {
+pub struct EtcdClusters {
     sites: Vec<BTreeMap<ClusterKey, HostedEtcd>>,
     urls: SnapshotUrls,
 }
 
-impl fmt::Debug for SimHostedEtcd {
+impl fmt::Debug for EtcdClusters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SimHostedEtcd").finish_non_exhaustive()
+        f.debug_struct("EtcdClusters").finish_non_exhaustive()
     }
 }
 
 fn prepare(
-    state: &Arc<SimHostedState>,
+    state: &Arc<HostedState>,
     site: usize,
     cluster: &HostedClusterShape,
     urls: &SnapshotUrls,
@@ -83,8 +83,8 @@ fn prepare(
     })
 }
 
-impl SimHostedEtcd {
-    pub(crate) fn install(state: &Arc<SimHostedState>) -> Result<Self, ApiError> {
+impl EtcdClusters {
+    pub(crate) fn install(state: &Arc<HostedState>) -> Result<Self, ApiError> {
         let urls = SnapshotUrls::default();
         let mut sites = vec![];
         for (site, service) in state.sites.iter().enumerate() {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::shape::EtcdVersion;
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{condition_is, label, namespace, text};
 
 /// The name of the StatefulSet, of its main container, and its `app` label.
@@ -57,7 +57,7 @@ pub(super) fn variable<'a>(container: &'a Value, name: &str) -> Option<&'a str> 
     named(&container["env"], name)?["value"].as_str()
 }
 
-fn image(content: &str, release: &SimRelease) -> String {
+fn image(content: &str, release: &Release) -> String {
     let digest = blake3::hash(format!("{content} {}", release.version).as_bytes());
     format!("{}{}", image_prefix(content), &digest.to_hex()[8..])
 }
@@ -75,7 +75,7 @@ pub(super) fn version_in(image: &str) -> Option<EtcdVersion> {
         .find(|version| image.starts_with(&image_prefix(version.release())))
 }
 
-fn etcd_image(release: &SimRelease) -> String {
+fn etcd_image(release: &Release) -> String {
     let openshift = release.semver();
     let version = if (openshift.major, openshift.minor) >= (4, 21) {
         EtcdVersion::V3_6
@@ -131,7 +131,7 @@ fn server(image: &str, ns: &str, members: usize) -> Value {
 }
 
 /// The pod template of a control plane's etcd StatefulSet.
-pub(crate) fn pod_template(hcp: &Value, release: &SimRelease) -> Value {
+pub(crate) fn pod_template(hcp: &Value, release: &Release) -> Value {
     let single = hcp["spec"]["controllerAvailabilityPolicy"] == "SingleReplica";
     let etcd = etcd_image(release);
     let operator = image("control-plane-operator", release);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::hosted::context::{CAPI_PAUSED, HostedContext, is_deleting};
-use crate::hosted::guest::SimGuest;
+use crate::hosted::guest::Guest;
 use crate::hosted::ledger::DestructionCause;
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
@@ -93,7 +93,7 @@ pub(super) fn other_cause(cx: &HostedContext<'_>, key: &ClusterKey) -> Destructi
 
 pub(super) fn delete_machine(
     cx: &HostedContext<'_>,
-    guest: &SimGuest,
+    guest: &Guest,
     machine: &Value,
     cause: DestructionCause,
 ) {

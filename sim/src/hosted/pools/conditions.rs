@@ -10,7 +10,7 @@ use super::common::{
 };
 use crate::hosted::context::{HostedContext, no, reconciliation_active, yes};
 use crate::hosted::releases::{look_up, unsupported};
-use crate::world::graph::{SimRelease, name_of, ordinal, parse};
+use crate::world::graph::{Release, name_of, ordinal, parse};
 use crate::world::json::{
     ConditionValue, annotation, condition, condition_is, has_annotation, name, text,
 };
@@ -25,7 +25,7 @@ pub(super) fn release<'a>(
     cx: &HostedContext<'a>,
     cluster: &Value,
     pool: &Value,
-) -> Result<&'a SimRelease, String> {
+) -> Result<&'a Release, String> {
     let release = look_up(cx, cluster, text(pool, "/spec/release/image"))
         .map_err(|unreadable| unreadable.message)?;
     let ended = history(cluster).find(|entry| entry["completionTime"].is_string());

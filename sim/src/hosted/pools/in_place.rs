@@ -12,11 +12,11 @@ use super::common::{
 use super::{drain, kubelets};
 use crate::hosted::components::CONFIG_OPERATOR;
 use crate::hosted::context::{HostedContext, unannotate};
-use crate::hosted::guest::SimGuest;
+use crate::hosted::guest::Guest;
 use crate::hosted::shape::NodePoolShape;
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{CAPI_MACHINES, CAPI_MACHINESETS, NODES};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{annotate, annotation, label, name, namespace, put, text};
 use crate::world::nodes::install;
 use crate::world::pools::mco;
@@ -60,11 +60,11 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
 struct InPlaceUpdate<'a> {
     cx: &'a HostedContext<'a>,
     inside: HostedContext<'a>,
-    guest: &'a SimGuest,
+    guest: &'a Guest,
     set: &'a Value,
     /// The hash of the wanted configuration and version.
     target: &'a str,
-    release: &'a SimRelease,
+    release: &'a Release,
     shape: Option<&'a NodePoolShape>,
 }
 

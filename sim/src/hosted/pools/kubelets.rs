@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::common::NODE_POOL;
 use crate::hosted::context::HostedContext;
-use crate::hosted::guest::SimInstance;
+use crate::hosted::guest::Instance;
 use crate::hosted::state::ClusterKey;
 use crate::rng::Rng;
 use crate::store::resources::{NODEPOOLS, NODES};
@@ -80,7 +80,7 @@ pub(super) fn boot_id(cx: &HostedContext<'_>, node: &str) -> String {
 fn node(
     cx: &HostedContext<'_>,
     key: &ClusterKey,
-    (id, instance): (&str, &SimInstance),
+    (id, instance): (&str, &Instance),
     pool: &Value,
 ) -> Value {
     let mut labels = json!({

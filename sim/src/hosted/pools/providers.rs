@@ -8,7 +8,7 @@ use super::common::{active_cluster, other_cause, pool_of};
 use crate::hosted::context::{
     AGENT_NAMESPACE, CAPI_PAUSED, HostedContext, is_deleting, no, spec_id,
 };
-use crate::hosted::guest::{SimGuest, SimInstance};
+use crate::hosted::guest::{Guest, Instance};
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
 use crate::store::resources::{
@@ -98,7 +98,7 @@ fn cloud_machine(
 /// Starts a machine with the release of its Machine; returns false if that is gone.
 fn start(
     cx: &HostedContext<'_>,
-    guest: &SimGuest,
+    guest: &Guest,
     counterpart: &Value,
     (id, node): (&str, &str),
     seconds: f64,
@@ -109,7 +109,7 @@ fn start(
     let Some(release) = cx.state.release_of(text(&machine, "/spec/version")) else {
         return false;
     };
-    let instance = SimInstance {
+    let instance = Instance {
         machine: name(&machine).to_owned(),
         pool: pool_of(&machine).1.to_owned(),
         node: node.to_owned(),
@@ -128,7 +128,7 @@ fn start(
 
 fn report(
     cx: &HostedContext<'_>,
-    guest: &SimGuest,
+    guest: &Guest,
     (r, finalizer): (&ResourceType, &str),
     counterpart: &Value,
     id: &str,

@@ -10,7 +10,7 @@ use super::common::{
 use crate::hosted::context::{
     CAPI_PAUSED, HostedContext, count, is_deleting, no, owned_by, short_hash,
 };
-use crate::hosted::guest::SimGuest;
+use crate::hosted::guest::Guest;
 use crate::hosted::ledger::DestructionCause;
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{
@@ -232,7 +232,7 @@ fn report(
 }
 
 /// Creates and deletes machines. One that is being deleted is replaced only when it is gone.
-fn fill(cx: &HostedContext<'_>, guest: &SimGuest, set: &Value) {
+fn fill(cx: &HostedContext<'_>, guest: &Guest, set: &Value) {
     let mut machines = machines_of(cx, set);
     let wanted = count(set, "/spec/replicas");
     let is_outdated = has_annotation(set, NO_NEW_MACHINES);

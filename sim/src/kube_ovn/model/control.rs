@@ -8,7 +8,7 @@ use super::raft::{begin_removal, leave, mark};
 use super::server::{Data, ModelServer};
 use super::status::{short, status};
 use crate::containers::Output;
-use crate::kube_ovn::OvnDb;
+use crate::kube_ovn::Database;
 
 /// A server's response or error text.
 type AppctlResult = Result<String, String>;
@@ -34,7 +34,7 @@ impl RaftModel {
     }
 
     /// Whether a server has stopped reading its sockets.
-    pub(super) fn hangs(&self, pod: &str, database: OvnDb) -> bool {
+    pub(super) fn hangs(&self, pod: &str, database: Database) -> bool {
         self.suspended.contains(pod) || self.hung.contains(&(pod.to_owned(), database))
     }
 
@@ -46,7 +46,7 @@ impl RaftModel {
         };
         let unreachable =
             format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
-        let database = OvnDb::BOTH
+        let database = Database::BOTH
             .into_iter()
             .find(|database| database.control() == target);
         let Some(database) =
@@ -66,7 +66,7 @@ impl RaftModel {
         })
     }
 
-    fn ask(&mut self, pod: &str, database: OvnDb, words: &[&str]) -> AppctlResult {
+    fn ask(&mut self, pod: &str, database: Database, words: &[&str]) -> AppctlResult {
         let now = self.now;
         let invalid = || "command has wrong number of arguments".to_owned();
         let (command, arguments) = words.split_first().ok_or_else(invalid)?;
@@ -106,7 +106,7 @@ impl RaftModel {
 
     /// Kicks the best match for a name, however poor. The last remaining server always matches
     /// itself.
-    fn kick(&mut self, pod: &str, database: OvnDb, name: &str) -> AppctlResult {
+    fn kick(&mut self, pod: &str, database: Database, name: &str) -> AppctlResult {
         let Some(server) = self.servers_of(database).get(pod) else {
             return Err("unknown cluster".to_owned());
         };
@@ -149,7 +149,7 @@ impl RaftModel {
     }
 
     /// Handles a request sent directly to the leader.
-    fn remove(&mut self, pod: &str, database: OvnDb, id: uuid::Uuid) -> AppctlResult {
+    fn remove(&mut self, pod: &str, database: Database, id: uuid::Uuid) -> AppctlResult {
         let Some(server) = self.servers_of(database).get_mut(pod) else {
             return Err("unknown cluster".to_owned());
         };
@@ -175,7 +175,7 @@ impl RaftModel {
         Ok("started removal\n".to_owned())
     }
 
-    fn leave(&mut self, pod: &str, database: OvnDb) -> AppctlResult {
+    fn leave(&mut self, pod: &str, database: Database) -> AppctlResult {
         let Some(server) = self.servers_of(database).get(pod) else {
             return Err("unknown cluster".to_owned());
         };

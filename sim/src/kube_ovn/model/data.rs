@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::RaftModel;
 use super::server::{Data, ModelServer};
 use crate::containers::Output;
-use crate::kube_ovn::OvnDb;
+use crate::kube_ovn::Database;
 use crate::kube_ovn::log_file::record;
 
 /// An uncommitted write.
@@ -45,9 +45,9 @@ impl RaftModel {
         since: Option<Pending>,
     ) -> CommandReply {
         let database = if client.tool == "ovn-nbctl" {
-            OvnDb::Northbound
+            Database::Northbound
         } else {
-            OvnDb::Southbound
+            Database::Southbound
         };
         if self.hangs(client.pod, database) {
             return CommandReply::Hangs;
@@ -125,7 +125,7 @@ impl RaftModel {
         let ["backup", socket, schema] = words.as_slice() else {
             return unknown();
         };
-        let database = OvnDb::BOTH
+        let database = Database::BOTH
             .into_iter()
             .find(|d| socket.strip_prefix("unix:") == Some(d.socket()));
         let gone = format!(
@@ -154,7 +154,7 @@ impl RaftModel {
 }
 
 /// A complete standalone database file: schema and rows.
-fn backup(database: OvnDb, rows: &BTreeSet<String>) -> String {
+fn backup(database: Database, rows: &BTreeSet<String>) -> String {
     let table = table(database);
     let columns = json!({ "name": { "type": "string" } });
     let schema = json!({
@@ -176,10 +176,10 @@ fn backup(database: OvnDb, rows: &BTreeSet<String>) -> String {
     )
 }
 
-fn table(database: OvnDb) -> &'static str {
+fn table(database: Database) -> &'static str {
     match database {
-        OvnDb::Northbound => "Logical_Switch",
-        OvnDb::Southbound => "Chassis",
+        Database::Northbound => "Logical_Switch",
+        Database::Southbound => "Chassis",
     }
 }
 
@@ -189,7 +189,7 @@ fn row_id(row: &str) -> Uuid {
     uuid::Builder::from_random_bytes(bytes).into_uuid()
 }
 
-fn operation(database: OvnDb, words: &[&str]) -> Option<ClientOperation> {
+fn operation(database: Database, words: &[&str]) -> Option<ClientOperation> {
     let lenient = words
         .iter()
         .any(|word| matches!(*word, "--may-exist" | "--if-exists"));
@@ -199,14 +199,17 @@ fn operation(database: OvnDb, words: &[&str]) -> Option<ClientOperation> {
         .filter(|word| !word.starts_with("--"))
         .collect();
     Some(match (database, plain.as_slice()) {
-        (OvnDb::Northbound, ["ls-add", name])
-        | (OvnDb::Southbound, ["chassis-add", name, _, _]) => {
+        (Database::Northbound, ["ls-add", name])
+        | (Database::Southbound, ["chassis-add", name, _, _]) => {
             ClientOperation::Add((*name).to_owned(), lenient)
         }
-        (OvnDb::Northbound, ["ls-del", name]) | (OvnDb::Southbound, ["chassis-del", name]) => {
+        (Database::Northbound, ["ls-del", name])
+        | (Database::Southbound, ["chassis-del", name]) => {
             ClientOperation::Remove((*name).to_owned(), lenient)
         }
-        (OvnDb::Northbound, ["ls-list"]) | (OvnDb::Southbound, ["show"]) => ClientOperation::List,
+        (Database::Northbound, ["ls-list"]) | (Database::Southbound, ["show"]) => {
+            ClientOperation::List
+        }
         _ => return None,
     })
 }

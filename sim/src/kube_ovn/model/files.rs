@@ -7,11 +7,11 @@ use serde_json::json;
 
 use super::RaftModel;
 use super::server::Disk;
-use crate::kube_ovn::OvnDb;
+use crate::kube_ovn::Database;
 use crate::kube_ovn::log_file::{first, record};
 
 /// Reads a server's file; `None` if it is missing.
-pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String> {
+pub(super) fn load(path: &Path, database: Database) -> Result<Option<Disk>, String> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -33,13 +33,13 @@ pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String>
 }
 
 /// Writes a server's file. Its directory may have been moved.
-pub(super) fn save(path: &Path, database: OvnDb, disk: &Disk) {
+pub(super) fn save(path: &Path, database: Database, disk: &Disk) {
     if let Err(error) = fs::write(path, text(database, disk)) {
         tracing::debug!(%error, path = %path.display(), "a modelled server's file was not written");
     }
 }
 
-fn text(database: OvnDb, disk: &Disk) -> String {
+fn text(database: Database, disk: &Disk) -> String {
     let mut header = json!({
         "name": database.schema(),
         "server_id": disk.id,

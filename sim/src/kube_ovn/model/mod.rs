@@ -21,7 +21,7 @@ use data::CommandReply;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use super::{Backend, Health, Member, OvnDb};
+use super::{Backend, Database, Health, Member};
 use crate::clock::SimClock;
 use crate::containers::Output;
 use crate::rng::Rng;
@@ -53,13 +53,13 @@ struct RaftModel {
     now: DateTime<Utc>,
     rng: Rng,
     pods: BTreeMap<String, Script>,
-    servers: BTreeMap<OvnDb, Servers>,
+    servers: BTreeMap<Database, Servers>,
     suspended: BTreeSet<String>,
     cut: BTreeSet<String>,
-    hung: BTreeSet<(String, OvnDb)>,
-    removed: Vec<(OvnDb, uuid::Uuid)>,
+    hung: BTreeSet<(String, Database)>,
+    removed: Vec<(Database, uuid::Uuid)>,
     /// The state on disk.
-    saved: BTreeMap<(String, OvnDb), Disk>,
+    saved: BTreeMap<(String, Database), Disk>,
 }
 
 impl Modelled {
@@ -69,7 +69,7 @@ impl Modelled {
             now: clock.now(),
             rng: Rng::new(seed).fork("raft"),
             pods: BTreeMap::new(),
-            servers: OvnDb::BOTH
+            servers: Database::BOTH
                 .map(|database| (database, Servers::new()))
                 .into(),
             suspended: BTreeSet::new(),
@@ -106,7 +106,7 @@ impl Modelled {
     }
 
     /// Hangs or restores a server's control socket. The server keeps running.
-    pub fn hang(&self, pod: &str, database: OvnDb, hangs: bool) {
+    pub fn hang(&self, pod: &str, database: Database, hangs: bool) {
         let mut world = self.lock();
         let key = (pod.to_owned(), database);
         if hangs {
@@ -119,14 +119,14 @@ impl Modelled {
     /// Removes and rejoins a pod's servers, as another actor would. Does nothing without a leader.
     pub fn rejoin(&self, pod: &str) {
         let mut world = self.lock();
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             let id = world.rng.uuid();
             world.on(database, |servers, _| raft::exchange(servers, pod, id));
         }
     }
 
     /// One entry per removal of a server from a database.
-    pub fn removed(&self) -> Vec<(OvnDb, uuid::Uuid)> {
+    pub fn removed(&self) -> Vec<(Database, uuid::Uuid)> {
         self.lock().removed.clone()
     }
 
@@ -198,7 +198,7 @@ impl Backend for Modelled {
         };
     }
 
-    fn crash(&self, pod: &str, database: OvnDb) {
+    fn crash(&self, pod: &str, database: Database) {
         self.lock().servers_of(database).remove(pod);
     }
 
@@ -208,12 +208,16 @@ impl Backend for Modelled {
 }
 
 impl RaftModel {
-    fn servers_of(&mut self, database: OvnDb) -> &mut Servers {
+    fn servers_of(&mut self, database: Database) -> &mut Servers {
         self.servers.entry(database).or_default()
     }
 
     /// Runs `work` on a database's servers.
-    fn on<T>(&mut self, database: OvnDb, work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T) -> T {
+    fn on<T>(
+        &mut self,
+        database: Database,
+        work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T,
+    ) -> T {
         let Self {
             now,
             rng,
@@ -241,7 +245,7 @@ impl RaftModel {
             } else {
                 (self.now + step).min(to)
             };
-            for database in OvnDb::BOTH {
+            for database in Database::BOTH {
                 let gone = self.on(database, raft::step);
                 self.removed
                     .extend(gone.into_iter().map(|id| (database, id)));
@@ -253,7 +257,7 @@ impl RaftModel {
 
     fn is_settled(&mut self) -> bool {
         self.scripts_rest()
-            && OvnDb::BOTH
+            && Database::BOTH
                 .into_iter()
                 .all(|database| self.on(database, |servers, net| raft::is_settled(servers, net)))
     }

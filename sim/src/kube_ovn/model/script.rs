@@ -9,7 +9,7 @@ use super::files;
 use super::raft::{stand, step};
 use super::server::{Data, Disk, ModelServer, RaftEntry};
 use super::status::membership;
-use crate::kube_ovn::{Health, Member, OvnDb};
+use crate::kube_ovn::{Database, Health, Member};
 
 /// How long a script looks for a leader before it starts the servers.
 const LEADER_SEARCH: TimeDelta = TimeDelta::seconds(2);
@@ -82,7 +82,7 @@ impl RaftModel {
     /// Stops a pod's servers and removes it.
     pub(super) fn stop(&mut self, pod: &str) {
         self.pods.remove(pod);
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             self.servers_of(database).remove(pod);
         }
         self.suspended.remove(pod);
@@ -93,7 +93,7 @@ impl RaftModel {
 
     /// Sets up these members as an established cluster.
     pub(super) fn found(&mut self, members: &[Member], ghost: Option<Ipv4Addr>) {
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             let addresses = members.iter().map(|member| member.address).chain(ghost);
             let ids: Vec<(uuid::Uuid, String)> = addresses
                 .map(|address| (self.rng.uuid(), database.raft_address(address)))
@@ -143,7 +143,7 @@ impl RaftModel {
         if let Err(error) = std::fs::create_dir_all(directory) {
             tracing::warn!(%error, "failed to write stale files");
         }
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             let id = self.rng.uuid();
             let cluster = self.rng.uuid();
             let mut disk = Disk::founded(id, cluster, &database.raft_address(address), self.now);
@@ -190,8 +190,8 @@ impl RaftModel {
             Health::Unready(reported) => Some(reported),
             Health::Ready | Health::Starting | Health::Ended(_) => None,
         };
-        let lists = OvnDb::BOTH.map(|database| self.members_listed(pod, database));
-        let dead = OvnDb::BOTH
+        let lists = Database::BOTH.map(|database| self.members_listed(pod, database));
+        let dead = Database::BOTH
             .into_iter()
             .any(|database| !self.servers_of(database).contains_key(pod));
         let Some(Script {
@@ -223,7 +223,7 @@ impl RaftModel {
         {
             let directory = member.directory.clone();
             let state = self.end(pod, format!("{fewest} servers for {wanted} addresses in NODE_IPS: the databases were deleted"));
-            for database in OvnDb::BOTH {
+            for database in Database::BOTH {
                 files::remove(&directory.join(database.file()));
             }
             self.set(pod, state);
@@ -246,13 +246,13 @@ impl RaftModel {
     }
 
     /// How many members a server lists, if it is a member itself.
-    fn members_listed(&self, pod: &str, database: OvnDb) -> Option<usize> {
+    fn members_listed(&self, pod: &str, database: Database) -> Option<usize> {
         let server = self.servers.get(&database)?.get(pod)?;
         (!server.disk.left && !server.is_joining()).then(|| server.disk.config().len())
     }
 
     fn end(&mut self, pod: &str, reported: String) -> ScriptPhase {
-        for database in OvnDb::BOTH {
+        for database in Database::BOTH {
             self.servers_of(database).remove(pod);
         }
         ScriptPhase::Ended(reported)
@@ -266,18 +266,18 @@ impl RaftModel {
                 "mkdir: cannot create directory '/etc/ovn': {error}"
             ));
         }
-        let northbound = self.leader_for(member, OvnDb::Northbound);
-        let southbound = northbound.and_then(|_| self.leader_for(member, OvnDb::Southbound));
+        let northbound = self.leader_for(member, Database::Northbound);
+        let southbound = northbound.and_then(|_| self.leader_for(member, Database::Southbound));
         let first = member.node_ips.first().copied().unwrap_or(member.address);
         let founds = northbound.is_none() && first == member.address;
-        for (database, leader) in OvnDb::BOTH.into_iter().zip([northbound, southbound]) {
+        for (database, leader) in Database::BOTH.into_iter().zip([northbound, southbound]) {
             self.open(member, database, (!founds).then(|| leader.unwrap_or(first)))?;
         }
         Ok(())
     }
 
     /// The address in `NODE_IPS` where a leader responds.
-    fn leader_for(&mut self, member: &Member, database: OvnDb) -> Option<Ipv4Addr> {
+    fn leader_for(&mut self, member: &Member, database: Database) -> Option<Ipv4Addr> {
         self.on(database, |servers, net| {
             let leads = |ip: &Ipv4Addr| {
                 let address = database.raft_address(*ip);
@@ -293,7 +293,7 @@ impl RaftModel {
     fn open(
         &mut self,
         member: &Member,
-        database: OvnDb,
+        database: Database,
         join: Option<Ipv4Addr>,
     ) -> Result<(), String> {
         let path = member.directory.join(database.file());
@@ -345,7 +345,7 @@ impl RaftModel {
         if self.suspended.contains(pod) {
             return Health::Unready("the health check hangs".to_owned());
         }
-        let ill = OvnDb::BOTH.into_iter().find_map(|database| {
+        let ill = Database::BOTH.into_iter().find_map(|database| {
             let server = self
                 .servers
                 .get(&database)

@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
 use super::server::{ModelServer, ServerRole};
-use crate::kube_ovn::OvnDb;
+use crate::kube_ovn::Database;
 
 /// The first digits of an id.
 pub(super) fn short(id: Uuid) -> String {
@@ -14,7 +14,7 @@ pub(super) fn short(id: Uuid) -> String {
 }
 
 /// A server's view of itself and its peers.
-pub(super) fn status(server: &ModelServer, database: OvnDb, now: DateTime<Utc>) -> String {
+pub(super) fn status(server: &ModelServer, database: Database, now: DateTime<Utc>) -> String {
     let mut text = String::new();
     // Writing to a string can't fail.
     let _ = write(&mut text, server, database, now);
@@ -24,7 +24,7 @@ pub(super) fn status(server: &ModelServer, database: OvnDb, now: DateTime<Utc>) 
 fn write(
     out: &mut String,
     server: &ModelServer,
-    database: OvnDb,
+    database: Database,
     now: DateTime<Utc>,
 ) -> std::fmt::Result {
     let disk = &server.disk;

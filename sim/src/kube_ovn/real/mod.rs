@@ -28,7 +28,7 @@ pub use addresses::Addresses;
 pub use tools::missing;
 
 use self::pod::{PodCommand, RealPod};
-use super::backend::{Backend, Health, Member, OvnDb};
+use super::backend::{Backend, Database, Health, Member};
 use crate::containers::Output;
 
 /// A socket path is limited to 107 bytes, and `/99999/ovnnb_db.sock` is appended to the directory.
@@ -160,7 +160,7 @@ impl Backend for RealRaft {
         self.ask(pod, PodCommand::Suspend(suspended));
     }
 
-    fn crash(&self, pod: &str, database: OvnDb) {
+    fn crash(&self, pod: &str, database: Database) {
         self.ask(pod, PodCommand::Crash(database));
     }
 
@@ -189,7 +189,7 @@ struct ContainerEnv {
 }
 
 impl ContainerEnv {
-    fn file(&self, database: OvnDb) -> PathBuf {
+    fn file(&self, database: Database) -> PathBuf {
         self.data.join(format!("{}.db", database.stem()))
     }
 }

@@ -10,7 +10,7 @@ use std::{fs, io, net};
 
 use rustix::process::Signal;
 
-use super::super::backend::{Health, Member, OvnDb};
+use super::super::backend::{Database, Health, Member};
 use super::server::{OvsdbProcess, ProcessHealth};
 use super::{ContainerEnv, RealSettings, Shared, script};
 
@@ -34,7 +34,7 @@ pub(super) enum PodCommand {
     /// Freeze or resume.
     Suspend(bool),
     /// Kill one server.
-    Crash(OvnDb),
+    Crash(Database),
 }
 
 /// A pod; dropping it kills its processes.
@@ -170,7 +170,7 @@ impl RealPodState {
                 Ok(PodCommand::Suspend(suspended)) => {
                     signal(
                         &mut servers,
-                        &OvnDb::BOTH,
+                        &Database::BOTH,
                         if suspended {
                             Signal::STOP
                         } else {
@@ -189,7 +189,7 @@ impl RealPodState {
             }
             if let Some(reason) = self.wipe(&watch) {
                 servers.drain(..).for_each(OvsdbProcess::end);
-                for database in OvnDb::BOTH {
+                for database in Database::BOTH {
                     let _ = fs::remove_file(self.place.file(database));
                 }
                 break reason;
@@ -214,7 +214,7 @@ impl RealPodState {
     }
 }
 
-fn signal(servers: &mut [OvsdbProcess], databases: &[OvnDb], signal: Signal) {
+fn signal(servers: &mut [OvsdbProcess], databases: &[Database], signal: Signal) {
     for server in servers
         .iter_mut()
         .filter(|server| databases.contains(&server.database))

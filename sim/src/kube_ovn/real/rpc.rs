@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::super::backend::OvnDb;
+use super::super::backend::Database;
 
 /// Maximum messages to skip while waiting for a response.
 const MAX_MESSAGES: usize = 8;
@@ -44,7 +44,7 @@ pub(super) fn command(
 }
 
 /// Whether the database server at an address reports being the leader; false on timeout.
-pub(super) fn leads(address: Ipv4Addr, database: OvnDb, limit: Duration) -> bool {
+pub(super) fn leads(address: Ipv4Addr, database: Database, limit: Duration) -> bool {
     let asked = || -> io::Result<Value> {
         let mut stream = TcpStream::connect_timeout(
             &SocketAddr::from((address, database.client_port())),

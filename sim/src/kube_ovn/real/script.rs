@@ -10,7 +10,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use super::super::backend::{Member, OvnDb};
+use super::super::backend::{Database, Member};
 use super::server::OvsdbProcess;
 use super::{ContainerEnv, RealSettings, rpc, tools};
 
@@ -42,7 +42,7 @@ pub(super) fn start(
     }
     let failed = |what: &str, error: std::io::Error| format!("{what}: {error}");
     fs::create_dir_all(&place.data).map_err(|error| failed("can't create /etc/ovn", error))?;
-    for database in OvnDb::BOTH {
+    for database in Database::BOTH {
         drop_hopeless(&place.file(database), settings);
     }
     let leader = |database| {
@@ -52,11 +52,11 @@ pub(super) fn start(
             .copied()
             .find(|ip| !leave() && rpc::leads(*ip, database, settings.query_limit))
     };
-    let northbound = leader(OvnDb::Northbound);
-    let southbound = northbound.and_then(|_| leader(OvnDb::Southbound));
+    let northbound = leader(Database::Northbound);
+    let southbound = northbound.and_then(|_| leader(Database::Southbound));
     let origins = decide(member.address, &member.node_ips, northbound, southbound);
     let mut servers = Vec::new();
-    for (database, origin) in OvnDb::BOTH.into_iter().zip(origins) {
+    for (database, origin) in Database::BOTH.into_iter().zip(origins) {
         if leave() {
             break;
         }
@@ -86,7 +86,7 @@ fn decide(
 
 fn make(
     path: &Path,
-    database: OvnDb,
+    database: Database,
     own: Ipv4Addr,
     origin: DatabaseOrigin,
     settings: &RealSettings,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::super::backend::OvnDb;
+use super::super::backend::Database;
 use super::rpc::{self, ControlReply};
 use super::{ContainerEnv, tools};
 
@@ -22,7 +22,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// A running server; dropping it kills it.
 #[derive(Debug)]
 pub(super) struct OvsdbProcess {
-    pub(super) database: OvnDb,
+    pub(super) database: Database,
     child: Child,
     control: PathBuf,
     reported: PathBuf,
@@ -44,7 +44,7 @@ pub(super) enum ProcessHealth {
 impl OvsdbProcess {
     /// Starts a server on its file, which must exist.
     pub(super) fn start(
-        database: OvnDb,
+        database: Database,
         address: Ipv4Addr,
         place: &ContainerEnv,
     ) -> io::Result<Self> {

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::super::backend::OvnDb;
+use super::super::backend::Database;
 use crate::containers::Output;
 
 /// All required programs. `setpriv` ensures that no process outlives the thread that started it.
@@ -36,7 +36,7 @@ pub fn missing() -> Option<String> {
         .find(|name| find(name).is_none())
         .map(|name| format!("the program {name}"));
     let schema = || {
-        let schema = OvnDb::BOTH
+        let schema = Database::BOTH
             .map(schema)
             .into_iter()
             .find(|path| !path.is_file())?;
@@ -58,10 +58,10 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
 }
 
 /// A database's schema from the OVN package.
-pub(super) fn schema(database: OvnDb) -> PathBuf {
+pub(super) fn schema(database: Database) -> PathBuf {
     Path::new("/usr/share/ovn").join(match database {
-        OvnDb::Northbound => "ovn-nb.ovsschema",
-        OvnDb::Southbound => "ovn-sb.ovsschema",
+        Database::Northbound => "ovn-nb.ovsschema",
+        Database::Southbound => "ovn-sb.ovsschema",
     })
 }
 

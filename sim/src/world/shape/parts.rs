@@ -113,7 +113,7 @@ pub enum Extra {
 #[serde(default, deny_unknown_fields)]
 pub struct CredentialsShape {
     /// `spec.credentialsMode`.
-    pub mode: CcoMode,
+    pub mode: CredentialsMode,
     /// Whether the root credentials are still in `kube-system`.
     pub root_secret: bool,
     /// `spec.serviceAccountIssuer` of the Authentication: set where ccoctl made short-lived
@@ -127,7 +127,7 @@ pub struct CredentialsShape {
 impl Default for CredentialsShape {
     fn default() -> Self {
         Self {
-            mode: CcoMode::Default,
+            mode: CredentialsMode::Default,
             root_secret: true,
             issuer: String::new(),
             upgradeable_to: String::new(),
@@ -137,7 +137,7 @@ impl Default for CredentialsShape {
 
 /// `spec.credentialsMode` of the CloudCredential.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CcoMode {
+pub enum CredentialsMode {
     /// Empty: the operator detects the root credentials' permissions.
     #[default]
     Default,
@@ -149,7 +149,7 @@ pub enum CcoMode {
     Manual,
 }
 
-impl CcoMode {
+impl CredentialsMode {
     /// The serialized value.
     pub fn text(self) -> &'static str {
         match self {
@@ -196,7 +196,7 @@ pub struct AlertShape {
 
 /// The pod network plugin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CniPlugin {
+pub enum NetworkPlugin {
     /// OVN-Kubernetes.
     #[default]
     #[serde(rename = "OVNKubernetes")]
@@ -208,7 +208,7 @@ pub enum CniPlugin {
     Kuryr,
 }
 
-impl CniPlugin {
+impl NetworkPlugin {
     pub const ALL: [Self; 3] = [Self::Ovn, Self::Sdn, Self::Kuryr];
 
     /// Its name in the network objects.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::SnapshotFile;
 use crate::clock::rfc3339;
-use crate::shape::CniPlugin;
+use crate::shape::NetworkPlugin;
 use crate::store::resources::{
     CLUSTERVERSIONS, DAEMONSETS, DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINES, MACHINESETS, NODES,
     PDBS, PODS, REPLICASETS,
@@ -85,7 +85,7 @@ impl SnapshotFile {
             .try_for_each(|resource| observe(store, resource))
     }
 
-    fn new_namespaces(&self, plugin: CniPlugin) -> Vec<ObjectDraft> {
+    fn new_namespaces(&self, plugin: NetworkPlugin) -> Vec<ObjectDraft> {
         let platform: BTreeSet<String> = namespaces(plugin)
             .iter()
             .map(|draft| name(&draft.object).to_owned())

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-use super::graph::SimGraph;
+use super::graph::UpdateGraph;
 use super::json::{name, namespace, selects, text};
 use super::placement::is_windows;
 
@@ -38,7 +38,7 @@ pub struct SnapshotFile {
     pub unread: Vec<String>,
     /// The update graph to rehearse with; generated from the version if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub graph: Option<SimGraph>,
+    pub graph: Option<UpdateGraph>,
     pub objects: Vec<Value>,
 }
 

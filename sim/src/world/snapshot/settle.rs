@@ -11,7 +11,7 @@ use super::{SnapshotFile, pool_of, rank};
 use crate::clock::rfc3339;
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use crate::store::{ApiError, Store};
-use crate::world::graph::SimRelease;
+use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition_is, name, set_condition, text,
 };
@@ -67,16 +67,16 @@ impl SnapshotFile {
     }
 
     /// Paused pools whose nodes run an older release than the control plane, with that release.
-    fn held_back(&self) -> BTreeMap<String, SimRelease> {
+    fn held_back(&self) -> BTreeMap<String, Release> {
         let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
         let history = self
             .one("ClusterVersion")
             .and_then(|v| v["status"]["history"].as_array())
             .into_iter()
             .flatten();
-        let older: Vec<SimRelease> = history
+        let older: Vec<Release> = history
             .skip(1)
-            .map(|entry| SimRelease::unlisted(text(entry, "/version")))
+            .map(|entry| Release::unlisted(text(entry, "/version")))
             .collect();
         let paused = self.of("MachineConfigPool").filter(|pool| {
             pool["spec"]["paused"] == true

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::SnapshotFile;
 use crate::world::json::{name, text};
 use crate::world::shape::{
-    AddOns, AdminGate, ClusterShape, CniPlugin, NotUpgradeableShape, PoolShape, Timing,
+    AddOns, AdminGate, ClusterShape, NetworkPlugin, NotUpgradeableShape, PoolShape, Timing,
 };
 use crate::world::signers::{SIGNERS, TO_KUBELET};
 use crate::world::{config, graph, json};
@@ -73,14 +73,14 @@ impl SnapshotFile {
     }
 
     /// The plugin, inferred from its DaemonSet. Kuryr would need its cloud, which snapshots lack.
-    fn network(&self) -> CniPlugin {
+    fn network(&self) -> NetworkPlugin {
         let is_sdn = |set: &Value| {
-            (text(set, "/metadata/namespace"), name(set)) == CniPlugin::Sdn.daemon_set()
+            (text(set, "/metadata/namespace"), name(set)) == NetworkPlugin::Sdn.daemon_set()
         };
         if self.of("DaemonSet").any(is_sdn) {
-            CniPlugin::Sdn
+            NetworkPlugin::Sdn
         } else {
-            CniPlugin::Ovn
+            NetworkPlugin::Ovn
         }
     }
 

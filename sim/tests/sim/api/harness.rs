@@ -8,7 +8,7 @@ use chrono::DateTime;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
-use windlass_sim::api::{ConnectionLost, SimBody};
+use windlass_sim::api::{ConnectionLost, ResponseBody};
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ApiService, FaultScript, SimClock, Store};
@@ -79,7 +79,7 @@ impl ApiHarness {
         line: &str,
         media: &str,
         body: Option<&Value>,
-    ) -> Result<http::Response<SimBody>, ConnectionLost> {
+    ) -> Result<http::Response<ResponseBody>, ConnectionLost> {
         let (method, path) = line.split_once(' ').unwrap_or(("GET", line));
         let (path, accept) = path
             .split_once(" as ")
@@ -149,7 +149,7 @@ impl ApiHarness {
 
 /// An open watch.
 pub(crate) struct OpenWatch {
-    body: SimBody,
+    body: ResponseBody,
     rest: Vec<u8>,
 }
 

@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::Sim;
 use windlass_sim::check::HostedBaseline;
-use windlass_sim::hosted::{DestructionCause, HostedShape, SimUpgradeType};
+use windlass_sim::hosted::{DestructionCause, HostedShape, UpgradeType};
 use windlass_sim::store::resources::{
     AGENTMACHINES, AGENTS, CAPI_MACHINES, NODEPOOLS, NODES, PODS,
 };
@@ -65,7 +65,7 @@ fn free_agents(sim: &Sim) -> usize {
         .count()
 }
 
-fn with_upgrade(cluster: &str, upgrade: SimUpgradeType) -> Sim {
+fn with_upgrade(cluster: &str, upgrade: UpgradeType) -> Sim {
     let mut shape = HostedShape::only(cluster);
     shape.cluster_mut(cluster).pools[0].upgrade = upgrade;
     managing(shape)
@@ -74,11 +74,11 @@ fn with_upgrade(cluster: &str, upgrade: SimUpgradeType) -> Sim {
 #[tokio::test(start_paused = true)]
 async fn each_node_rolls_once_on_every_platform_and_workloads_stay_available() {
     for (cluster, upgrade) in [
-        ("shop", SimUpgradeType::InPlace),
-        ("shop", SimUpgradeType::Replace),
-        ("lab", SimUpgradeType::Replace),
-        ("web", SimUpgradeType::Replace),
-        ("web", SimUpgradeType::InPlace),
+        ("shop", UpgradeType::InPlace),
+        ("shop", UpgradeType::Replace),
+        ("lab", UpgradeType::Replace),
+        ("web", UpgradeType::Replace),
+        ("web", UpgradeType::InPlace),
     ] {
         let sim = with_upgrade(cluster, upgrade);
         let own = format!("{cluster}-a");
@@ -88,8 +88,7 @@ async fn each_node_rolls_once_on_every_platform_and_workloads_stay_available() {
         request(&sim, &format!("nodepools/{own}"), "4.17.11").await;
         until(&sim, "the pool is updated", || {
             assert!(
-                ready_nodes(&sim, cluster) + usize::from(upgrade == SimUpgradeType::InPlace)
-                    >= nodes
+                ready_nodes(&sim, cluster) + usize::from(upgrade == UpgradeType::InPlace) >= nodes
             );
             let pods = inside(&sim, cluster).list_in(&PODS, "store");
             assert!(
@@ -305,7 +304,7 @@ async fn a_pause_holds_a_replacement_but_not_an_in_place_update() {
 
 #[tokio::test(start_paused = true)]
 async fn on_delete_replaces_only_the_machines_that_a_client_deletes() {
-    let sim = with_upgrade("web", SimUpgradeType::OnDelete);
+    let sim = with_upgrade("web", UpgradeType::OnDelete);
     let old = machines(&sim, "web-a");
     request(&sim, "nodepools/web-a", "4.16.25").await;
     for (deleted, machine) in old.iter().enumerate() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
-use windlass_sim::hosted::{HostedShape, SimHosted};
+use windlass_sim::hosted::{Hosted, HostedShape};
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS};
 use windlass_sim::{ClusterShape, Sim, Store, hazards};
@@ -33,7 +33,7 @@ pub fn staged(number: u8, cluster: &str) -> Sim {
     start(shape, (hazard.scenario)().world)
 }
 
-pub fn hosted(sim: &Sim) -> &SimHosted {
+pub fn hosted(sim: &Sim) -> &Hosted {
     sim.hosted().expect("a management cluster")
 }
 

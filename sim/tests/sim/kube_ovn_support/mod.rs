@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
 use serde_json::Value;
-use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape, OvnDb};
+use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::store::ResourceType;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -42,7 +42,7 @@ pub async fn settle(sim: &Sim, seconds: u64) {
 }
 
 /// A server's status output.
-pub async fn status(sim: &Sim, node: &str, database: OvnDb) -> String {
+pub async fn status(sim: &Sim, node: &str, database: Database) -> String {
     central(sim)
         .status(node, database)
         .await
@@ -59,7 +59,7 @@ pub fn servers(status: &str) -> Vec<&str> {
 }
 
 /// A server's own full id.
-pub async fn id_of(sim: &Sim, node: &str, database: OvnDb) -> String {
+pub async fn id_of(sim: &Sim, node: &str, database: Database) -> String {
     let status = status(sim, node, database).await;
     let line = status
         .lines()
@@ -69,7 +69,7 @@ pub async fn id_of(sim: &Sim, node: &str, database: OvnDb) -> String {
 }
 
 /// Kicks a server; returns the output or the error's first line.
-pub async fn kick(sim: &Sim, node: &str, database: OvnDb, id: &str) -> Result<String, String> {
+pub async fn kick(sim: &Sim, node: &str, database: Database, id: &str) -> Result<String, String> {
     let words = [
         "ovn-appctl",
         "-t",

@@ -3,8 +3,8 @@
 use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
-use windlass_sim::openstack::SimAccount;
-use windlass_sim::shape::CniPlugin;
+use windlass_sim::openstack::Account;
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::INFRASTRUCTURES;
 use windlass_sim::{ApiService, ClusterShape, Sim};
 
@@ -14,7 +14,7 @@ use crate::world_support::{get, start};
 pub fn kuryr() -> Sim {
     start(
         ClusterShape {
-            network: CniPlugin::Kuryr,
+            network: NetworkPlugin::Kuryr,
             health_check_minutes: None,
             ..ClusterShape::default()
         },
@@ -23,7 +23,7 @@ pub fn kuryr() -> Sim {
 }
 
 /// The body of a password token request.
-pub fn by_password(account: &SimAccount, password: &str) -> Value {
+pub fn by_password(account: &Account, password: &str) -> Value {
     let domain = json!({ "name": account.domain });
     let user = json!({ "name": account.username, "domain": domain, "password": password });
     json!({ "auth": { "identity": { "methods": ["password"], "password": { "user": user } },

@@ -1,6 +1,6 @@
 //! When each release converts egress IPs, and what is left of them.
 
-use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
+use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
 use windlass_sim::shape::Platform;
 use windlass_sim::store::resources::{EGRESSIPS, HOSTSUBNETS, NETNAMESPACES};
 use windlass_sim::{ClusterShape, Sim};

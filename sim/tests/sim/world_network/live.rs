@@ -4,7 +4,7 @@ use serde_json::json;
 use windlass_sim::Sim;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
+use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
 use windlass_sim::snapshot::{KINDS, SnapshotFile};
 use windlass_sim::store::resources::{self, CLUSTEROPERATORS, EGRESSIPS, HOSTSUBNETS};
 

@@ -13,7 +13,7 @@ use chrono::TimeDelta;
 use http::{Method, Request};
 use http_body_util::Full;
 use serde_json::{Value, json};
-use windlass_sim::shape::{CniPlugin, PoolShape};
+use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, DAEMONSETS, EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS,
@@ -32,7 +32,7 @@ const OVN: &str = "OVNKubernetes";
 const SDN: &str = "OpenShiftSDN";
 
 /// Three control-plane nodes and two workers, with egress objects.
-fn small(network: CniPlugin, version: &str) -> ClusterShape {
+fn small(network: NetworkPlugin, version: &str) -> ClusterShape {
     let pools = vec![PoolShape::new("worker", 2)];
     ClusterShape {
         network,
@@ -75,7 +75,7 @@ async fn configure(sim: &Sim, plugin: &str, settings: Value) {
     advance_minutes(sim, 1).await;
 }
 
-async fn delete_namespace(sim: &Sim, plugin: CniPlugin) {
+async fn delete_namespace(sim: &Sim, plugin: NetworkPlugin) {
     send(
         sim,
         Method::DELETE,
@@ -107,7 +107,7 @@ fn sdn() -> Sim {
     // A health check would replace nodes that take long to boot.
     start(
         ClusterShape {
-            network: CniPlugin::Sdn,
+            network: NetworkPlugin::Sdn,
             health_check_minutes: None,
             ..ClusterShape::default()
         },
@@ -347,7 +347,7 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
 async fn egress_is_converted_at_the_switch_and_old_objects_deleted_last() {
     let sim = start(
         ClusterShape {
-            network: CniPlugin::Sdn,
+            network: NetworkPlugin::Sdn,
             egress: true,
             ..ClusterShape::default()
         },

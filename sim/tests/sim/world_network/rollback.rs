@@ -1,7 +1,7 @@
 //! The offline rollback to OpenShift SDN.
 
 use windlass_sim::check::ClusterBaseline;
-use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
+use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_network::{SDN, arm, delete_namespace, set_migration, set_type, small};

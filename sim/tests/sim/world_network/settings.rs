@@ -1,7 +1,7 @@
 //! The operator's validation and defaulting of settings.
 
 use serde_json::json;
-use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
+use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
 
 use crate::world_network::{
     CONFIG, OVN, SDN, assert_degraded, configure, network, set_migration, set_type, small,

@@ -13,7 +13,7 @@ use support::{
 };
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::shape::{managed, target};
-use windlass_sim::hosted::{HostedShape, NodePoolShape, SimUpgradeType};
+use windlass_sim::hosted::{HostedShape, NodePoolShape, UpgradeType};
 use windlass_sim::shape::AdminGate;
 use windlass_sim::store::resources::{
     CAPI_MACHINES, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS,
@@ -42,10 +42,10 @@ fn proof() -> Proof {
     managed(&mut shape).pace = 0.02;
     let shop = target(&mut shape, "shop");
     shop.node_health_check = true;
-    shop.pools = vec![NodePoolShape::new("shop-a", 1, SimUpgradeType::OnDelete)];
+    shop.pools = vec![NodePoolShape::new("shop-a", 1, UpgradeType::OnDelete)];
     if soaking() {
         shop.pools
-            .push(NodePoolShape::new("shop-b", 2, SimUpgradeType::InPlace));
+            .push(NodePoolShape::new("shop-b", 2, UpgradeType::InPlace));
     }
     Proof {
         workflow: UPDATE,
@@ -162,8 +162,7 @@ async fn control_planes_without_components_are_judged_by_their_workloads() {
 #[tokio::test(start_paused = true)]
 async fn on_delete_machines_go_one_at_a_time() {
     let mut shape = only("web");
-    target(&mut shape, "web").pools =
-        vec![NodePoolShape::new("web-a", 3, SimUpgradeType::OnDelete)];
+    target(&mut shape, "web").pools = vec![NodePoolShape::new("web-a", 3, UpgradeType::OnDelete)];
     let trial = HostedTrial::new(UPDATE, shape).await;
     let fewest = async {
         let mut fewest = 3;

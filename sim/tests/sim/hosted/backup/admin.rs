@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::Method;
 use serde_json::{Value, json};
-use windlass_sim::hosted::backup::{BackupFault, SimHostedBackups};
+use windlass_sim::hosted::backup::{BackupFault, HostedBackups};
 use windlass_sim::hosted::{HostedShape, TARGET_PATH};
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{
@@ -30,7 +30,7 @@ pub fn backed_up(cluster: &str, faults: &[BackupFault]) -> Sim {
     managing(shape)
 }
 
-pub fn backups(sim: &Sim) -> &SimHostedBackups {
+pub fn backups(sim: &Sim) -> &HostedBackups {
     hosted(sim).backups()
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
-use windlass_sim::hosted::{HostedShape, SimHosted};
+use windlass_sim::hosted::{Hosted, HostedShape};
 use windlass_sim::store::{Preconditions, ResourceType};
 use windlass_sim::{ClusterShape, Scenario, Sim, hazards};
 use windlass_tests::{RunOutcome, TestCluster};
@@ -111,7 +111,7 @@ pub fn pending(cluster: &TestCluster) -> Vec<String> {
     cluster.state().unwrap().held.into_keys().collect()
 }
 
-pub fn hosted(cluster: &TestCluster) -> &SimHosted {
+pub fn hosted(cluster: &TestCluster) -> &Hosted {
     cluster.sim.hosted().unwrap()
 }
 

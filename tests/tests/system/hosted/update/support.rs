@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use windlass_engine::Event;
 use windlass_engine::control::Action;
 use windlass_sim::check::HostedBaseline;
-use windlass_sim::hosted::{HostedShape, SimHosted};
+use windlass_sim::hosted::{Hosted, HostedShape};
 use windlass_sim::store::resources::{
     CAPI_MACHINEHEALTHCHECKS, HOSTEDCLUSTERS, NODEHEALTHCHECKS, NODES,
 };
@@ -48,7 +48,7 @@ pub fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
-pub fn hosted(cluster: &TestCluster) -> &SimHosted {
+pub fn hosted(cluster: &TestCluster) -> &Hosted {
     cluster.sim.hosted().expect("a management cluster")
 }
 

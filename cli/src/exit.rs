@@ -36,3 +36,21 @@ pub(crate) const fn exit_code(kind: FailureClass) -> u8 {
         FailureClass::Damaged => 6,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Catches: systemd restarts a server that noticed a restore of etcd, and the new process
+    /// repeats steps.
+    #[test]
+    fn the_systemd_unit_stays_down_after_a_damaged_journal() {
+        let unit = include_str!("../../packaging/systemd/windlass.service");
+        let (_, service) = unit.split_once("[Service]").unwrap();
+        let setting = format!(
+            "RestartPreventExitStatus={}",
+            exit_code(FailureClass::Damaged)
+        );
+        assert!(service.lines().any(|line| line == setting), "{service}");
+    }
+}

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +93,10 @@ impl ActivityError {
     /// The code of a step whose input or result does not fit the journal. If it is the result, the
     /// step took effect.
     pub const TOO_LARGE: &'static str = "too-large";
+
+    /// The code of a step that was not started because the decision to take it no longer holds.
+    /// See [`start_by`](crate::context::ActivityCall::start_by).
+    pub const EXPIRED: &'static str = "expired";
 
     /// Nothing changed; try again.
     pub fn transient(code: &str, message: impl Into<String>) -> Self {
@@ -182,6 +187,21 @@ pub enum OutcomeCheck<T> {
     CannotTell(String),
 }
 
+/// The signal with which the worker records an [`Undone`].
+pub const UNDONE_SIGNAL: &str = "change-undone";
+
+/// Another actor undid a change that the run [keeps](crate::WorkflowContext::keep).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Undone {
+    /// The change's key.
+    pub key: String,
+    /// What happened: `pool worker was unpaused by argocd-controller`.
+    pub what: String,
+}
+
+/// How often a kept change is checked, unless its activity knows better.
+const KEEP_INTERVAL: Duration = Duration::from_secs(60);
+
 /// One operation on the outside world; the struct's fields are its journaled input.
 ///
 /// `run` observes, decides in a pure function, acts, and returns evidence. It succeeds if its goal
@@ -244,6 +264,21 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
                 "this activity can't check its outcome".to_owned(),
             ))
         }
+    }
+
+    /// For a [kept](crate::WorkflowContext::keep) change: says what happened if it is no longer in
+    /// force, and by whom if that is known.
+    fn check_undone(
+        &self,
+        cx: ActivityContext<Self::World>,
+    ) -> impl Future<Output = Result<Option<String>, ActivityError>> + Send {
+        let _ = cx;
+        std::future::ready(Ok(None))
+    }
+
+    /// Waits until [`check_undone`](Self::check_undone) is worth calling again. Default: a minute.
+    fn await_undone(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = ()> + Send {
+        cx.into_sleep(KEEP_INTERVAL)
     }
 
     /// The result to use if the step is skipped or marked done; `None` if it can't be assumed.
@@ -323,6 +358,11 @@ impl<W> ActivityContext<W> {
         self.clock.sleep_until(self.now().plus(duration)).await;
     }
 
+    /// One future type for all activities, whatever their world.
+    fn into_sleep(self, duration: Duration) -> BoxFuture<'static, ()> {
+        sleep_on(self.clock, duration)
+    }
+
     /// Reports what the attempt is waiting for and why; counts as a heartbeat. Shown live and kept
     /// in the operational stream, never in the history.
     pub fn progress(&self, text: impl Into<String>) {
@@ -336,6 +376,10 @@ impl<W> ActivityContext<W> {
             (None, _) | (_, Err(_)) => self.progress(text),
         }
     }
+}
+
+fn sleep_on(clock: Arc<dyn Clock>, duration: Duration) -> BoxFuture<'static, ()> {
+    Box::pin(async move { clock.sleep_until(clock.now().plus(duration)).await })
 }
 
 impl<W> Clone for ActivityContext<W> {

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -30,11 +31,6 @@ pub(crate) struct WorkflowEntry {
     pub(crate) check_input: fn(&Json) -> Result<(), serde_json::Error>,
 }
 
-/// A pinned attempt's future with its recorded result.
-pub(crate) type AttemptFuture = Pin<Box<dyn Future<Output = Result<Json, ActivityError>> + Send>>;
-pub(crate) type OutcomeCheckFuture =
-    Pin<Box<dyn Future<Output = Result<OutcomeCheck<Json>, ActivityError>> + Send>>;
-
 /// An attempt's context, apart from its world.
 #[derive(Clone)]
 pub(crate) struct AttemptSetting {
@@ -55,18 +51,19 @@ impl AttemptSetting {
     }
 }
 
-type RunFn =
-    Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
+type Attempted<T> = serde_json::Result<BoxFuture<'static, Result<T, ActivityError>>>;
+type ActivityFn<T> = Arc<dyn Fn(&Json, AttemptSetting) -> Attempted<T> + Send + Sync>;
+type RunFn = ActivityFn<Json>;
 type RequestsFn = Arc<dyn Fn(&Json) -> Vec<String> + Send + Sync>;
-type OutcomeCheckFn = Arc<
-    dyn Fn(&Json, AttemptSetting) -> Result<OutcomeCheckFuture, serde_json::Error> + Send + Sync,
->;
+type OutcomeCheckFn = ActivityFn<OutcomeCheck<Json>>;
 
 /// A registered activity.
 #[derive(Clone)]
 pub(crate) struct ActivityEntry {
     pub(crate) run: RunFn,
     pub(crate) outcome_check: OutcomeCheckFn,
+    pub(crate) check_undone: ActivityFn<Option<String>>,
+    pub(crate) await_undone: ActivityFn<()>,
     requests: RequestsFn,
     assumed: fn(&Json) -> Result<Option<Json>, serde_json::Error>,
     check_output: fn(&Json) -> Result<Json, serde_json::Error>,
@@ -171,6 +168,8 @@ impl Registry {
         let entry = ActivityEntry {
             run,
             outcome_check,
+            check_undone: Arc::new(|_, _| Ok(async { Ok(None) }.boxed())),
+            await_undone: Arc::new(|_, _| Ok(std::future::pending().boxed())),
             requests: Arc::new(|_| Vec::new()),
             assumed: |_| Ok(None),
             check_output: check_output::<O>,
@@ -251,6 +250,21 @@ impl Registry {
             let cx = context(&checking_outcome, setting);
             Ok(async move { record_outcome_check(activity.check_outcome(cx).await?) }.boxed())
         });
+        let checking = world.clone();
+        let check_undone: ActivityFn<Option<String>> = Arc::new(move |input, setting| {
+            let activity: A = input.to()?;
+            let cx = context(&checking, setting);
+            Ok(Box::pin(async move { activity.check_undone(cx).await }))
+        });
+        let watching = world.clone();
+        let await_undone: ActivityFn<()> = Arc::new(move |input, setting| {
+            let activity: A = input.to()?;
+            let cx = context(&watching, setting);
+            Ok(Box::pin(async move {
+                activity.await_undone(cx).await;
+                Ok(())
+            }))
+        });
         let requests: RequestsFn = Arc::new(|input| {
             input
                 .to::<A>()
@@ -262,6 +276,8 @@ impl Registry {
             ActivityEntry {
                 run,
                 outcome_check,
+                check_undone,
+                await_undone,
                 requests,
                 assumed: assumed::<A>,
                 check_output: check_output::<A::Output>,
@@ -279,6 +295,13 @@ impl Registry {
         for entry in self.activities.values_mut() {
             let run = entry.run.clone();
             let outcome_check = entry.outcome_check.clone();
+            let check_undone = entry.check_undone.clone();
+            entry.check_undone = Arc::new(move |input, setting| {
+                let found = check_undone(input, setting)?;
+                Ok(found
+                    .map(|found| found.map(|what| what.map(Scrub::scrubbed)))
+                    .boxed())
+            });
             entry.run = Arc::new(move |input, setting| {
                 Ok(catching(run(input, setting.scrubbing())?)
                     .map(Scrub::scrubbed)

@@ -57,6 +57,10 @@ impl PendingCommand {
         }
     }
 
+    pub(super) fn kept_generation(&self, key: &str) -> Option<u64> {
+        Some(self.shared.lock().kept.get(key)?.generation)
+    }
+
     /// Stops the run with an explanation, since continuing would act on misread data.
     pub(super) fn violate<T>(&self, text: String) -> Poll<T> {
         self.shared.lock().violation.get_or_insert(text);

@@ -21,7 +21,7 @@ pub use combine::{All, Either, Race};
 pub(crate) use steps::Policy;
 pub use steps::{ActivityCall, ActivityOptions, ChildCall, StepCall};
 
-use crate::activity::{Activity, Effect};
+use crate::activity::{Activity, Effect, UNDONE_SIGNAL, Undone};
 use crate::def::{StepDef, WorkflowDef};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
@@ -186,6 +186,12 @@ impl WorkflowContext {
         GateCall::new(self.shared.clone(), gate, Location::caller())
     }
 
+    /// Whether this gate would pass at once, because it was approved before it opened. Passing it
+    /// uses that approval up.
+    pub fn is_approved_in_advance(&self, gate: &str) -> bool {
+        self.shared.lock().is_approved_in_advance(gate)
+    }
+
     /// The time of the event that is being processed: the same on each replay.
     pub fn now(&self) -> Timestamp {
         self.shared.lock().now
@@ -269,6 +275,15 @@ impl WorkflowContext {
         self.shared.lock().patched(change, Location::caller())
     }
 
+    /// Like [`patched`](Self::patched), for code that a run passes many times. A run that passed it
+    /// before the change takes the new path from its next pass on.
+    #[track_caller]
+    pub fn patched_onward(&self, change: &str) -> bool {
+        self.shared
+            .lock()
+            .patched_onward(change, Location::caller())
+    }
+
     /// Replaces [`patched`](Self::patched) once no run is on the old path. Runs with the marker
     /// still replay and new runs get none, so remove this call once the marked runs have ended.
     #[track_caller]
@@ -317,12 +332,49 @@ impl WorkflowContext {
         Ok(())
     }
 
-    /// Records that a temporary change was reverted.
+    /// Records that a temporary change was reverted, and stops keeping it.
     #[track_caller]
     pub fn mark_reverted(&self, key: impl Into<String>) {
-        self.shared.lock().mark(
-            CommandKind::GiveBack { key: key.into() },
-            Location::caller(),
-        );
+        let key = key.into();
+        self.stop_keeping(&key);
+        self.shared
+            .lock()
+            .mark(CommandKind::GiveBack { key }, Location::caller());
+    }
+
+    /// Has the worker keep a change in force that `activity`, of [`Effect::Declare`], has made.
+    ///
+    /// Whenever [`Activity::check_undone`] finds something, the worker records an [`Undone`] and
+    /// runs the activity again, also while the run is paused or parked. After the first two, it
+    /// records one an hour. This call is not recorded; a replay brings it back.
+    pub fn keep<A: Activity>(&self, key: impl Into<String>, activity: &A) {
+        const {
+            assert!(
+                matches!(A::EFFECT, Effect::Declare),
+                "it must be safe to repeat"
+            );
+        };
+        self.check_activity(A::NAME.as_str());
+        let mut shared = self.shared.lock();
+        match Json::of(activity) {
+            Ok(input) => shared.keep(key.into(), A::NAME.as_str(), input),
+            Err(e) => shared.violation = Some(format!("a kept change can't be recorded: {e}")),
+        }
+    }
+
+    /// Stops keeping a change, which stays on record.
+    pub fn stop_keeping(&self, key: &str) {
+        self.shared.lock().kept.remove(key);
+    }
+
+    /// Everything that others have undone so far, oldest first.
+    pub fn undone(&self) -> Vec<Undone> {
+        let shared = self.shared.lock();
+        let signals = shared
+            .early_signals
+            .get(UNDONE_SIGNAL)
+            .into_iter()
+            .flatten();
+        signals.filter_map(|payload| payload.to().ok()).collect()
     }
 }

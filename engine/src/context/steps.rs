@@ -13,6 +13,7 @@ use crate::activity::{Activity, Effect};
 use crate::json::Json;
 use crate::replay::{CommandKind, CommandOutcome};
 use crate::retry::RetryPolicy;
+use crate::time::{Clock, Timestamp};
 use crate::workflow::RequestedActivity;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
@@ -49,6 +50,11 @@ pub(crate) struct Policy {
     pub(crate) limits: ActivityOptions,
     pub(crate) settle: Duration,
     pub(crate) fails_when_exhausted: bool,
+    pub(crate) start_by: Option<Timestamp>,
+    /// When the step's preconditions were checked, and how long that holds.
+    pub(crate) checked: Option<(Timestamp, Duration)>,
+    /// The generation of the kept change that the step ends.
+    pub(crate) ends: Option<u64>,
 }
 
 impl Default for Policy {
@@ -57,7 +63,31 @@ impl Default for Policy {
             limits: ActivityOptions::default(),
             settle: DEFAULT_SETTLE,
             fails_when_exhausted: false,
+            start_by: None,
+            checked: None,
+            ends: None,
         }
+    }
+}
+
+/// On a clock that runs fast, a check holds at least for this long in real time.
+const SHORTEST_VALIDITY: Duration = Duration::from_secs(5);
+
+impl Policy {
+    pub(crate) fn can_expire(&self) -> bool {
+        self.start_by.is_some() || self.checked.is_some()
+    }
+
+    /// Why no attempt may start now.
+    pub(crate) fn expired(&self, clock: &dyn Clock) -> Option<String> {
+        let now = clock.now();
+        let minute = |at: Timestamp| at.to_datetime().format("%Y-%m-%d %H:%M UTC");
+        if let Some(latest) = self.start_by.filter(|latest| now > *latest) {
+            return Some(format!("its latest start was {}", minute(latest)));
+        }
+        let (at, holds) = self.checked?;
+        (now.since(at) > holds.max(SHORTEST_VALIDITY.mul_f64(clock.speed())))
+            .then(|| format!("the checks of {} are too old", minute(at)))
     }
 }
 
@@ -171,6 +201,31 @@ macro_rules! options {
         /// to process a request. Default: 5 s.
         pub fn settle(mut self, time: Duration) -> Self {
             self.invocation.policy.settle = time;
+            self
+        }
+
+        /// Starts no attempt after this time, however the run was delayed. The step then fails with
+        /// [`ActivityError::EXPIRED`](crate::ActivityError::EXPIRED). It also does so if the run
+        /// has been cancelled, or a [kept](crate::WorkflowContext::keep) change is not in force.
+        ///
+        /// An attempt in doubt gets its outcome check first, so a step of [`Effect::Once`] that
+        /// expires has not happened. A step of another class may have, in an earlier attempt.
+        pub fn start_by(mut self, latest: Timestamp) -> Self {
+            self.invocation.policy.start_by = Some(latest);
+            self
+        }
+
+        /// Like [`start_by`](Self::start_by), for a step that relies on checks: they were made `at`
+        /// this time, and hold for this long.
+        pub fn checked(mut self, at: Timestamp, holds: Duration) -> Self {
+            self.invocation.policy.checked = Some((at, holds));
+            self
+        }
+
+        /// Says that this step ends a [kept](crate::WorkflowContext::keep) change, so that the
+        /// worker does not restore it. It is kept until the step starts, and again if that fails.
+        pub fn ends(mut self, key: &str) -> Self {
+            self.invocation.policy.ends = self.invocation.call.kept_generation(key);
             self
         }
 

@@ -41,7 +41,8 @@ impl Lookahead {
         parts.read.pop_front()
     }
 
-    /// Whether patched code may run: its marker is recorded, or at most `asked` commands remain.
+    /// Whether patched code may run: its marker is recorded, or at most `asked` commands remain
+    /// and the run has not ended.
     pub(crate) fn allows_patch(&self, name: &str, asked: usize) -> bool {
         let mut parts = self.lock();
         if let Some(rest) = parts.rest.take() {
@@ -51,7 +52,7 @@ impl Lookahead {
         let mut commands = parts
             .read
             .iter()
-            .filter(|record| record.event.asked().is_some());
+            .filter(|record| record.event.asked().is_some() || record.event.ends_run());
         commands.clone().any(marks) || commands.nth(asked).is_none()
     }
 

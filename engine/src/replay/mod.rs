@@ -15,4 +15,4 @@ pub(crate) use machine::{ReplayMachine, panic_text};
 pub use machine::{Step, replay, replay_with};
 pub use mismatch::Mismatch;
 pub use shadow::DeterminismCheck;
-pub(crate) use shared::SharedReplayState;
+pub(crate) use shared::{Kept, SharedReplayState};

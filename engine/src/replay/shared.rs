@@ -44,6 +44,9 @@ pub(crate) struct ReplayState {
     pub(crate) continued: Option<(&'static str, Json)>,
     /// Query results, or their serialization errors.
     pub(crate) published: BTreeMap<String, Result<Json, String>>,
+    /// The changes that the worker keeps in force, by key.
+    pub(crate) kept: BTreeMap<String, Kept>,
+    keeps: u64,
     /// The history not yet replayed.
     ahead: Lookahead,
     patches: BTreeMap<String, bool>,
@@ -53,6 +56,15 @@ pub(crate) struct ReplayState {
     pub(crate) violation: Option<String>,
     /// The machine is being dropped, so its futures issue no more commands.
     pub(crate) ending: bool,
+}
+
+/// The activity that restores a kept change.
+#[derive(Clone)]
+pub(crate) struct Kept {
+    pub(crate) activity: &'static str,
+    pub(crate) input: Json,
+    /// Differs for each call of `ctx.keep`.
+    pub(crate) generation: u64,
 }
 
 /// A command whose outcome is pending or unread.
@@ -100,6 +112,8 @@ impl SharedReplayState {
             is_shadow,
             continued: None,
             published: BTreeMap::new(),
+            kept: BTreeMap::new(),
+            keeps: 0,
             ahead,
             patches: BTreeMap::new(),
             draws: 0,
@@ -323,6 +337,31 @@ impl ReplayState {
             );
         }
         new_side
+    }
+
+    /// Like [`Self::patched`], but a `false` is not final: the marker may come at a later call.
+    pub(crate) fn patched_onward(&mut self, name: &str, site: &'static Location<'static>) -> bool {
+        let is_other =
+            |event: &Event| !matches!(event, Event::PatchMarked { patch, .. } if patch == name);
+        if !self.patches.contains_key(name) && self.ahead.has_command(self.asked.len(), is_other) {
+            return false;
+        }
+        self.patched(name, site)
+    }
+
+    pub(crate) fn keep(&mut self, key: String, activity: &'static str, input: Json) {
+        self.keeps += 1;
+        let kept = Kept {
+            activity,
+            input,
+            generation: self.keeps,
+        };
+        self.kept.insert(key, kept);
+    }
+
+    pub(crate) fn is_approved_in_advance(&self, gate: &str) -> bool {
+        let decision = self.early_decisions.get(gate);
+        matches!(decision, Some(CommandOutcome::Approved { .. }))
     }
 
     /// Accepts the marker of a change if the history has it here.

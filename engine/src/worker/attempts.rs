@@ -7,12 +7,15 @@ use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
 use crate::activity::{ActivityError, Attempt, Effect};
+use crate::context::Policy;
 use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::oversize;
+use crate::time::Clock;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
+use crate::worker::keep::{Keeper, require_kept};
 use crate::worker::{Message, PostCommit, RunningAttempt, Worker, WorkerError};
 use crate::workflow::{ActivityEntry, AttemptSetting, catching};
 
@@ -26,6 +29,7 @@ impl Worker {
             return;
         };
         self.forget_progress(run, command);
+        let guard = self.start_guard(run, command);
         let span = self.span(&info, false);
         let setting = self.setting(info.attempt);
         let sender = self.sender.clone();
@@ -36,7 +40,11 @@ impl Worker {
             let before = hook
                 .as_ref()
                 .map_or(Before::Proceed, |hook| hook.before(&info));
-            let result = match before {
+            let allowed = match &guard {
+                Some(guard) => guard.check(setting.clock.as_ref()).await,
+                None => Ok(()),
+            };
+            let result = match allowed.map_or_else(Before::Fail, |()| before) {
                 Before::Fail(error) => Err(error),
                 Before::Proceed => guarded(make).await,
                 Before::Repeat => {
@@ -59,6 +67,16 @@ impl Worker {
         };
         let task = tokio::spawn(attempt.instrument(span)).abort_handle();
         self.track_attempt(run, command, number, false, task);
+    }
+
+    fn start_guard(&self, run: RunId, command: CommandId) -> Option<StartGuard> {
+        let machine = self.runs.get(&run)?.machine.as_ref()?;
+        let policy = machine.options(command);
+        policy.can_expire().then(|| StartGuard {
+            policy,
+            is_cancelled: machine.is_cancelled(command),
+            keepers: self.keepers(run),
+        })
     }
 
     /// Checks whether the attempt in doubt took effect, after its settle time.
@@ -279,6 +297,7 @@ impl Worker {
                     .and_then(|s| s.activity(*command))
                     .is_some_and(|a| a.class != Effect::Observe)
             };
+            driven.keepers.clear();
             driven
                 .attempts
                 .retain(|command, running| !running.checking_outcome && changing(command));
@@ -317,8 +336,26 @@ impl Worker {
     }
 }
 
+/// What must still hold when an attempt of a step that can expire starts.
+struct StartGuard {
+    policy: Policy,
+    is_cancelled: bool,
+    keepers: Vec<Arc<Keeper>>,
+}
+
+impl StartGuard {
+    async fn check(&self, clock: &dyn Clock) -> Result<(), ActivityError> {
+        let expired = |why| Err(ActivityError::permanent(ActivityError::EXPIRED, why));
+        if self.is_cancelled {
+            return expired("the run was cancelled".to_owned());
+        }
+        require_kept(&self.keepers).await?;
+        self.policy.expired(clock).map_or(Ok(()), expired)
+    }
+}
+
 /// Runs an attempt or an outcome check.
-async fn guarded<T, F>(
+pub(super) async fn guarded<T, F>(
     make: impl FnOnce() -> Result<F, serde_json::Error>,
 ) -> Result<T, ActivityError>
 where

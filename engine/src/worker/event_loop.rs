@@ -284,6 +284,7 @@ impl Worker {
         // Record nothing new during shutdown: an intent that can't run would be needlessly in
         // doubt.
         while !self.stopping {
+            self.sync_keepers(run);
             let Some(driven) = self.runs.get_mut(&run) else {
                 return;
             };
@@ -429,6 +430,7 @@ impl Worker {
         if let Some(driven) = self.runs.get_mut(&run) {
             driven.attempts.clear();
             driven.progress.clear();
+            driven.keepers.clear();
             // The state stays for the report; the workflow's future is done.
             driven.bare = driven.machine.take().map(|machine| machine.state.clone());
         }
@@ -450,6 +452,7 @@ impl Worker {
             }
             driven.attempts.clear();
             driven.progress.clear();
+            driven.keepers.clear();
         }
         self.deadlines.forget(run, |_| true);
         self.park(run, why);

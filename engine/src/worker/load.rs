@@ -144,6 +144,8 @@ impl Worker {
                 },
             );
         }
+        // Before any attempt, which may rely on them.
+        self.sync_keepers(run);
         if self.is_suspended(run) {
             return;
         }

@@ -13,6 +13,7 @@ mod family;
 mod group;
 mod hook;
 mod intake;
+mod keep;
 mod load;
 mod metrics;
 mod options;
@@ -261,6 +262,7 @@ struct ActiveRun {
     origin: Origin,
     attempts: BTreeMap<CommandId, RunningAttempt>,
     progress: BTreeMap<CommandId, LastProgress>,
+    keepers: BTreeMap<String, keep::Keeping>,
 }
 
 impl ActiveRun {
@@ -271,6 +273,7 @@ impl ActiveRun {
             origin,
             attempts: BTreeMap::new(),
             progress: BTreeMap::new(),
+            keepers: BTreeMap::new(),
         }
     }
 

@@ -1,0 +1,222 @@
+//! Keeps a run's temporary changes in force against other actors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::AbortHandle;
+
+use crate::activity::{ActivityError, Attempt, FailureKind, UNDONE_SIGNAL, Undone};
+use crate::control::{Action, Request};
+use crate::ids::{CommandId, RunId};
+use crate::json::Json;
+use crate::replay::Kept;
+use crate::time::Timestamp;
+use crate::worker::attempts::guarded;
+use crate::worker::{Worker, WorkerHandle};
+use crate::workflow::{ActivityEntry, AttemptSetting};
+
+/// The pause after a change was made again, so that two controllers don't race at full speed.
+const AFTER_RESTORE: Duration = Duration::from_secs(1);
+
+/// The pause after a check or a restore has failed.
+const AFTER_ERROR: Duration = Duration::from_secs(15);
+
+/// A reconciler may undo a change every few seconds. Only this many are recorded at once, and then
+/// one in each [`RECORD_INTERVAL`].
+const RECORDED_AT_ONCE: u32 = 2;
+const RECORD_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// One kept change.
+pub(super) struct Keeping {
+    generation: u64,
+    keeper: Arc<Keeper>,
+    /// `None` while the step that ends the change is open.
+    watch: Option<WatchTask>,
+}
+
+struct WatchTask(AbortHandle);
+
+impl Drop for WatchTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+pub(super) struct Keeper {
+    key: String,
+    input: Json,
+    entry: ActivityEntry,
+    setting: AttemptSetting,
+    worker: WorkerHandle,
+    by: String,
+    /// Locked for a whole round, so that one undo is recorded once.
+    tally: tokio::sync::Mutex<Tally>,
+}
+
+#[derive(Default)]
+struct Tally {
+    recorded: u32,
+    recorded_at: Timestamp,
+    /// The last undo has been seen, but the change is not in force yet.
+    is_restoring: bool,
+}
+
+impl Worker {
+    /// Starts and stops keepers, as the workflow last asked. A suspended run has not recorded the
+    /// commands that end a change, so it loses no keeper.
+    pub(super) fn sync_keepers(&mut self, run: RunId) {
+        let is_suspended = self.is_suspended(run);
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
+        let Some(machine) = &driven.machine else {
+            return;
+        };
+        let wanted = machine.shared.lock().kept.clone();
+        if wanted.is_empty() && driven.keepers.is_empty() {
+            return;
+        }
+        let open = machine.state.open.keys();
+        let ending: Vec<u64> = open.filter_map(|id| machine.options(*id).ends).collect();
+        let mut keepers = std::mem::take(&mut driven.keepers);
+        keepers.retain(|key, keeping| {
+            let kept = wanted.get(key);
+            kept.map_or(is_suspended, |kept| kept.generation == keeping.generation)
+        });
+        for (key, kept) in wanted {
+            if !keepers.contains_key(&key)
+                && let Some(keeping) = self.keeping(run, &key, kept)
+            {
+                keepers.insert(key, keeping);
+            }
+        }
+        for keeping in keepers.values_mut() {
+            if ending.contains(&keeping.generation) {
+                keeping.watch = None;
+            } else if keeping.watch.is_none() {
+                let task = tokio::spawn(keeping.keeper.clone().watch());
+                keeping.watch = Some(WatchTask(task.abort_handle()));
+            }
+        }
+        if let Some(driven) = self.runs.get_mut(&run) {
+            driven.keepers = keepers;
+        }
+    }
+
+    fn keeping(&self, run: RunId, key: &str, kept: Kept) -> Option<Keeping> {
+        let Some(entry) = self.registry.find_activity(kept.activity) else {
+            tracing::error!(%run, key, "can't keep it: this build has no activity {}", kept.activity);
+            return None;
+        };
+        let keeper = Arc::new(Keeper {
+            key: key.to_owned(),
+            input: kept.input,
+            entry: entry.clone(),
+            setting: AttemptSetting {
+                attempt: Attempt {
+                    run,
+                    command: CommandId(u32::MAX),
+                    number: 1,
+                },
+                clock: self.clock.clone(),
+                progress: Arc::new(|_, _| {}),
+            },
+            worker: self.handle(),
+            by: self.registry.program.name().to_owned(),
+            tally: tokio::sync::Mutex::default(),
+        });
+        Some(Keeping {
+            generation: kept.generation,
+            keeper,
+            watch: None,
+        })
+    }
+
+    pub(super) fn keepers(&self, run: RunId) -> Vec<Arc<Keeper>> {
+        let keepers = self.runs.get(&run).map(|driven| driven.keepers.values());
+        let keepers = keepers.into_iter().flatten();
+        keepers.map(|keeping| keeping.keeper.clone()).collect()
+    }
+}
+
+/// Fails as expired if one of the changes was not in force. The step itself has written nothing.
+pub(super) async fn require_kept(keepers: &[Arc<Keeper>]) -> Result<(), ActivityError> {
+    for keeper in keepers {
+        let undone = keeper.round().await.map_err(|error| match error.kind {
+            FailureKind::Unknown => ActivityError::transient(&error.code, error.message),
+            FailureKind::Transient | FailureKind::Permanent => error,
+        })?;
+        if let Some(what) = undone {
+            return Err(ActivityError::permanent(ActivityError::EXPIRED, what));
+        }
+    }
+    Ok(())
+}
+
+impl Keeper {
+    async fn watch(self: Arc<Self>) {
+        let clock = &self.setting.clock;
+        loop {
+            let pause = match self.watch_once().await {
+                Ok(()) => AFTER_RESTORE,
+                Err(error) => {
+                    let run = self.setting.attempt.run;
+                    tracing::debug!(%run, key = self.key, "can't check or restore it: {error}");
+                    AFTER_ERROR
+                }
+            };
+            clock.sleep_until(clock.now().plus(pause)).await;
+        }
+    }
+
+    /// Returns once the change has been undone and restored.
+    async fn watch_once(&self) -> Result<(), ActivityError> {
+        while self.round().await?.is_none() {
+            guarded(|| (self.entry.await_undone)(&self.input, self.setting.clone())).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the change. If it was undone, records that, restores it, and returns what happened.
+    async fn round(&self) -> Result<Option<String>, ActivityError> {
+        let mut tally = self.tally.lock().await;
+        let check = || (self.entry.check_undone)(&self.input, self.setting.clone());
+        let Some(what) = guarded(check).await? else {
+            tally.is_restoring = false;
+            return Ok(None);
+        };
+        let now = self.setting.clock.now();
+        let is_due =
+            tally.recorded < RECORDED_AT_ONCE || now.since(tally.recorded_at) >= RECORD_INTERVAL;
+        if !std::mem::replace(&mut tally.is_restoring, true) && is_due {
+            tally.recorded += 1;
+            tally.recorded_at = now;
+            self.record(&what).await?;
+        }
+        guarded(|| (self.entry.run)(&self.input, self.setting.clone())).await?;
+        tally.is_restoring = false;
+        Ok(Some(what))
+    }
+
+    /// Returns once the finding is on disk.
+    async fn record(&self, what: &str) -> Result<(), ActivityError> {
+        let unrecorded = |why: String| ActivityError::transient("not-recorded", why);
+        let undone = Undone {
+            key: self.key.clone(),
+            what: what.to_owned(),
+        };
+        let request = Request {
+            run: self.setting.attempt.run,
+            by: self.by.clone(),
+            reason: None,
+            what: Action::Signal {
+                signal: UNDONE_SIGNAL.to_owned(),
+                payload: Json::of(&undone).map_err(|e| unrecorded(e.to_string()))?,
+            },
+        };
+        let answer = self.worker.send(request).await;
+        answer
+            .map_err(|e| unrecorded(e.to_string()))?
+            .map_err(|e| unrecorded(e.to_string()))
+    }
+}

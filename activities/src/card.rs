@@ -1,9 +1,11 @@
 //! Activity metadata for registration, roles and plans. Each activity declares its own.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::{Activity, Effect, Json, Registry};
+pub use windlass_engine::context::ActivityOptions;
+use windlass_engine::{Activity, Effect, Json, Registry, RetryPolicy};
 
 use crate::preflight::findings::PlanFindings;
 use crate::rbac::Permission;
@@ -21,8 +23,45 @@ pub trait ClusterActivity: Activity<World = Cluster> {
     fn permissions() -> Vec<Permission>;
 
     /// How long a plan expects it to take.
-    fn duration(&self, plan: &PlanState) -> Spread;
+    fn duration(&self, _plan: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+
+    /// The timeout of an attempt, and the retries. The default suits a request or two.
+    fn limits(&self) -> ActivityOptions {
+        ActivityOptions::default()
+    }
 }
+
+/// The limits of a slow request.
+pub fn slow(timeout: Duration) -> ActivityOptions {
+    ActivityOptions {
+        timeout,
+        ..ActivityOptions::default()
+    }
+}
+
+/// The limits of a wait. After a few timeouts it needs a person.
+pub fn waits(timeout: Duration) -> ActivityOptions {
+    ActivityOptions {
+        retry: WAIT_RETRIES,
+        ..slow(timeout)
+    }
+}
+
+pub const fn minutes(count: u64) -> Duration {
+    Duration::from_secs(count * 60)
+}
+
+pub const WAIT_RETRIES: RetryPolicy = RetryPolicy {
+    initial: Duration::from_secs(5),
+    factor: 2.0,
+    longest: minutes(5),
+    attempts: 4,
+};
+
+/// Operators settle within 20 minutes of a change; allow three times that.
+pub const HEALTH_LIMIT: Duration = minutes(60);
 
 /// Implements [`ClusterActivity::card`].
 ///

@@ -20,6 +20,7 @@ mod spread;
 #[cfg(test)]
 mod testing;
 mod text;
+mod undone;
 pub mod update;
 mod wait;
 pub mod windows;

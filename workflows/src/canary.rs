@@ -13,12 +13,10 @@ use windlass_activities::update::canary::{
 };
 use windlass_activities::update::health::ProbeHealth;
 use windlass_cluster::NodeName;
-use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
-use crate::limits::{WAIT_RETRIES, WAVE_MOVE_LIMIT};
-use crate::retry_or_ask::retry_or_ask;
-use crate::temporary_changes::{TemporaryChanges, revert_wave};
+use crate::run::{Change, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Canary,
@@ -63,87 +61,59 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
 };
 
 /// Forms the waves, monitors each, and moves their nodes back. Nothing reboots.
-pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowResult<DrillReport> {
-    let mut changes = TemporaryChanges::default();
-    let outcome = drill(&ctx, &input.spec, &mut changes).await;
-    changes.end(&ctx, outcome).await
-}
-
-async fn drill(
-    ctx: &WorkflowContext,
-    spec: &CanarySpec,
-    changes: &mut TemporaryChanges,
-) -> WorkflowResult<DrillReport> {
-    let waves = form(ctx, spec, changes).await?;
+pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillReport> {
+    let waves = form(&run, &input.spec).await?;
     for wave in &waves {
-        verify(ctx, wave, spec).await?;
+        verify(&run, wave, &input.spec).await?;
     }
-    dissolve(ctx, &waves, changes).await?;
+    dissolve(&run, &waves).await?;
     Ok(DrillReport { waves })
 }
 
 /// Moves each wave's nodes into a dedicated pool, without a reboot. Every pool must be idle.
-pub(crate) async fn form(
-    ctx: &WorkflowContext,
-    spec: &CanarySpec,
-    changes: &mut TemporaryChanges,
-) -> WorkflowResult<Vec<Wave>> {
-    ctx.status("forming the canary waves");
-    let chosen = ctx.run(ChooseWaves { spec: spec.clone() }).await?;
+pub(crate) async fn form(run: &Run, spec: &CanarySpec) -> WorkflowResult<Vec<Wave>> {
+    run.status("forming the canary waves");
+    let chosen = run.step(ChooseWaves { spec: spec.clone() }).await?;
     // Create all pools first, to catch one that renders differently before any node moves.
     for wave in &chosen.waves {
-        changes.record_wave(ctx, wave)?;
-        ctx.run(CreateWavePool { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveRendered { wave: wave.clone() })
-            .timeout(RENDER_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await?;
+        hold_wave(run, wave)?;
+        run.step(CreateWavePool { wave: wave.clone() }).await?;
+        run.step(AwaitWaveRendered { wave: wave.clone() }).await?;
     }
     for wave in &chosen.waves {
-        ctx.run(LabelWave { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveFormed { wave: wave.clone() })
-            .timeout(WAVE_MOVE_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await?;
+        run.step(LabelWave { wave: wave.clone() }).await?;
+        run.step(AwaitWaveFormed { wave: wave.clone() }).await?;
     }
     Ok(chosen.waves)
 }
 
 /// Adopts an earlier run's waves, so that their nodes are moved back at the end.
-pub(crate) async fn take_over(
-    ctx: &WorkflowContext,
-    waves: &[Wave],
-    changes: &mut TemporaryChanges,
-) -> WorkflowResult<()> {
+pub(crate) async fn take_over(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
     for wave in waves {
-        changes.record_wave(ctx, wave)?;
-        ctx.run(AdoptWave { wave: wave.clone() }).await?;
+        hold_wave(run, wave)?;
+        run.step(AdoptWave { wave: wave.clone() }).await?;
     }
     Ok(())
 }
 
 /// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
-pub(crate) async fn verify(
-    ctx: &WorkflowContext,
-    wave: &Wave,
-    spec: &CanarySpec,
-) -> WorkflowResult<()> {
-    let why = match soak(ctx, wave, spec).await {
+pub(crate) async fn verify(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+    let why = match soak(run, wave, spec).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
     };
-    ctx.status(format!("canary wave {} failed: {why}", wave.name));
+    run.status(format!("canary wave {} failed: {why}", wave.name));
     let (cordoned, notes) = match spec.on_failure {
         OnFailure::Hold => (Vec::new(), String::new()),
-        OnFailure::Drain => drain(ctx, wave).await?,
+        OnFailure::Drain => drain(run, wave).await?,
     };
     let question = format!(
         "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue \
          anyway. Rejecting ends the run; pools that are paused stay paused.",
         wave.name
     );
-    let error = match ctx.gate(Gate::new(canary_gate(&wave.name), question)).await {
-        Ok(_) => return uncordon(ctx, cordoned).await,
+    let error = match run.ask(canary_gate(&wave.name), question).await {
+        Ok(_) => return uncordon(run, cordoned).await,
         Err(WorkflowError::Rejected { by, reason, .. }) => {
             let reason = reason
                 .map(|reason| format!(" ({reason})"))
@@ -165,57 +135,46 @@ pub(crate) async fn verify(
 }
 
 /// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
-async fn soak(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
-    check_health(ctx, wave, spec, "right after its rollout").await?;
-    ctx.status(format!(
+async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+    check_health(run, wave, spec, "right after its rollout").await?;
+    run.status(format!(
         "canary wave {}: watching it for {} min",
         wave.name, spec.soak_minutes
     ));
-    let soak = ctx.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
+    let soak = run.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
     soak.because(format!("the soak of canary wave {} to end", wave.name))
         .await?;
-    check_health(ctx, wave, spec, "after its soak").await
+    check_health(run, wave, spec, "after its soak").await
 }
 
-async fn check_health(
-    ctx: &WorkflowContext,
-    wave: &Wave,
-    spec: &CanarySpec,
-    when: &str,
-) -> WorkflowResult<()> {
+async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
     let health = AwaitWaveHealthy {
         wave: wave.clone(),
         limit_minutes: SETTLE_MINUTES,
     };
-    ctx.run(health)
-        .timeout(HEALTH_LIMIT)
-        .retry(WAIT_RETRIES)
-        .await?;
+    run.step(health).await?;
     if !spec.probes.is_empty() {
         let probe = ProbeHealth {
             probes: spec.probes.clone(),
             label: format!("wave {} {when}", wave.name),
         };
-        ctx.run(probe)
-            .timeout(PROBE_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await?;
+        run.step(probe).await?;
     }
     Ok(())
 }
 
 /// Cordons and drains a failed wave; returns the cordoned nodes and a summary.
-async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
+async fn drain(run: &Run, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
     let mut cordoned = Vec::new();
     let mut notes = Vec::new();
     // All cordons first, or the pods of one failed node would move to the next.
     for node in &wave.nodes {
         let name = node.name.clone();
-        ctx.hold(cordon_key(&name), cordon_text(&name), &false)?;
-        if ctx.run(CordonNode { node: name.clone() }).await?.ours {
+        run.hold(cordon_key(&name), cordon_text(&name), &false)?;
+        if run.step(CordonNode { node: name.clone() }).await?.ours {
             cordoned.push(name);
         } else {
-            ctx.mark_reverted(cordon_key(&name));
+            run.mark_reverted(cordon_key(&name));
             notes.push(format!("node {name} was already cordoned"));
         }
     }
@@ -224,11 +183,7 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
             node: node.clone(),
             limit_minutes: DRAIN_MINUTES,
         };
-        let drained = ctx
-            .run(drain)
-            .timeout(DRAIN_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await?;
+        let drained = run.step(drain).await?;
         notes.push(format!(
             "node {node} is cordoned and {} pods were evicted",
             drained.evicted
@@ -240,11 +195,11 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
 }
 
 /// Uncordons a wave that the user approved as healthy.
-async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
+async fn uncordon(run: &Run, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
-        match ctx.run(UncordonNode { node: node.clone() }).await? {
+        match run.step(UncordonNode { node: node.clone() }).await? {
             NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
-                ctx.mark_reverted(cordon_key(&node));
+                run.mark_reverted(cordon_key(&node));
             }
         }
     }
@@ -252,29 +207,84 @@ async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowRes
 }
 
 /// Moves each wave's nodes back to their original pool, and deletes the empty pools.
-pub(crate) async fn dissolve(
-    ctx: &WorkflowContext,
-    waves: &[Wave],
-    changes: &mut TemporaryChanges,
-) -> WorkflowResult<()> {
+pub(crate) async fn dissolve(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
     for wave in waves {
-        ctx.status(format!(
+        run.status(format!(
             "moving canary wave {} back into pool {}",
             wave.name, wave.source
         ));
-        let state = retry_or_ask(ctx, &format!("dissolve-{}", wave.name), |_| {
-            settled(ctx, wave)
-        })
-        .await?;
-        revert_wave(ctx, state).await?;
-        changes.mark_wave_reverted(ctx, &wave.pool);
+        let name = format!("dissolve-{}", wave.name);
+        let state = run.retry_or_ask(&name, |_| settled(run, wave)).await?;
+        revert_wave(run, state).await?;
+        run.settle(&wave_key(wave));
     }
     Ok(())
 }
 
+/// Records a wave's pool and node labels, right before they are created.
+fn hold_wave(run: &Run, wave: &Wave) -> WorkflowResult<()> {
+    let change = Change {
+        key: wave_key(wave),
+        text: format!(
+            "pool {} exists for this run's canary wave. To remove it by hand, {}",
+            wave.pool,
+            wave.by_hand()
+        ),
+        prior: None::<String>,
+        rank: Rank::Wave,
+    };
+    let wave = wave.clone();
+    run.change(change, |run| async move {
+        let state = run.step(ReadWave { wave: wave.clone() }).await?;
+        let why = match revert_wave(&run, state).await {
+            Ok(None) => return Ok(Reverted::Done),
+            Ok(Some(why)) => why,
+            Err(WorkflowError::Activity { error, .. }) => error.message,
+            Err(other) => return Err(other),
+        };
+        let Wave { name, pool, .. } = wave;
+        run.note(format!(
+            "The nodes of wave {name} stay in pool {pool}: {why}."
+        ));
+        Ok(Reverted::Left)
+    })
+}
+
+fn wave_key(wave: &Wave) -> String {
+    format!("pool/{}/wave", wave.pool)
+}
+
+/// Dissolves a wave in the only safe order: remove the label, move nodes back, delete the pool. If
+/// that would reboot nodes, returns the pending revert instead.
+async fn revert_wave(run: &Run, state: WaveState) -> WorkflowResult<Option<String>> {
+    let (uid, wave) = match state {
+        WaveState::Gone => return Ok(None),
+        WaveState::Owed { why } => return Ok(Some(why)),
+        WaveState::Movable { uid, wave } => (uid, wave),
+    };
+    run.step(UnlabelWave { wave: wave.clone() }).await?;
+    if let Some(uid) = uid {
+        let back = run.step(AwaitWaveDissolved { wave: wave.clone() }).await?;
+        run.step(DeleteWavePool {
+            pool: wave.pool.clone(),
+            uid,
+        })
+        .await?;
+        if !back.rebooted.is_empty() {
+            let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
+            run.status(format!(
+                "canary wave {}: {} rebooted unexpectedly while moving back",
+                wave.name,
+                nodes.join(", ")
+            ));
+        }
+    }
+    Ok(None)
+}
+
 /// A wave's state once it can be dissolved; opens a gate if it can't.
-async fn settled(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<WaveState> {
-    match ctx.run(ReadWave { wave: wave.clone() }).await? {
+async fn settled(run: &Run, wave: &Wave) -> WorkflowResult<WaveState> {
+    match run.step(ReadWave { wave: wave.clone() }).await? {
         WaveState::Owed { why } => {
             let error = windlass_engine::ActivityError::permanent("would-reboot", why);
             Err(WorkflowError::Activity {
@@ -308,20 +318,8 @@ fn still_cordoned(nodes: &[NodeName]) -> String {
     format!("Still cordoned: {names}. Once they are healthy: oc adm uncordon {names}")
 }
 
-/// Rendering takes seconds; the operator may be busy with another pool.
-const RENDER_LIMIT: Duration = Duration::from_secs(15 * 60);
-
 /// Operators settle within 20 minutes of a change; allow three times that.
 const SETTLE_MINUTES: u32 = 60;
 
-/// The activity has its own timeout; this one covers API server outages.
-const HEALTH_LIMIT: Duration = Duration::from_secs(2 * 3600);
-
-/// Three rounds of the longest command.
-const PROBE_LIMIT: Duration = Duration::from_secs(3600);
-
 /// Most drains take two to four minutes; the operator's own limit is an hour.
 const DRAIN_MINUTES: u32 = 30;
-
-/// The activity has its own timeout.
-const DRAIN_LIMIT: Duration = Duration::from_secs(3600);

@@ -6,14 +6,16 @@ use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, UpdateTarget, Wanted};
+use windlass_cluster::Channel;
 use windlass_cluster::shell::quote;
-use windlass_cluster::{Channel, PoolName};
-use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
+use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
+use crate::run::Run;
+use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::terms::Terms;
-use crate::update::{UpdateRun, execute};
 
 /// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,27 +33,15 @@ pub struct ClusterUpdate {
     pub terms: Terms,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ClusterReport {
-    /// The starting release.
-    pub from: Release,
-    /// The releases applied: one.
-    pub through: Vec<Release>,
-    /// The pools that were paused and released, in order.
-    pub pools: Vec<PoolName>,
-    /// Findings of the final cluster check, one line each.
-    pub evidence: Vec<String>,
-}
-
 pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
     name: "cluster-update",
     revision: 1,
     summary: "update to another patch release, or to the next minor release",
     activities: &[
-        crate::update::ACTIVITIES,
-        crate::canary::ACTIVITIES,
+        update::ACTIVITIES,
+        canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
-        HEALTH_CHECK_ACTIVITIES,
+        health_checks::ACTIVITIES,
         &[Activities::Always(cards![ResolveTarget])],
     ],
     scope: RoleScope::Cluster,
@@ -59,72 +49,77 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 };
 
 /// Updates the cluster to one release.
-pub async fn cluster_update(
-    ctx: WorkflowContext,
-    input: ClusterUpdate,
-) -> WorkflowResult<ClusterReport> {
-    ctx.status("checking the cluster before anything is changed");
-    let target = resolve_target(&ctx, &input).await?;
-    // Assume that a digest-only release is in the current minor until the cluster reports
-    // otherwise.
-    let known = if target.release.is_named() {
-        &target.release
-    } else {
-        &target.from
-    };
-    let minor = Minor::of(&known.version);
-    // The control plane is already updated if an earlier run ended with pools still paused.
-    let is_there = target.release == target.from;
-    let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
-    let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
-    let report = ctx
-        .run(Preflight {
-            hops: vec![minor],
-            releases: vec![target.release.clone()],
-            longest_step,
-            ..preflight
-        })
-        .await?;
-    report
-        .refuse_blocked()
-        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
+    let target = resolve_target(&run, &input).await?;
+    let shown = preflight(&run, checks(&run, &input, &target)).await?;
     if target.disconnected {
-        check_disconnected(&ctx, &target).await?;
+        check_disconnected(&run, &target).await?;
     }
-    // A digest-only release is not in any update list.
-    let offered = target.release.is_named() && !target.disconnected;
-    let hop = Hop {
-        minor,
+    let update = input.update(&run, &target, shown);
+    if target.release == target.from {
+        // An earlier run has updated the control plane.
+        return update.finish_paused_pools().await;
+    }
+
+    let hop = hop_to(&target);
+    let approved = update.await_first_window(&hop).await?;
+    update.set_channel(input.channel.as_ref()).await?;
+    let waves = update.form_canary_waves().await?;
+    let pools = update.pause_health_checks_and_pools(&waves).await?;
+
+    let while_paused = async {
+        let release = update.update_control_plane(1, &hop, approved).await?;
+        for pool in &pools {
+            update.update_pool(pool).await?;
+            update.soak_if_canary(&pool.name, &waves).await?;
+        }
+        canary::dissolve(&run, &waves).await?;
+        resume_health_checks(&run).await?;
+        update.verify(vec![release], &pools, &waves).await
+    };
+    update.watching_deadlines(&pools, while_paused).await
+}
+
+impl ClusterUpdate {
+    fn update<'a>(&'a self, run: &'a Run, target: &'a UpdateTarget, shown: String) -> Update<'a> {
+        continued_by(run, continue_command(&target.release));
+        // A digest-only release is not in any update list.
+        let offered = target.release.is_named() && !target.disconnected;
+        Update {
+            run,
+            terms: &self.terms,
+            from: &target.from,
+            channel: target.channel.as_ref().filter(|_| offered),
+            shown,
+        }
+    }
+}
+
+/// A digest-only release counts as one of the current minor until the cluster reports otherwise.
+fn hop_to(target: &UpdateTarget) -> Hop {
+    let known = Some(&target.release).filter(|release| release.is_named());
+    Hop {
+        minor: Minor::of(&known.unwrap_or(&target.from).version),
         release: Some(target.release.clone()),
-    };
-    let update = UpdateRun {
-        new_channel: input.channel.as_ref(),
-        channel: target.channel.as_ref().filter(|_| offered),
-        from: &target.from,
-        hops: if is_there {
-            &[]
-        } else {
-            std::slice::from_ref(&hop)
-        },
-        terms: &input.terms,
-        continue_command: continue_command(&target.release),
-    };
-    let done = execute(&ctx, &update).await?;
-    Ok(ClusterReport {
-        from: target.from.clone(),
-        through: done.through,
-        pools: done.pools,
-        evidence: done.evidence,
-    })
+    }
+}
+
+fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight {
+    let minor = hop_to(target).minor;
+    let mut checks = input.terms.preflight(minor, input.pause_days, run.now());
+    checks.hops = vec![minor];
+    checks.releases = vec![target.release.clone()];
+    checks
+        .longest_step
+        .take_if(|_| target.release == target.from);
+    checks
 }
 
 /// Fails if the release differs from the planned one.
-async fn resolve_target(
-    ctx: &WorkflowContext,
-    input: &ClusterUpdate,
-) -> WorkflowResult<UpdateTarget> {
-    let found = ctx
-        .run(ResolveTarget {
+async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<UpdateTarget> {
+    run.status("checking the cluster before anything is changed");
+    let found = run
+        .step(ResolveTarget {
             channel: input.channel.clone(),
             wanted: input.wanted.clone(),
             accept_risks: input.terms.accepted_risks.clone(),
@@ -136,7 +131,7 @@ async fn resolve_target(
         // The list was readable at plan time, and the cluster must still offer the release before
         // the hop.
         (Some(planned), Err(WorkflowError::Activity { error, .. }))
-            if UNREAD.contains(&error.code.as_str()) && ctx.patched("plan-without-graph") =>
+            if UNREAD.contains(&error.code.as_str()) && run.patched("plan-without-graph") =>
         {
             planned.clone()
         }
@@ -157,9 +152,9 @@ async fn resolve_target(
     Ok(target)
 }
 
-async fn check_disconnected(ctx: &WorkflowContext, target: &UpdateTarget) -> WorkflowResult<()> {
-    let there = ctx
-        .run(CheckDisconnected {
+async fn check_disconnected(run: &Run, target: &UpdateTarget) -> WorkflowResult<()> {
+    let there = run
+        .step(CheckDisconnected {
             release: target.release.clone(),
         })
         .await?;

@@ -2,8 +2,6 @@
 //! the vendor's "Updating clusters", chapter 7; docs/credentials.md lists the manual and automated
 //! steps.
 
-use std::time::Duration;
-
 use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CheckCredentialFiles, CredentialFiles, CredentialsMode,
     CredentialsSpec, CredentialsState, ExtractRequests, ReadCredentials, RunCcoctl,
@@ -11,11 +9,10 @@ use windlass_activities::update::credentials::{
 };
 use windlass_activities::update::release::Release;
 use windlass_cluster::shell::{join, quote};
-use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
 use crate::declaration::{Activities, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::Run;
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     AwaitCredentialsUpgradeable,
@@ -27,38 +24,26 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
 ])];
 
 /// Prepares the credentials for a hop, unless the cluster manages them or is already prepared. Runs
-/// the commands it can, opens a gate for the rest, and annotates the cluster.
-pub async fn prepare(
-    ctx: &WorkflowContext,
-    name: &str,
-    release: &Release,
-    spec: &CredentialsSpec,
-) -> WorkflowResult<()> {
-    match confirm(ctx, name, release, spec).await? {
-        Some(version) => declare(ctx, name, version).await,
-        None => Ok(()),
-    }
-}
-
-/// The part that does not change the cluster; returns the version to declare afterwards.
+/// the commands it can, and opens a gate for the rest. Does not change the cluster; returns the
+/// version to declare afterwards.
 pub(crate) async fn confirm(
-    ctx: &WorkflowContext,
+    run: &Run,
     name: &str,
     release: &Release,
     spec: &CredentialsSpec,
 ) -> WorkflowResult<Option<String>> {
-    let state = ctx.run(ReadCredentials {}).await?;
+    let state = run.step(ReadCredentials {}).await?;
     if !state.needs_preparation(release) {
-        note_missing_root(ctx, &state);
+        note_missing_root(run, &state);
         return Ok(None);
     }
-    ctx.status(format!("{name}: preparing the cloud credentials"));
+    run.status(format!("{name}: preparing the cloud credentials"));
     let folders = spec
         .manifests_dir
         .as_deref()
         .map(|dir| Folders::of(dir, name));
     let found = match &folders {
-        Some(folders) => inspect_files(ctx, release, spec, &state, folders).await?,
+        Some(folders) => inspect_files(run, release, spec, &state, folders).await?,
         None => CredentialFiles::default(),
     };
     if !found.nothing_to_do() {
@@ -69,29 +54,23 @@ pub(crate) async fn confirm(
             folders: folders.as_ref(),
             found: &found,
         };
-        ctx.gate(Gate::new(credentials_gate(name), work.question()))
+        let absent = found.without_secret.iter().chain(&state.missing_secrets);
+        let not_done: Vec<String> = absent.cloned().collect();
+        run.ask_with_news(&credentials_gate(name), work.question(), &not_done)
             .await?;
         if let Some(folders) = folders.as_ref().filter(|_| found.requests.is_some()) {
             let check = folders.check(&state, true);
-            retry_or_ask(ctx, &credentials_gate(name), |_| ctx.run(check.clone())).await?;
+            run.step(check).or_ask(credentials_gate(name)).await?;
         }
     }
     Ok(Some(prepared_for(&state, release)))
 }
 
 /// Declares the credentials prepared for a version, and waits for the cluster to accept that.
-pub(crate) async fn declare(
-    ctx: &WorkflowContext,
-    name: &str,
-    version: String,
-) -> WorkflowResult<()> {
-    ctx.run(SetUpgradeableTo { to: version }).await?;
-    let wait = |_| {
-        ctx.run(AwaitCredentialsUpgradeable {})
-            .timeout(ACCEPT_LIMIT)
-            .retry(WAIT_RETRIES)
-    };
-    retry_or_ask(ctx, &format!("{}-accepted", credentials_gate(name)), wait)
+pub(crate) async fn declare(run: &Run, name: &str, version: String) -> WorkflowResult<()> {
+    run.step(SetUpgradeableTo { to: version }).await?;
+    run.step(AwaitCredentialsUpgradeable {})
+        .or_ask(format!("{}-accepted", credentials_gate(name)))
         .await
         .map(drop)
 }
@@ -101,10 +80,10 @@ pub fn credentials_gate(name: &str) -> String {
     format!("credentials-{name}")
 }
 
-fn note_missing_root(ctx: &WorkflowContext, state: &CredentialsState) {
+fn note_missing_root(run: &Run, state: &CredentialsState) {
     if state.mode != CredentialsMode::Manual && !state.missing_secrets.is_empty() {
         let missing = state.missing_secrets.join(", ");
-        ctx.status(format!(
+        run.status(format!(
             "root credentials are missing: {missing}; operators of the next release may wait for \
              them"
         ));
@@ -123,7 +102,7 @@ fn prepared_for(state: &CredentialsState, release: &Release) -> String {
 /// Runs the permitted commands, and compares the existing credentials with the release's
 /// requirements.
 async fn inspect_files(
-    ctx: &WorkflowContext,
+    run: &Run,
     release: &Release,
     spec: &CredentialsSpec,
     state: &CredentialsState,
@@ -131,27 +110,26 @@ async fn inspect_files(
 ) -> WorkflowResult<CredentialFiles> {
     if spec.use_commands {
         let cloud = cloud_of(state);
-        ctx.run(ExtractRequests {
+        run.step(ExtractRequests {
             release: release.clone(),
             dir: folders.requests.clone(),
             cloud,
         })
-        .retry(WAIT_RETRIES)
         .await?;
     }
-    let found = ctx.run(folders.check(state, false)).await?;
+    let found = run.step(folders.check(state, false)).await?;
     let wanted =
         found.requests.is_some() && !found.nothing_to_do() && !found.without_file.is_empty();
     if !wanted || !spec.use_commands || !state.ccoctl || spec.ccoctl_arguments.is_empty() {
         return Ok(found);
     }
-    ctx.run(RunCcoctl {
+    run.step(RunCcoctl {
         arguments: spec.ccoctl_arguments.clone(),
         requests_dir: folders.requests.clone(),
         output_dir: folders.output.clone(),
     })
     .await?;
-    ctx.run(folders.check(state, false)).await
+    run.step(folders.check(state, false)).await
 }
 
 /// A cloud as `oc` and `ccoctl` name it.
@@ -311,9 +289,6 @@ fn usual_arguments(cloud: &str) -> &'static str {
         _ => "CLOUD create-… (see `ccoctl --help`)",
     }
 }
-
-/// The operator picks up the annotation within minutes.
-const ACCEPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,8 @@ use windlass_activities::card::Card;
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Registry, WorkflowContext, WorkflowResult};
 
+use crate::run::Run;
+
 pub struct Declaration {
     /// Never changes once released.
     pub name: &'static str,
@@ -22,16 +24,16 @@ pub struct Declaration {
 }
 
 impl Declaration {
-    /// Registers `function` under this declaration. A debug build stops a run at an undeclared
-    /// activity.
-    pub(crate) fn bind<I, O, Fut>(
+    /// Registers `function` under this declaration. Its temporary changes are reverted however it
+    /// ends. A debug build stops a run at an undeclared activity.
+    pub(crate) fn bind<C: From<Run> + 'static, I, O, Fut>(
         &'static self,
         registry: Registry,
-        function: fn(WorkflowContext, I) -> Fut,
+        function: fn(C, I) -> Fut,
     ) -> Registry
     where
         I: DeserializeOwned + 'static,
-        O: Serialize,
+        O: Serialize + Send,
         Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
     {
         registry.workflow(
@@ -43,7 +45,9 @@ impl Declaration {
                 } else {
                     ctx
                 };
-                function(ctx, input)
+                let run = Run::new(ctx);
+                let procedure = function(run.clone().into(), input);
+                async move { run.end(procedure.await).await }
             },
         )
     }

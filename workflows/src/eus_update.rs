@@ -3,16 +3,19 @@
 //! clusters", chapter 6; docs/eus-update.md explains the deviations.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
-use windlass_activities::update::release::{Minor, Release};
-use windlass_cluster::{Channel, PoolName};
-use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_activities::update::release::Minor;
+use windlass_cluster::Channel;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
+use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
+use crate::run::Run;
+use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::terms::Terms;
-use crate::update::{UpdateRun, execute};
 
 /// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,27 +34,15 @@ pub struct EusUpdate {
     pub terms: Terms,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct EusReport {
-    /// The starting release.
-    pub from: Release,
-    /// The releases applied, in order.
-    pub through: Vec<Release>,
-    /// The pools that were paused and released, in order.
-    pub pools: Vec<PoolName>,
-    /// Findings of the final cluster check, one line each.
-    pub evidence: Vec<String>,
-}
-
 pub(crate) const EUS_UPDATE: Declaration = Declaration {
     name: "eus-update",
     revision: 2,
     summary: "update from one EUS release to the next, rebooting each worker once",
     activities: &[
-        crate::update::ACTIVITIES,
-        crate::canary::ACTIVITIES,
+        update::ACTIVITIES,
+        canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
-        HEALTH_CHECK_ACTIVITIES,
+        health_checks::ACTIVITIES,
         &[Activities::Always(cards![ResolvePath])],
     ],
     scope: RoleScope::Cluster,
@@ -59,34 +50,59 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 };
 
 /// Updates from one EUS release to the next.
-pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResult<EusReport> {
-    run_preflight(&ctx, &input).await?;
-    let path = pin_releases(&ctx, &input).await?;
-    let update = UpdateRun {
-        new_channel: Some(&input.channel),
-        channel: Some(&input.channel),
-        from: &path.from,
-        hops: &path.hops,
-        terms: &input.terms,
-        continue_command: format!("windlass start eus-update --to {}", input.target),
+pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
+    let shown = preflight(&run, checks(&run, &input)).await?;
+    let path = pin_releases(&run, &input).await?;
+    let update = input.update(&run, &path, shown);
+    let Some(first_hop) = path.hops.first() else {
+        // An earlier run has updated the control plane.
+        return update.finish_paused_pools().await;
     };
-    let done = execute(&ctx, &update).await?;
-    Ok(EusReport {
-        from: path.from.clone(),
-        through: done.through,
-        pools: done.pools,
-        evidence: done.evidence,
-    })
+
+    let mut approved = update.await_first_window(first_hop).await?;
+    update.set_channel(Some(&input.channel)).await?;
+    let waves = update.form_canary_waves().await?;
+    let pools = update.pause_health_checks_and_pools(&waves).await?;
+
+    let while_paused = async {
+        let mut through = Vec::new();
+        for (number, hop) in (1..).zip(&path.hops) {
+            let release = update.update_control_plane(number, hop, approved.take());
+            through.push(release.await?);
+        }
+        for pool in &pools {
+            update.update_pool(pool).await?;
+            update.soak_if_canary(&pool.name, &waves).await?;
+        }
+        canary::dissolve(&run, &waves).await?;
+        resume_health_checks(&run).await?;
+        update.verify(through, &pools, &waves).await
+    };
+    update.watching_deadlines(&pools, while_paused).await
 }
 
-/// Before any change, checks for anything that would stop the update midway.
-async fn run_preflight(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<()> {
-    ctx.status("checking the cluster before anything is changed");
+impl EusUpdate {
+    fn update<'a>(&'a self, run: &'a Run, path: &'a UpdatePath, shown: String) -> Update<'a> {
+        continued_by(
+            run,
+            format!("windlass start eus-update --to {}", self.target),
+        );
+        Update {
+            run,
+            terms: &self.terms,
+            from: &path.from,
+            channel: Some(&self.channel),
+            shown,
+        }
+    }
+}
+
+fn checks(run: &Run, input: &EusUpdate) -> Preflight {
     let mut preflight = input
         .terms
-        .preflight(input.target, input.pause_days, ctx.now());
+        .preflight(input.target, input.pause_days, run.now());
     if let Some(planned) = &input.planned
-        && ctx.patched("preflight-of-releases")
+        && run.patched("preflight-of-releases")
     {
         preflight.releases = planned
             .hops
@@ -94,14 +110,11 @@ async fn run_preflight(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResu
             .filter_map(|hop| hop.release.clone())
             .collect();
     }
-    let report = ctx.run(preflight).await?;
-    report
-        .refuse_blocked()
-        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))
+    preflight
 }
 
 /// Pins the releases by digest, and stops if they differ from the plan's.
-async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<UpdatePath> {
+async fn pin_releases(run: &Run, input: &EusUpdate) -> WorkflowResult<UpdatePath> {
     let resolve = ResolvePath {
         channel: input.channel.clone(),
         target: input.target,
@@ -110,17 +123,17 @@ async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResul
             .terms
             .upstream
             .clone()
-            .filter(|_| ctx.patched("path-from-upstream")),
+            .filter(|_| run.patched("path-from-upstream")),
         graphs: input.terms.graphs.clone(),
     };
-    let found = ctx.run(resolve).await;
+    let found = run.step(resolve).await;
     match (&input.planned, found) {
         (None, found) => found,
         (Some(planned), Ok(path)) if planned.hops == path.hops => Ok(path),
         // The graph was readable at plan time, and the cluster must still offer each release before
         // its hop.
         (Some(planned), found)
-            if is_unread(planned, &found) && ctx.patched("plan-without-graph") =>
+            if is_unread(planned, &found) && run.patched("plan-without-graph") =>
         {
             Ok(planned.clone())
         }

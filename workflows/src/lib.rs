@@ -20,18 +20,19 @@ pub mod ovn_central;
 pub mod plan;
 mod retry_or_ask;
 pub mod roles;
+mod run;
+mod steps;
 mod temporary_changes;
 mod terms;
-mod update;
-mod window;
 
 pub use catalogue::{CATALOGUE, register};
 pub use declaration::Declaration;
 pub use fleet::FLEET;
 pub use plan::{PlacedStep, Plan, PlanFile, PlanFileError, PlannedStep};
-pub use temporary_changes::paused_pool;
+pub use run::Run;
+pub use run::window::{Override, WINDOW_SIGNAL};
+pub use steps::pools::paused_pool;
 pub use terms::Terms;
-pub use window::{Override, WINDOW_SIGNAL};
 
 // The registered names.
 pub const CANARY_DRILL: &str = canary::CANARY_DRILL.name;

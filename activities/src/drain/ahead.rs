@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Allowance, BudgetIndex};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
 /// Finds PDBs that would block draining a pool's nodes.
@@ -21,6 +21,24 @@ pub struct CheckDrains {
 pub struct DrainsChecked {
     /// One line per PDB that needs manual intervention.
     pub blocked: Vec<String>,
+}
+
+impl DrainsChecked {
+    /// The lines about PDBs that `known` does not name. Another node or pod is no news.
+    pub fn beyond(&self, known: &str) -> Vec<String> {
+        let known: Vec<&str> = objects_in(known).collect();
+        let is_new = |line: &&String| {
+            let budgets = line.split(" (pod ").next().unwrap_or(line);
+            objects_in(budgets).any(|budget| !known.contains(&budget))
+        };
+        self.blocked.iter().filter(is_new).cloned().collect()
+    }
+}
+
+/// The words of the form `namespace/name`.
+fn objects_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c.is_whitespace() || ",:;()".contains(c))
+        .filter(|word| word.contains('/'))
 }
 
 /// Maximum PDBs listed; the rest are counted.
@@ -70,9 +88,37 @@ impl ClusterActivity for CheckDrains {
             on("list", "policy", "poddisruptionbudgets"),
         ]
     }
+}
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+/// The same check once more, after the approval. A plan does not list it again.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindBlockedDrains(pub CheckDrains);
+
+impl Activity for FindBlockedDrains {
+    const NAME: ActivityName = ActivityName::new("find-blocked-drains");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = DrainsChecked;
+
+    fn summary(&self) -> String {
+        format!("{} now", self.0.summary())
+    }
+
+    fn assumed(&self) -> Option<DrainsChecked> {
+        self.0.assumed()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        self.0.run(cx).await
+    }
+}
+
+impl ClusterActivity for FindBlockedDrains {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        CheckDrains::permissions()
     }
 }
 

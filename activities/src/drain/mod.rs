@@ -6,7 +6,7 @@ mod budgets;
 mod capacity;
 mod predict;
 
-pub use ahead::{CheckDrains, DrainsChecked};
+pub use ahead::{CheckDrains, DrainsChecked, FindBlockedDrains};
 pub use blocked::{BlockedDrain, BlockedPods, blocked, explain_blocked_drain};
 pub(crate) use budgets::{Allowance, BudgetIndex};
 pub(crate) use capacity::{ClusterCapacity, SchedulingFailure};

@@ -61,10 +61,6 @@ impl ClusterActivity for ReadHostedPause {
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, LIST_NODE_POOLS]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Sets `spec.pausedUntil` of a hosted cluster, or of one of its pools.
@@ -158,10 +154,6 @@ impl ClusterActivity for SetHostedPause {
             within(HOSTED, "get", HYPERSHIFT, "nodepools"),
             within(HOSTED, "patch", HYPERSHIFT, "nodepools"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -11,7 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::guest::{CONNECT, connect};
 use super::rbac::{CAPI, CONTROL_PLANE, LIST_NODE_POOLS};
 use super::target::HostedRef;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::owner_of;
@@ -84,10 +84,6 @@ impl ClusterActivity for ListHostedHealthChecks {
 
     fn permissions() -> Vec<Permission> {
         [CONNECT, &[LIST_NODE_POOLS, LIST_CHECKS]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -165,9 +161,5 @@ impl ClusterActivity for SetPoolHealthCheck {
             within(CONTROL_PLANE, "get", CAPI, "machinehealthchecks"),
             within(CONTROL_PLANE, "patch", CAPI, "machinehealthchecks"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -58,10 +58,6 @@ impl ClusterActivity for ReadRestartValue {
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Sets the annotation to a value that names the run, so no attempt can cause a second restart.
@@ -159,10 +155,6 @@ impl ClusterActivity for RestartControlPlane {
 
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, PATCH_HOSTED]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -96,10 +96,6 @@ impl ClusterActivity for ReadPlaneReplicas {
     fn permissions() -> Vec<Permission> {
         READ_WORKLOADS.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Sets a workload's replicas. Does nothing if it no longer exists.
@@ -187,10 +183,6 @@ impl ClusterActivity for ScalePlaneWorkload {
             ..read
         });
         [READ_WORKLOADS, patches].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_cluster::{Cluster, ClusterId, HostedName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::rbac::{GET_HOSTED, HYPERSHIFT};
 use crate::rbac::{Permission, on};
 
@@ -171,9 +171,5 @@ impl ClusterActivity for ResolveHosted {
 
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, on("list", HYPERSHIFT, "hostedclusters")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

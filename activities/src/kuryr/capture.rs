@@ -21,7 +21,7 @@ use super::inventory::{
     carries, tag_of,
 };
 use super::remains::{node_rules, unused_ips};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
 
@@ -70,10 +70,6 @@ impl ClusterActivity for CaptureKuryr {
 
     fn permissions() -> Vec<Permission> {
         READ_KURYR.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -15,7 +15,7 @@ use windlass_engine::{
 
 use super::capture::{namespace_networks, needed_for, routed_by};
 use super::inventory::carries;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -219,10 +219,6 @@ impl ClusterActivity for DeleteCloudObject {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_cluster::openstack::{
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 
 /// Detaches a Kuryr subnet from the router.
@@ -112,10 +112,6 @@ impl ClusterActivity for DetachSubnet {
     fn permissions() -> Vec<Permission> {
         Vec::new()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Removes Kuryr's ports from a node's trunk, keeping the trunk and the node's own port.
@@ -206,9 +202,5 @@ impl ClusterActivity for RemoveSubPorts {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -282,10 +282,6 @@ impl ClusterActivity for DeleteGatewayService {
             within("openshift-kuryr", "delete", "", "services").named("service-subnet-gateway-ip"),
         ]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 #[cfg(test)]

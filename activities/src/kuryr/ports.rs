@@ -9,7 +9,7 @@ use windlass_cluster::openstack::{CloudError, Network, Port, Resource as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 use crate::text::list;
 
@@ -119,10 +119,6 @@ impl ClusterActivity for DeletePorts {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::egress::EgressObjects;
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::{LIST_EGRESS, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
@@ -115,10 +115,6 @@ impl ClusterActivity for BackUpNetwork {
 
     fn permissions() -> Vec<Permission> {
         [LIST_EGRESS, &[READ_CONFIG, READ_OPERATOR]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -144,10 +144,6 @@ impl ClusterActivity for PrepareMigration {
             on("list", MACHINE_CONFIG, "machineconfigpools"),
         ]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Also stops runs that an earlier build started, which did not pause the pools.
@@ -233,10 +229,6 @@ impl ClusterActivity for ConfigurePlugin {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_OPERATOR, PATCH_OPERATOR]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -329,10 +321,6 @@ impl ClusterActivity for EndMigration {
 
     fn permissions() -> Vec<Permission> {
         [LIST_EGRESS, &[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -12,7 +12,7 @@ use windlass_cluster::views::{
 };
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::HOST_POLICIES;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
@@ -186,10 +186,6 @@ impl ClusterActivity for BackUpHostPolicies {
     fn permissions() -> Vec<Permission> {
         vec![READ_POLICY]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes a host network policy by UID.
@@ -252,10 +248,6 @@ impl ClusterActivity for DeleteHostPolicy {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_POLICY, on("delete", "nmstate.io", HOST_POLICIES)]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -88,10 +88,6 @@ impl ClusterActivity for ClearPluginSettings {
     fn permissions() -> Vec<Permission> {
         vec![READ_OPERATOR, PATCH_OPERATOR]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes the old plugin's namespace by UID.
@@ -152,10 +148,6 @@ impl ClusterActivity for DeleteNamespace {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", "", "namespaces"), on("delete", "", "namespaces")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

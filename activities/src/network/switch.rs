@@ -131,10 +131,6 @@ impl ClusterActivity for SwitchPlugin {
     fn permissions() -> Vec<Permission> {
         vec![READ_CONFIG, PATCH_CONFIG]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// The Multus namespace and DaemonSet.

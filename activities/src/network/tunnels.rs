@@ -13,7 +13,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 use crate::text::list;
 
@@ -100,10 +100,6 @@ impl ClusterActivity for CheckTunnels {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::directory::DatabaseDirectory;
 use super::observe::{PAUSE, POLLS, look};
 use super::{Central, Database, Installation, OvnNamespace};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
 
@@ -163,9 +163,5 @@ impl ClusterActivity for CheckCentral {
 
     fn permissions() -> Vec<Permission> {
         READ_CENTRAL.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -15,7 +15,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::OvnNamespace;
 use super::placement::required_label;
 use super::template::{AddressVariable, describe_change};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::NAMESPACE;
 use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_DEPLOYMENT, READ_SET};
 use crate::rbac::{Permission, within};
@@ -141,10 +141,6 @@ impl ClusterActivity for ListClients {
             within(NAMESPACE, "list", "apps", "deployments"),
             within(NAMESPACE, "list", "apps", "daemonsets"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -279,10 +275,6 @@ impl ClusterActivity for SetDatabaseAddresses {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -8,7 +8,7 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
 
@@ -140,10 +140,6 @@ impl ClusterActivity for LabelNode {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", "", "nodes"), on("patch", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

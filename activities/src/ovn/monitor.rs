@@ -9,7 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::OvnNamespace;
 use super::label::NodeLabel;
 use super::placement::{planned_switch, selects, switch_patch};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::rbac::{DELETE_POD, LIST_PODS, PATCH_DEPLOYMENT, READ_DEPLOYMENT};
 use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
@@ -128,9 +128,5 @@ impl ClusterActivity for MoveMonitor {
             DELETE_POD,
             on("list", "", "nodes"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -36,7 +36,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::drain::predict;
 use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS};
 use crate::rbac::{Permission, READ_GATES};
@@ -209,10 +209,6 @@ impl ClusterActivity for Preflight {
             &signer_permissions(),
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

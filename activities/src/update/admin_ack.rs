@@ -8,7 +8,7 @@ use windlass_cluster::views::{ClusterVersion, ConfigMap};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, READ_GATES, READ_VERSION, within};
 use crate::text::requests::patch_line;
 use crate::update::release::Minor;
@@ -67,10 +67,6 @@ impl ClusterActivity for ReadGates {
 
     fn permissions() -> Vec<Permission> {
         [READ_GATES, &[READ_VERSION]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -207,10 +203,6 @@ impl ClusterActivity for AcknowledgeGate {
 
     fn permissions() -> Vec<Permission> {
         [READ_GATES, ANSWER_GATES].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

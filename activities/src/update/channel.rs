@@ -6,7 +6,7 @@ use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{Channel, Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::condition::{offers_minor, updates_retrieved};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -69,10 +69,6 @@ impl ClusterActivity for SetChannel {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION, PATCH_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -194,8 +190,9 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
         WAIT.to_vec()
     }
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+    /// The operator reads the graph every few minutes, and at once after a change of the channel.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -10,7 +10,9 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Verdict, acceptance_limit, control_plane_done};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -72,10 +74,6 @@ impl ClusterActivity for ReadUpdateState {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -218,10 +216,6 @@ impl ClusterActivity for RequestUpdate {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION, PATCH_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -410,10 +404,16 @@ impl ClusterActivity for AwaitControlPlane {
     fn duration(&self, plan: &PlanState) -> Spread {
         plan.hop
     }
+
+    /// Measured updates: P50 81 minutes, P90 under 15 hours. With the retries, that is when the run
+    /// parks.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(4 * 60))
+    }
 }
 
 /// A simulated cluster on a busy machine may stand still for this long, in real time.
-const STALL: Duration = Duration::from_secs(5);
+pub(super) const STALL: Duration = Duration::from_secs(5);
 
 /// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp
 /// requests.

@@ -16,7 +16,7 @@ use windlass_cluster::views::{ClusterVersion, MachineConfigPool, TlsSecret, View
 use windlass_cluster::{Cluster, PoolName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, within};
 use crate::update::release::Minor;
 
@@ -117,10 +117,6 @@ impl ClusterActivity for ReadDeadlines {
 
     fn permissions() -> Vec<Permission> {
         [[READ_VERSION, LIST_POOLS].as_slice(), &signer_permissions()].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -5,7 +5,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{ClusterVersion, HistoryEntry, HistoryState, Infrastructure};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, Spread, card};
 use crate::rbac::{CONFIG, Permission, READ_VERSION, on};
 
 /// How long the long steps take on a cluster.
@@ -185,10 +185,6 @@ impl ClusterActivity for ReadEstimates {
             READ_VERSION,
             on("get", CONFIG, "infrastructures").named("cluster"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -1,7 +1,7 @@
 //! State that a plan pins besides releases: each pool's nodes, upgrade blockers and layered
 //! products.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
@@ -10,8 +10,9 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
+use crate::update::release::Minor;
 
 /// Reads what a plan is pinned to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -59,12 +60,7 @@ impl Activity for ReadInventory {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
         let nodes: Vec<Node> = cluster.list(&all).await?;
-        let installed = match cluster.list_metadata::<InstalledOperator>(&all).await {
-            // Clusters without OLM do not serve these, and updating does not require permission to
-            // read them.
-            Err(error) if error.is_not_found() || error.is_forbidden() => Vec::new(),
-            outcome => outcome?,
-        };
+        let installed = installed(cluster).await?;
         Ok(Inventory {
             nodes: by_pool(&pools, &nodes),
             objection: objection(&version),
@@ -86,9 +82,60 @@ impl ClusterActivity for ReadInventory {
             on("list", "operators.coreos.com", "clusterserviceversions"),
         ]
     }
+}
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+/// Finds the layered products that have not followed the platform to this minor release.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindLayeredBehind {
+    pub products: Vec<String>,
+    pub minor: Minor,
+}
+
+impl Activity for FindLayeredBehind {
+    const NAME: ActivityName = ActivityName::new("find-layered-behind");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<String>;
+
+    fn summary(&self) -> String {
+        format!("find layered products that are behind {}", self.minor)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {
+        let installed = installed(cx.world()).await?;
+        Ok(self.behind(installed.iter().map(View::name)))
+    }
+}
+
+impl ClusterActivity for FindLayeredBehind {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "operators.coreos.com", "clusterserviceversions")]
+    }
+}
+
+impl FindLayeredBehind {
+    /// Only a product that numbers its versions like the platform shows that it is behind.
+    fn behind<'a>(&self, installed: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let behind = installed.filter_map(|name| {
+            let (operator, version) = name.split_once(".v")?;
+            let (_, product) = LAYERED.iter().find(|(known, _)| *known == operator)?;
+            let minor = Minor::of(&version.parse().ok()?);
+            let is_behind = minor.hops_to(self.minor).is_some_and(|hops| hops > 0);
+            (is_behind && self.products.iter().any(|wanted| wanted == product))
+                .then(|| format!("{product} is still at {minor} ({name})"))
+        });
+        behind.collect::<BTreeSet<_>>().into_iter().collect()
+    }
+}
+
+/// Clusters without OLM do not serve these, and updating does not require permission to read them.
+async fn installed(cluster: &Cluster) -> Result<Vec<InstalledOperator>, ActivityError> {
+    match cluster.list_metadata(&Query::default()).await {
+        Err(error) if error.is_not_found() || error.is_forbidden() => Ok(Vec::new()),
+        outcome => Ok(outcome?),
     }
 }
 
@@ -187,6 +234,24 @@ mod tests {
             &["OpenShift Data Foundation"],
         );
         check(&["web-terminal.v1.10.0", "odf-operators.v1"], &[]);
+    }
+
+    #[test]
+    fn a_product_is_behind_only_if_its_version_follows_the_platforms() {
+        let find = FindLayeredBehind {
+            products: LAYERED.map(|(_, product)| product.to_owned()).to_vec(),
+            minor: "4.17".parse().unwrap(),
+        };
+        let installed = [
+            "odf-operator.v4.16.3-rhodf",
+            "odf-operator.v4.16.3-rhodf",
+            "kubevirt-hyperconverged-operator.v4.17.0",
+            "advanced-cluster-management.v2.11.0",
+        ];
+        assert_eq!(
+            find.behind(installed.into_iter()),
+            ["OpenShift Data Foundation is still at 4.16 (odf-operator.v4.16.3-rhodf)"]
+        );
     }
 
     #[test]

@@ -7,9 +7,10 @@ use windlass_cluster::views::{MachineHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, MACHINE, MACHINES, Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
+use crate::undone;
 
 pub(crate) const NAMESPACE: &str = "openshift-machine-api";
 /// Pauses a health check, whatever its value; ours names the run.
@@ -59,10 +60,6 @@ impl ClusterActivity for ListHealthChecks {
 
     fn permissions() -> Vec<Permission> {
         vec![LIST_HEALTH_CHECKS]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -169,6 +166,23 @@ impl Activity for PauseHealthCheck {
             name: self.name,
         })
     }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let name = self.name.as_str();
+        let check: Option<MachineHealthCheck> = cx.world().get(Some(NAMESPACE), name).await?;
+        let active = check.filter(|check| check.annotation(PAUSED).is_none());
+        Ok(active.map(|check| {
+            let by = undone::by_last_writer(&check.metadata);
+            format!("machine health check {name} was resumed by {by}")
+        }))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        undone::await_health_check(&cx).await;
+    }
 }
 
 impl ClusterActivity for PauseHealthCheck {
@@ -177,10 +191,6 @@ impl ClusterActivity for PauseHealthCheck {
 
     fn permissions() -> Vec<Permission> {
         EDIT_HEALTH_CHECK.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -254,10 +264,6 @@ impl ClusterActivity for ResumeHealthCheck {
 
     fn permissions() -> Vec<Permission> {
         EDIT_HEALTH_CHECK.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

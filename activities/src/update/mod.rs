@@ -19,10 +19,12 @@ pub mod inventory;
 pub mod machine_health;
 pub mod node_health;
 pub mod path;
+pub mod pending;
 pub mod pool;
 pub mod release;
 pub mod target;
 pub mod verify;
+pub mod withdraw;
 
 #[cfg(test)]
 mod tests;

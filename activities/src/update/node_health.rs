@@ -10,9 +10,10 @@ use windlass_cluster::views::{InstalledOperator, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
+use crate::undone;
 use crate::update::machine_health::{HealthCheckResumed, is_ours, owner_of};
 
 /// Lists the node health checks that a rolling reboot could trigger.
@@ -90,10 +91,6 @@ impl ClusterActivity for ListNodeHealthChecks {
             on("list", GROUP, CHECKS),
             on("list", "operators.coreos.com", "clusterserviceversions"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -180,6 +177,23 @@ impl Activity for PauseNodeHealthCheck {
             pause_requests: requests,
         })
     }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let check: Option<NodeHealthCheck> = cx.world().get(None, self.name.as_str()).await?;
+        let owner = owner_of(cx.attempt().run);
+        let lacking = check.filter(|check| !check.spec.pause_requests.contains(&owner));
+        Ok(lacking.map(|check| {
+            let by = undone::by(&check.metadata, "/f:spec/f:pauseRequests");
+            format!("node health check {} was resumed by {by}", self.name)
+        }))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        undone::await_health_check(&cx).await;
+    }
 }
 
 impl ClusterActivity for PauseNodeHealthCheck {
@@ -188,10 +202,6 @@ impl ClusterActivity for PauseNodeHealthCheck {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -279,10 +289,6 @@ impl ClusterActivity for ResumeNodeHealthCheck {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, service};
@@ -107,10 +107,6 @@ impl ClusterActivity for ResolvePath {
 
     fn permissions() -> Vec<Permission> {
         READ_GRAPH.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -386,10 +382,6 @@ impl ClusterActivity for ResolveHop {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -4,17 +4,23 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{MachineConfigPool, Node, View as _};
+use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot, membership};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Verdict, pool_rolled_out};
-use crate::rbac::{LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, Permission, WAIT, on};
+use crate::rbac::{
+    LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, Permission, READ_VERSION, WAIT, on,
+};
 use crate::text::requests::{ASSUMED, patch_line};
+use crate::undone;
 use crate::update::image_mode::ImageMode;
+use crate::update::pending::pending_update;
 use crate::wait::{WaitOptions, wait_for};
 
 /// The operator renders all pools before it reports itself updated, so a target still unchanged
@@ -126,10 +132,6 @@ impl ClusterActivity for ListPools {
     fn permissions() -> Vec<Permission> {
         vec![LIST_POOLS]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Holds a pool's nodes on their config while the control plane updates.
@@ -190,6 +192,25 @@ impl Activity for PausePool {
             already: false,
         })
     }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
+        Ok(pool.filter(|pool| !pool.spec.paused).map(|pool| {
+            let by = undone::by(&pool.metadata, "/f:spec/f:paused");
+            format!("pool {} was unpaused by {by}{}", self.pool, moved(&pool))
+        }))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        let is_unpaused = |snapshot: &Snapshot| {
+            let pool = snapshot.pool(&self.pool);
+            pool.is_some_and(|pool| !pool.spec.paused)
+        };
+        undone::await_sign(&cx, undone::AT_ONCE, &is_unpaused).await;
+    }
 }
 
 impl ClusterActivity for PausePool {
@@ -199,10 +220,18 @@ impl ClusterActivity for PausePool {
     fn permissions() -> Vec<Permission> {
         vec![READ_POOL, PATCH_POOL]
     }
+}
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+/// What an unpaused pool has done so far, as a clause.
+fn moved(pool: &MachineConfigPool) -> String {
+    let status = &pool.status;
+    if *target(pool) == status.configuration.name {
+        return "; it had nothing to roll out, or has done so".to_owned();
     }
+    format!(
+        "; {} of its {} nodes have the new configuration, and {} are unavailable",
+        status.updated_machine_count, status.machine_count, status.unavailable_machine_count
+    )
 }
 
 async fn set_paused(
@@ -301,17 +330,13 @@ impl ClusterActivity for ReleasePool {
     fn permissions() -> Vec<Permission> {
         vec![READ_POOL, PATCH_POOL]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 fn target(pool: &MachineConfigPool) -> &str {
     &pool.spec.configuration.name
 }
 
-/// Reverts a pause, but only if the pool has nothing to roll out.
+/// Reverts a pause, but only if the pool has nothing to roll out, and no update will give it any.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReturnPool {
     pub pool: PoolName,
@@ -360,7 +385,12 @@ impl Activity for ReturnPool {
         let Some(pool) = pool else {
             return Ok(PoolReturned::Gone);
         };
-        let outcome = returnable(&pool, pending_image(cx.world(), &pool).await?);
+        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+        let outcome = match pending_update(&version) {
+            // A pool gets its new target only near the end of an update, and looks idle until then.
+            Some(why) if pool.spec.paused => PoolReturned::Owed { why },
+            Some(_) | None => returnable(&pool, pending_image(cx.world(), &pool).await?),
+        };
         if outcome == PoolReturned::Returned {
             set_paused(cx.world(), &self.pool, false).await?;
         }
@@ -375,15 +405,12 @@ impl ClusterActivity for ReturnPool {
     fn permissions() -> Vec<Permission> {
         vec![
             READ_POOL,
+            READ_VERSION,
             LIST_POOLS,
             PATCH_POOL,
             LIST_OS_CONFIGS,
             on("list", "", "nodes"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -497,6 +524,17 @@ impl ClusterActivity for AwaitPool {
             .find(|(name, _)| *name == self.pool)
             .map_or(plan.node, |(_, rollout)| *rollout)
     }
+
+    /// Callers that know the number of nodes set the timeout.
+    fn limits(&self) -> ActivityOptions {
+        waits(rollout_limit(1))
+    }
+}
+
+/// The timeout of a wait for the rollout of this many nodes. A node takes 5 minutes in a cloud and
+/// 18 on bare metal; the hour is for rendering, and for the last node to return.
+pub fn rollout_limit(nodes: u32) -> Duration {
+    minutes(45) * nodes.max(1) + minutes(60)
 }
 
 /// A rollout in progress and its targets so far.

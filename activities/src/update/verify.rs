@@ -7,7 +7,9 @@ use windlass_cluster::views::{ClusterVersion, Condition, Conditions as _, Status
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
+};
 use crate::condition::{
     Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy,
     pool_rolled_out, pool_troubles,
@@ -91,6 +93,10 @@ impl ClusterActivity for CheckHealth {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::SETTLE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(HEALTH_LIMIT)
     }
 }
 
@@ -227,6 +233,10 @@ impl ClusterActivity for FinalVerification {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::SETTLE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(HEALTH_LIMIT)
     }
 }
 

@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::text::length_text;
 use super::{Calendar, CalendarError, Placement};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 
 /// Finds a step's window. The result is journaled, so a time zone database update cannot change the
@@ -49,10 +49,6 @@ impl ClusterActivity for FindWindow {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep, Oracle, PredictedResult, dry_run};
-use windlass_engine::{Json, Registry, Timestamp};
+use windlass_engine::{Json, Registry, Timestamp, WorkflowContext};
 
 use super::*;
 
@@ -10,7 +11,11 @@ async fn prepare_hop_1(
     ctx: WorkflowContext,
     input: (Release, CredentialsSpec),
 ) -> WorkflowResult<()> {
-    prepare(&ctx, "hop-1", &input.0, &input.1).await
+    let run = Run::new(ctx);
+    match confirm(&run, "hop-1", &input.0, &input.1).await? {
+        Some(version) => declare(&run, "hop-1", version).await,
+        None => Ok(()),
+    }
 }
 
 /// Scripted results for each activity, in order; the last one repeats.

@@ -13,7 +13,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
-use crate::window::in_window;
+use crate::run::window::in_window;
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[

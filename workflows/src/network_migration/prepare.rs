@@ -10,8 +10,8 @@ use windlass_engine::{Gate, WorkflowResult};
 use super::{MigrationRun, UNFINISHED_KEY};
 use crate::limits::HEALTH_LIMIT;
 use crate::retry_or_ask::retry_or_ask;
+use crate::run::window::in_window;
 use crate::temporary_changes::TemporaryChanges;
-use crate::window::in_window;
 
 /// P90 for the first node to drain and reboot on bare metal. A large cluster's full rollout fits no
 /// window, and is best left to finish once started.

@@ -14,8 +14,8 @@ use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
 use super::{MigrationRun, UNFINISHED_KEY};
 use crate::declaration::{Activities, cards};
 use crate::retry_or_ask::retry_or_ask;
+use crate::run::window::in_window;
 use crate::temporary_changes::TemporaryChanges;
-use crate::window::in_window;
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     PausePool,

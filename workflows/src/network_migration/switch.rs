@@ -9,7 +9,7 @@ use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
 
 use super::waits::OPERATOR_LIMIT;
 use super::{MigrationRun, OutageState, UNFINISHED_KEY};
-use crate::window::in_window;
+use crate::run::window::in_window;
 
 /// The Multus timeout from the vendor's tests. It can't roll out on nodes without a network.
 const MULTUS_MINUTES: u32 = 5;

@@ -45,7 +45,7 @@ pub use terms::{CentralTerms, Pins};
 use crate::declaration::{Activities, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
-use crate::window::in_window;
+use crate::run::window::in_window;
 
 /// Activities used by the three workflows.
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards![

@@ -8,8 +8,8 @@ use windlass_engine::{Effect, Json, Timestamp};
 
 use super::PlannedStep;
 use crate::duration::format_duration;
-use crate::temporary_changes::paused_pool;
-use crate::window::reason_to_wait;
+use crate::paused_pool;
+use crate::run::window::reason_to_wait;
 
 /// The plan step that waits for a window. Always present for a step bound to windows, so the plan
 /// is the same when one is open.

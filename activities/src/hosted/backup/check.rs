@@ -7,7 +7,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::kinds::{self, HOSTED_CLUSTERS, grants};
 use super::tool::{BackupTool, READ_TOOL, judge_tool};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::rbac::HOSTED;
 use crate::hosted::target::HostedRef;
@@ -107,9 +107,5 @@ impl ClusterActivity for CheckBackup {
             READ_TOOL.to_vec(),
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -156,10 +156,6 @@ impl ClusterActivity for CreateBackup {
     fn permissions() -> Vec<Permission> {
         vec![velero("get", "backups"), velero("create", "backups")]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Waits until a backup has ended, and fails unless the hosted cluster can be restored from it.

@@ -10,7 +10,7 @@ use super::kinds::{
     ObjectKind, grants,
 };
 use super::tool::{running_backups, velero};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
@@ -107,10 +107,6 @@ impl ClusterActivity for ListPausedObjects {
     fn permissions() -> Vec<Permission> {
         [access(&["list"]), vec![velero("list", "backups")]].concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Removes pauses, with the plugin's marks.
@@ -186,9 +182,5 @@ impl ClusterActivity for UnpauseObjects {
 
     fn permissions() -> Vec<Permission> {
         access(&["list", "patch"])
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

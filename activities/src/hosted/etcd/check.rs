@@ -9,7 +9,7 @@ use super::layout::bytes_text;
 use super::observe::read_settled;
 use super::rbac::READ_ETCD;
 use super::status::{EtcdMember, EtcdStatus, OperatorRepair};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
@@ -58,10 +58,6 @@ impl ClusterActivity for CheckEtcd {
 
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

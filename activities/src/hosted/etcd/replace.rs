@@ -16,7 +16,7 @@ use super::layout::{claim_name, peer_url};
 use super::observe::{read_members, read_settled};
 use super::rbac::{DELETE_CLAIM, DELETE_POD, GET_CLAIM, GET_POD, READ_ETCD};
 use super::status::{EtcdStatus, OperatorRepair};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{CheckFindings, PlanFindings};
@@ -171,10 +171,6 @@ impl ClusterActivity for CheckEtcdReplace {
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Adds a member to the list. A pod with an empty volume joins only if it is listed.
@@ -279,10 +275,6 @@ impl ClusterActivity for AddEtcdMember {
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes a member's volume claim. The claim stays until its pod is gone, so this returns the uid
@@ -380,10 +372,6 @@ impl ClusterActivity for DeleteEtcdClaim {
     fn permissions() -> Vec<Permission> {
         [READ_ETCD, &[GET_CLAIM, DELETE_CLAIM, GET_POD]].concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes the pod that holds a member's old volume. Without the uid, a repeat would delete the new
@@ -434,9 +422,5 @@ impl ClusterActivity for DeleteEtcdPod {
 
     fn permissions() -> Vec<Permission> {
         [READ_ETCD, &[GET_POD, DELETE_POD]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

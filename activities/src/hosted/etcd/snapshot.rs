@@ -291,8 +291,4 @@ impl ClusterActivity for RemoveEtcdScratch {
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }

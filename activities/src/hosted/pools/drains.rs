@@ -11,7 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::observation::{LIST_MACHINES, read_machines};
 use super::summary::{NodePoolSummary, RolloutStyle};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::condition::{Concern, Reason};
 use crate::drain::{BlockCause, Blocker, PredictedDrain, blocked, predict_every_node};
 use crate::hosted::guest::{CONNECT, GuestObjects, connect};
@@ -229,9 +229,5 @@ impl ClusterActivity for CheckPoolDrains {
 
     fn permissions() -> Vec<Permission> {
         [CONNECT, &[LIST_MACHINES]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -9,7 +9,7 @@ use windlass_engine::{
 };
 
 use super::observation::{LIST_MACHINES, read_machines};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::rbac::{CAPI, CONTROL_PLANE};
 use crate::hosted::target::HostedRef;
 use crate::rbac::{Permission, within};
@@ -59,10 +59,6 @@ impl ClusterActivity for ListPoolMachines {
 
     fn permissions() -> Vec<Permission> {
         vec![LIST_MACHINES]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -155,9 +151,5 @@ impl ClusterActivity for DeletePoolMachine {
             within(CONTROL_PLANE, "get", CAPI, "machines"),
             within(CONTROL_PLANE, "delete", CAPI, "machines"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -6,7 +6,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::facts::PlaneFacts;
 use super::{cluster, management};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::target::HostedRef;
 use crate::preflight::PlanFindings;
 use crate::rbac::Permission;
@@ -59,9 +59,5 @@ impl ClusterActivity for CheckHostedRestart {
 
     fn permissions() -> Vec<Permission> {
         PlaneFacts::permissions()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

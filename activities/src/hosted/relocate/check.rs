@@ -11,7 +11,7 @@ use windlass_cluster::views::{Condition, Conditions as _, ConfigMap, Deployment,
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::backup::kinds::{
     self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants,
 };
@@ -357,9 +357,5 @@ impl ClusterActivity for CheckMove {
             others,
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -108,10 +108,6 @@ impl ClusterActivity for CheckCopyStopped {
         let hosted = kinds::grants(HOSTED, &["list"], &[kinds::HOSTED_CLUSTERS]);
         [hosted, AwaitPlaneStopped::permissions()].concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes the copy that this run restored and never started. It shares its machines and its cloud

@@ -10,7 +10,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::condition::Verdict;
 use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::hosted::checks::HostedCheck;
@@ -111,10 +111,6 @@ impl ClusterActivity for CheckSourceFence {
         ]
         .concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Unpauses the HostedCluster on the target, right after checking the fence. From its first write
@@ -195,9 +191,5 @@ impl ClusterActivity for ResumeTarget {
     fn permissions() -> Vec<Permission> {
         let patch = grants(HOSTED, &["patch"], &[HOSTED_CLUSTERS]);
         [CheckSourceFence::permissions(), patch].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

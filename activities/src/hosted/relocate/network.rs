@@ -58,10 +58,6 @@ impl ClusterActivity for WithdrawRoutes {
     fn permissions() -> Vec<Permission> {
         grants(CONTROL_PLANE, &["list", "delete"], &[ROUTES])
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 async fn hosted_api(world: &Cluster, cluster: &HostedRef) -> Result<Cluster, ActivityError> {

@@ -98,10 +98,6 @@ impl ClusterActivity for CreateNodePool {
     fn permissions() -> Vec<Permission> {
         vec![GET_POOL, within(HOSTED, "create", HYPERSHIFT, "nodepools")]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Deletes a pool by its uid, if its nodes are drained and its successor is ready.
@@ -203,10 +199,6 @@ impl ClusterActivity for DeleteNodePool {
         let mut all = AwaitNodePool::permissions();
         all.push(within(HOSTED, "delete", HYPERSHIFT, "nodepools"));
         all
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

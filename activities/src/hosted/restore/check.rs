@@ -12,7 +12,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::hosts::BoundHosts;
 use super::removal::{self, remains};
 use super::teardown::KEEP_NAMESPACE;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::backup::content::{self, VolumeCopies, utc};
 use crate::hosted::backup::kinds::{self, DEPLOYMENTS, MACHINES, NODE_POOLS, grants};
 use crate::hosted::backup::tool::{BackupTool, OADP, READ_TOOL, RESTORE_LABEL, judge_tool, velero};
@@ -377,9 +377,5 @@ impl ClusterActivity for CheckRestore {
             BoundHosts::permissions(),
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

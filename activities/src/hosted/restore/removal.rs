@@ -136,10 +136,6 @@ impl ClusterActivity for DeleteHosted {
     fn permissions() -> Vec<Permission> {
         grants(HOSTED, &["list", "delete"], &[HOSTED_CLUSTERS])
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Waits until the HyperShift operator has seen a pause. The control-plane operator is not asked:

@@ -151,10 +151,6 @@ impl ClusterActivity for CreateRestore {
         permissions.extend([velero("get", "restores"), velero("create", "restores")]);
         permissions
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Waits until a Restore has ended, and checks the objects rather than its phase: Velero counts

@@ -10,7 +10,7 @@ use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::path::{HostedPath, HostedPathQuery};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::health::not_upgradeable;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
@@ -125,10 +125,6 @@ impl ClusterActivity for CheckHostedUpdate {
         .concat();
         all.retain(|permission| *permission != READ_VERSION);
         all
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

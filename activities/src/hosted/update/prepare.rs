@@ -91,10 +91,6 @@ impl ClusterActivity for SetHostedChannel {
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, PATCH_HOSTED]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Removes a force-upgrade-to annotation. It switches off the operator's only gate for the image
@@ -141,10 +137,6 @@ impl ClusterActivity for RemoveForcedUpdate {
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, PATCH_HOSTED]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Reads the acknowledgements that the hosted cluster requires to leave its minor release.
@@ -180,10 +172,6 @@ impl ClusterActivity for ReadHostedGates {
 
     fn permissions() -> Vec<Permission> {
         CONNECT.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

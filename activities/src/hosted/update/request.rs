@@ -80,10 +80,6 @@ impl ClusterActivity for RequestHostedRelease {
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, PATCH_HOSTED]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// The same for a node pool, whose nodes then drain. The control plane must have completed the
@@ -145,10 +141,6 @@ impl ClusterActivity for RequestPoolRelease {
 
     fn permissions() -> Vec<Permission> {
         vec![GET_HOSTED, GET_POOL, PATCH_POOL]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -339,9 +331,5 @@ impl ClusterActivity for WithdrawHostedRelease {
 
     fn permissions() -> Vec<Permission> {
         [READ_ANSWER, READ_POOL, &[PATCH_HOSTED, PATCH_POOL]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

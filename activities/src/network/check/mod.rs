@@ -21,7 +21,7 @@ use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
 use super::machines::INSTALL_CONFIG;
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
     READ_OPERATOR,
@@ -153,10 +153,6 @@ impl ClusterActivity for CheckMigration {
             CHECK_FROM_SDN,
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

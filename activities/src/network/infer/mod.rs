@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::NetworkPlugin;
 use super::reboot::Boots;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::{EXEC_ON_HOSTS, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::update::pool::PoolState;
@@ -114,9 +114,5 @@ impl ClusterActivity for InferStep {
 
     fn permissions() -> Vec<Permission> {
         [READ_PROGRESS, EXEC_ON_HOSTS].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -14,7 +14,7 @@ use windlass_engine::{
 
 use super::switch::PluginSwitched;
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::Permission;
 use crate::text::requests::patch_line;
@@ -134,10 +134,6 @@ impl ClusterActivity for StartLiveMigration {
     fn permissions() -> Vec<Permission> {
         vec![READ_CONFIG, READ_OPERATOR, PATCH_CONFIG]
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Removes the annotation, which would turn the next change of `spec.networkType` into another live
@@ -200,9 +196,5 @@ impl ClusterActivity for EndLiveMigration {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_CONFIG, PATCH_CONFIG]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

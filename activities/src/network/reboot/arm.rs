@@ -13,7 +13,7 @@ use super::Boot;
 use super::boots::BootComparison;
 use super::daemon::{DAEMON, NAMESPACE};
 use super::host::RebootHost;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::rbac::Permission;
 
@@ -128,10 +128,6 @@ impl ClusterActivity for ArmReboot {
 
     fn permissions() -> Vec<Permission> {
         EXEC_ON_HOSTS.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -7,7 +7,7 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 
 /// A node and its boot ID.
@@ -97,10 +97,6 @@ impl ClusterActivity for ReadBoots {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -12,7 +12,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::Boot;
 use super::ssh::BOOT_ID;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 
 /// Logs in to every host as the reboot will, and reads its boot ID.
@@ -72,10 +72,6 @@ impl ClusterActivity for CheckLogins {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

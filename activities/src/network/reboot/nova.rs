@@ -15,7 +15,7 @@ use windlass_engine::{
 
 use super::HostServer;
 use super::server_status::ServerObservation;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
@@ -143,10 +143,6 @@ impl ClusterActivity for RebootServer {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -11,7 +11,7 @@ use windlass_engine::{
 use super::login::by_cause;
 use super::server_status::ServerObservation;
 use super::{Boot, Boots, Logins};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, on};
 
 /// Maximum concurrent reads: cloud services handle a few dozen requests per second.
@@ -69,10 +69,6 @@ impl ClusterActivity for CheckServers {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -154,10 +150,6 @@ impl ClusterActivity for ReadServers {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

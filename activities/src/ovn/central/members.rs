@@ -7,7 +7,7 @@ use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::label::NodeLabel;
 use crate::ovn::placement::{self, planned_switch, switch_patch};
 use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_CENTRAL};
@@ -127,10 +127,6 @@ impl ClusterActivity for SetCentralMembers {
 
     fn permissions() -> Vec<Permission> {
         [READ_CENTRAL, &[PATCH_DEPLOYMENT]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::permitted;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::rbac::{DELETE_POD, READ_CENTRAL};
 use crate::ovn::{DisruptiveAction, OvnNamespace};
 use crate::rbac::Permission;
@@ -98,10 +98,6 @@ impl ClusterActivity for RemoveCentralPod {
 
     fn permissions() -> Vec<Permission> {
         [READ_CENTRAL, &[DELETE_POD]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

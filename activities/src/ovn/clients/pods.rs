@@ -94,10 +94,6 @@ impl ClusterActivity for ListStalePods {
     fn permissions() -> Vec<Permission> {
         READ_CLIENT.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// The DaemonSet, its template's addresses and its pods; `None` if we need not delete them.

@@ -6,7 +6,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::pod::{OURS, RUN};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{DELETE_POD, LIST_PODS};
 use crate::rbac::Permission;
@@ -97,10 +97,6 @@ impl ClusterActivity for SweepHostPods {
 
     fn permissions() -> Vec<Permission> {
         vec![LIST_PODS, DELETE_POD]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

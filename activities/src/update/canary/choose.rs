@@ -6,7 +6,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::capacity::crowded;
 use super::select::{Waves, choose};
 use super::spec::CanarySpec;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, READ_WAVES};
 use crate::update::image_mode::ImageMode;
 
@@ -78,9 +78,5 @@ impl ClusterActivity for ChooseWaves {
 
     fn permissions() -> Vec<Permission> {
         READ_WAVES.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -5,7 +5,7 @@ use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::wave::{OWNER, owner_of};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{EDIT_NODE, Permission};
 
 /// Cordons a node and marks the run as the owner.
@@ -78,10 +78,6 @@ impl ClusterActivity for CordonNode {
     fn permissions() -> Vec<Permission> {
         EDIT_NODE.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Uncordons a node if this run cordoned it.
@@ -151,9 +147,5 @@ impl ClusterActivity for UncordonNode {
 
     fn permissions() -> Vec<Permission> {
         EDIT_NODE.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -9,7 +9,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::form::{check_same, labelled, not_moved};
 use super::wave::{CanaryNode, OWNER, Wave, collection, owner_of};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict, configuring, not_ready};
 use crate::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use crate::text::plural::count;
@@ -85,10 +87,6 @@ impl ClusterActivity for ReadWave {
 
     fn permissions() -> Vec<Permission> {
         READ_WAVES.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -320,10 +318,6 @@ impl ClusterActivity for UnlabelWave {
     fn permissions() -> Vec<Permission> {
         [READ_WAVES, EDIT_NODE].concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Waits until the wave's nodes are back in their source pool.
@@ -389,6 +383,11 @@ impl ClusterActivity for AwaitWaveDissolved {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// A node changes pools within a minute, and a pool's nodes may take turns.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2 * 60))
     }
 }
 
@@ -487,10 +486,6 @@ impl ClusterActivity for DeleteWavePool {
 
     fn permissions() -> Vec<Permission> {
         [READ_WAVES, DELETE_POOL].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_cluster::{CallError, CallFailure, Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::drain::explain_blocked_drain;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
@@ -133,8 +133,9 @@ impl ClusterActivity for DrainNode {
         ]
     }
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+    /// It has its own timeout.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(60))
     }
 }
 

@@ -5,7 +5,9 @@ use windlass_cluster::{Cluster, NodeName, Patch, PoolName, Snapshot, membership}
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::wave::Wave;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles};
 use crate::rbac::{EDIT_NODE, Permission, WAIT};
 use crate::text::plural::count;
@@ -73,6 +75,11 @@ impl ClusterActivity for AwaitWaveRendered {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// Rendering takes seconds; the operator may be busy with another pool.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
     }
 }
 
@@ -223,10 +230,6 @@ impl ClusterActivity for LabelWave {
     fn permissions() -> Vec<Permission> {
         EDIT_NODE.to_vec()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Puts a node into the pool of a wave, or takes it out.
@@ -285,6 +288,11 @@ impl ClusterActivity for AwaitWaveFormed {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// A node changes pools within a minute, and a pool's nodes may take turns.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2 * 60))
     }
 }
 

@@ -5,7 +5,9 @@ use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::wave::Wave;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::Verdict;
 use crate::rbac::{Permission, WAIT};
 use crate::text::requests::ASSUMED;
@@ -71,6 +73,11 @@ impl ClusterActivity for AwaitWaveHealthy {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::SETTLE
+    }
+
+    /// It has its own timeout; this one covers outages of the API server.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2 * 60))
     }
 }
 

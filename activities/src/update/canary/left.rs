@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::dissolve::as_it_is;
 use super::wave::{OWNER, Wave, owner_of};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{MACHINE_CONFIG, Permission, READ_WAVES, on};
 use crate::text::requests::patch_line;
 use crate::update::pool::PoolState;
@@ -45,10 +45,6 @@ impl ClusterActivity for FindLeftWaves {
 
     fn permissions() -> Vec<Permission> {
         READ_WAVES.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 
@@ -146,10 +142,6 @@ impl ClusterActivity for AdoptWave {
             on("get", MACHINE_CONFIG, "machineconfigpools"),
             on("patch", MACHINE_CONFIG, "machineconfigpools"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -4,7 +4,7 @@ use windlass_cluster::views::{LabelSelector, MachineConfigPool, Node, Requiremen
 use windlass_cluster::{Cluster, NodeName, PoolName, RenderedConfig};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::plural::count;
 use crate::update::image_mode::ImageMode;
@@ -211,10 +211,6 @@ impl ClusterActivity for CreateWavePool {
             on("get", MACHINE_CONFIG, "machineconfigpools"),
             on("create", MACHINE_CONFIG, "machineconfigpools"),
         ]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

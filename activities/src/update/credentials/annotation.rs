@@ -9,7 +9,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::rbac::{OPERATOR_GROUP, Permission, READ_VERSION, WAIT, on};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -99,10 +99,6 @@ impl ClusterActivity for SetUpgradeableTo {
     fn permissions() -> Vec<Permission> {
         [EDIT_CREDENTIALS, &[READ_VERSION]].concat()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 impl SetUpgradeableTo {
@@ -179,8 +175,9 @@ impl ClusterActivity for AwaitCredentialsUpgradeable {
         WAIT.to_vec()
     }
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+    /// The operator picks up the annotation within minutes.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_engine::{
 };
 
 use super::manifests;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -89,10 +89,6 @@ impl ClusterActivity for RunCcoctl {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

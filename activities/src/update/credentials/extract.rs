@@ -7,7 +7,7 @@ use windlass_cluster::{Cluster, command};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::manifests;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
@@ -76,8 +76,8 @@ impl ClusterActivity for ExtractRequests {
         Vec::new()
     }
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2))
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::manifests;
 use super::state::absent;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_CREDENTIALS_REQUESTS, Permission};
 
 /// Compares a release's extracted credentials requests with the matching files and secrets.
@@ -91,10 +91,6 @@ impl ClusterActivity for CheckCredentialFiles {
 
     fn permissions() -> Vec<Permission> {
         vec![LIST_CREDENTIALS_REQUESTS]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

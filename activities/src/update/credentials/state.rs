@@ -11,7 +11,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::annotation::{OPERATOR, UPGRADEABLE_TO, minor_in};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{
     CONFIG, LIST_CREDENTIALS_REQUESTS, OPERATOR_GROUP, Permission, READ_VERSION, on, within,
 };
@@ -154,10 +154,6 @@ impl ClusterActivity for ReadCredentials {
     fn permissions() -> Vec<Permission> {
         let roots = ROOT.map(|(_, name)| within("kube-system", "get", "", "secrets").named(name));
         [READ_CREDENTIALS, &roots].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

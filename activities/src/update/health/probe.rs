@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::finding::{ProbeFinding, ProbeState};
 use super::spec::HealthProbes;
 use super::{command, http_probe, prometheus};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -74,8 +74,9 @@ impl ClusterActivity for ProbeHealth {
         Vec::new()
     }
 
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
+    /// Three rounds of the longest command.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(60))
     }
 }
 

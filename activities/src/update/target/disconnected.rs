@@ -7,7 +7,7 @@ use windlass_cluster::views::{ConfigMap, ContentSourcePolicy, DigestMirrorSet, V
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{CONFIG, OPERATOR_GROUP, Permission, on, within};
 use crate::update::release::Release;
 
@@ -95,10 +95,6 @@ impl ClusterActivity for CheckDisconnected {
 
     fn permissions() -> Vec<Permission> {
         READ_MIRRORS.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

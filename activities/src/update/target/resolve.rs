@@ -11,7 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::choose::choose;
 use super::offers;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_GRAPH};
 use crate::update::channel::refuse_unoffered;
 use crate::update::path::OWN_LIST;
@@ -211,10 +211,6 @@ impl ClusterActivity for ResolveTarget {
 
     fn permissions() -> Vec<Permission> {
         [READ_GRAPH, &[LIST_POOLS]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -7,7 +7,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::Risk;
 use super::offers::of_cluster;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, READ_VERSION};
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
@@ -57,10 +57,6 @@ impl ClusterActivity for CheckRisks {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_cluster::views::{ClusterVersion, View as _};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION};
 use crate::text::requests::patch_line;
 
@@ -76,10 +76,6 @@ impl ClusterActivity for SetUpstream {
 
     fn permissions() -> Vec<Permission> {
         vec![READ_VERSION, PATCH_VERSION]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }
 

@@ -19,7 +19,7 @@ use crate::hosted::etcd_steps::await_whole;
 use crate::hosted::steps::{agree_on_outage, p90, wait_limit};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::{ask_to_retry, retry_or_ask};
-use crate::update::confirm_gates;
+use crate::steps::control_plane::confirm_gates;
 
 /// The version operator reads the graph every few minutes, and at once after a change of channel.
 const OFFER_LIMIT: Duration = Duration::from_secs(30 * 60);

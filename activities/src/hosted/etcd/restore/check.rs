@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::data::VOLUME_RESERVE;
 use super::pod::VolumePodTemplate;
 use super::volumes::EtcdVolumes;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::etcd::check::UNMANAGED;
 use crate::hosted::etcd::file::{EtcdFile, SnapshotOrigin};
@@ -303,9 +303,5 @@ impl ClusterActivity for CheckEtcdRestore {
 
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

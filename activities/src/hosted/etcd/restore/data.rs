@@ -285,10 +285,6 @@ impl ClusterActivity for SwapEtcdData {
     fn permissions() -> Vec<Permission> {
         EtcdVolumes::permissions()
     }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
-    }
 }
 
 /// Undoes [`StageEtcdData`] and [`SwapEtcdData`], however far they got.

@@ -7,7 +7,7 @@ use windlass_cluster::views::hosted::BatchJob;
 use windlass_cluster::views::{Pod, View};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::etcd::layout::RECOVERY_JOB;
 use crate::hosted::etcd::observe::read_members;
 use crate::hosted::etcd::rbac::{DELETE_POD, GET_JOB, READ_ETCD};
@@ -89,9 +89,5 @@ impl ClusterActivity for StopEtcdRepair {
             ..GET_JOB
         };
         [READ_ETCD, &[delete_job, DELETE_POD]].concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

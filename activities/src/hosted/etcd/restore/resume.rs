@@ -6,7 +6,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::etcd::wait::AwaitEtcdWhole;
 use crate::hosted::scale::{ReadPlaneReplicas, ScalePlaneWorkload};
 use crate::rbac::Permission;
@@ -91,9 +91,5 @@ impl ClusterActivity for ResumeEtcdWriter {
             ScalePlaneWorkload::permissions(),
         ]
         .concat()
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::REQUEST
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines};
-use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowError};
+use windlass_engine::{RetryPolicy, Timestamp, WorkflowError};
+
+use crate::run::Run;
 
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have
 /// been replaced under us.
@@ -20,11 +22,11 @@ const UNLIMITED: RetryPolicy = RetryPolicy {
 
 /// Reads the deadlines periodically, and opens a gate before one expires. Ends only when the run is
 /// cancelled.
-pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
+pub(super) async fn watch(run: &Run, paused: &[PausedPool]) {
     let mut shown = BTreeSet::new();
     loop {
-        let deadlines = match ctx
-            .run(ReadDeadlines {
+        let deadlines = match run
+            .step(ReadDeadlines {
                 paused: paused.to_vec(),
             })
             .retry(UNLIMITED)
@@ -35,19 +37,19 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
             Err(WorkflowError::Activity { .. }) => Vec::new(),
             Err(_) => return,
         };
-        let now = ctx.now();
+        let now = run.now();
         for deadline in deadlines
             .iter()
             .filter(|deadline| deadline.escalate_at() <= now)
         {
             if shown.insert(deadline.what.clone())
-                && request_approval(ctx, deadline, shown.len()).await.is_err()
+                && request_approval(run, deadline, shown.len()).await.is_err()
             {
                 return;
             }
         }
-        if ctx
-            .sleep_until(next_check(&deadlines, ctx.now()))
+        if run
+            .sleep_until(next_check(&deadlines, run.now()))
             .because("the next deadline check")
             .await
             .is_err()
@@ -59,7 +61,7 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
 
 /// A rejection also shows that the user has seen it. Only a cancellation is propagated.
 async fn request_approval(
-    ctx: &WorkflowContext,
+    run: &Run,
     deadline: &Deadline,
     number: usize,
 ) -> Result<(), WorkflowError> {
@@ -72,10 +74,7 @@ async fn request_approval(
         deadline.source,
         deadline.consequence
     );
-    match ctx
-        .gate(Gate::new(format!("deadline-{number}"), question))
-        .await
-    {
+    match run.ask(format!("deadline-{number}"), question).await {
         Ok(_) | Err(WorkflowError::Rejected { .. }) => Ok(()),
         Err(other) => Err(other),
     }

@@ -1,0 +1,135 @@
+//! Withdraws a request that the cluster has not accepted. It would be tried again indefinitely, and
+//! start whenever its obstacle is gone.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Pod, Status};
+use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::control_plane::STALL;
+use super::pending::pending_update;
+use super::release::Release;
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, on};
+use crate::text::requests::patch_line;
+
+/// How long to wait for the cluster's verdict on the request, and then for that on the withdrawal.
+const PATIENCE: Duration = minutes(5);
+
+const POLL: Duration = Duration::from_secs(2);
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WithdrawUpdate {
+    pub release: Release,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UpdateWithdrawal {
+    /// The request is gone, or was never made.
+    Withdrawn,
+    /// The cluster has started the update.
+    TooLate,
+}
+
+impl Activity for WithdrawUpdate {
+    const NAME: ActivityName = ActivityName::new("withdraw-update");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = UpdateWithdrawal;
+
+    fn summary(&self) -> String {
+        let release = self.release.title();
+        format!("withdraw the request for {release}, unless the update has started")
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let patch = removal(&ClusterVersion::default());
+        vec![patch_line::<ClusterVersion>(None, "version", &patch)]
+    }
+
+    fn assumed(&self) -> Option<UpdateWithdrawal> {
+        Some(UpdateWithdrawal::Withdrawn)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateWithdrawal, ActivityError> {
+        let cluster = cx.world();
+        let patience = PATIENCE.max(STALL.mul_f64(cluster.clock_speed()));
+        let mut since = cx.now();
+        loop {
+            let version: ClusterVersion = cluster.must_get(None, "version").await?;
+            let is_overdue = cx.now().since(since) >= patience;
+            let asked = version.spec.desired_update.as_ref();
+            if version.status.desired.image == self.release.image {
+                return Ok(UpdateWithdrawal::TooLate);
+            } else if asked.is_none_or(|asked| asked.image != self.release.image) {
+                // If it is not settled in time, the reverts that follow see that themselves.
+                let is_replaced =
+                    asked.is_some_and(|it| !(it.image.is_empty() && it.version.is_empty()));
+                if is_overdue || is_replaced || pending_update(&version).is_none() {
+                    return Ok(UpdateWithdrawal::Withdrawn);
+                }
+                cx.progress("waiting for the cluster to confirm that it stays at its release");
+            } else if is_overdue || (self.is_refused(&version) && !is_fetching(cluster).await?) {
+                cluster
+                    .patch::<ClusterVersion>(None, "version", &removal(&version))
+                    .await
+                    .map_err(retry_on_conflict)?;
+                since = cx.now();
+            } else {
+                // Withdrawn now, it might be accepted all the same, and then be turned back.
+                cx.progress("waiting for the cluster to accept or refuse the request");
+            }
+            cx.sleep(POLL).await;
+        }
+    }
+}
+
+impl WithdrawUpdate {
+    fn is_refused(&self, version: &ClusterVersion) -> bool {
+        version.condition("ReleaseAccepted").is_some_and(|it| {
+            it.status == Status::False && it.message.contains(&self.release.image)
+        })
+    }
+}
+
+impl ClusterActivity for WithdrawUpdate {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, PATCH_VERSION, on("list", "", "pods")]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(PATIENCE * 3)
+    }
+}
+
+/// While the cluster fetches a release again, it still shows its earlier refusal.
+async fn is_fetching(cluster: &Cluster) -> Result<bool, ActivityError> {
+    let query = Query {
+        namespace: Some("openshift-cluster-version".to_owned()),
+        labels: Some("k8s-app=retrieve-openshift-release".to_owned()),
+        fields: None,
+    };
+    let pods: Vec<Pod> = cluster.list(&query).await?;
+    Ok(pods.iter().any(|pod| !pod.has_ended()))
+}
+
+/// Removes the request. Setting the old release instead could roll an accepted update back.
+fn removal(version: &ClusterVersion) -> Patch {
+    let path = "/spec/desiredUpdate";
+    let asked = version.spec.desired_update.as_ref();
+    let change = match asked.filter(|asked| !asked.accept_risks.is_empty()) {
+        Some(asked) => {
+            json!({"op": "add", "path": path, "value": {"acceptRisks": asked.accept_risks}})
+        }
+        None => json!({"op": "remove", "path": path}),
+    };
+    let seen = &version.metadata.resource_version;
+    Patch::Json(json!([{"op": "test", "path": "/metadata/resourceVersion", "value": seen}, change]))
+}

@@ -1,0 +1,213 @@
+//! The decision to start something that drains, reboots or interrupts: inside a window, after its
+//! checks, and with the run's temporary changes in force. The decision expires.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use windlass_activities::windows::Calendar;
+use windlass_engine::context::ActivityCall;
+use windlass_engine::{Activity, Timestamp, WorkflowResult};
+
+use super::window::in_window;
+use super::{Boxed, Run};
+
+/// How long the checks before a disruptive step hold.
+const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
+
+/// Call [`Self::ready`], and then run the step that [starts](super::step::Step::starts) it. If too
+/// much time passes in between, that step waits for the window and checks again.
+pub(crate) struct Disruption<'a> {
+    run: &'a Run,
+    /// Its name in gates: `hop-1`, `pool-worker`.
+    name: String,
+    /// Its description: `update the control plane to 4.17`.
+    what: String,
+    /// The calendar, and the P90 duration that must fit a window.
+    window: Option<(&'a Calendar, Duration)>,
+    check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
+    decision: Mutex<Option<Decision>>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Decision {
+    /// `None` without windows, or if a person overrode them.
+    latest_start: Option<Timestamp>,
+    checked_at: Timestamp,
+    /// How many changes others had undone by then.
+    undone: usize,
+}
+
+impl Run {
+    pub(crate) fn disruption(
+        &self,
+        name: impl Into<String>,
+        what: impl Into<String>,
+    ) -> Disruption<'_> {
+        Disruption {
+            run: self,
+            name: name.into(),
+            what: what.into(),
+            window: None,
+            check: Box::new(|_| Box::pin(async { Ok(()) })),
+            decision: Mutex::default(),
+        }
+    }
+
+    /// Opens a gate if another actor has undone one change for the second time: it will go on.
+    async fn judge_undone(&self) -> WorkflowResult<()> {
+        let all = self.undone();
+        let judged = std::mem::replace(&mut self.state().undone_judged, all.len());
+        let is_repeat = |index: usize| all[..index].iter().any(|it| it.key == all[index].key);
+        let Some(last) = (judged..all.len()).rfind(|index| is_repeat(*index)) else {
+            return Ok(());
+        };
+        self.state().undone_gates += 1;
+        let name = format!("undone-{}", self.state().undone_gates);
+        let question = format!(
+            "Go on although another actor keeps undoing a change that this run relies on?\nThe \
+             last time, {}.\nThe run restores it each time, but a node may reboot or be replaced \
+             in between. Stop that actor, then approve. Rejecting ends the run.",
+            all[last].what
+        );
+        self.ask(name, question).await.map(drop)
+    }
+}
+
+impl<'a> Disruption<'a> {
+    /// It must start early enough to end inside a window, if there is a calendar.
+    pub(crate) fn within(mut self, calendar: Option<&'a Calendar>, needs: Duration) -> Self {
+        self.window = calendar.map(|calendar| (calendar, needs));
+        self
+    }
+
+    /// What must hold when it starts. `check` is told whether an earlier decision has expired.
+    pub(crate) fn checking<F: Future<Output = WorkflowResult<()>> + Send + 'a>(
+        mut self,
+        check: impl Fn(bool) -> F + Send + Sync + 'a,
+    ) -> Self {
+        self.check = Box::new(move |again| Box::pin(check(again)));
+        self
+    }
+
+    /// Waits for the window and the checks, and for the next window if they took too long. Returns
+    /// the latest start.
+    pub(crate) async fn ready(&self) -> WorkflowResult<Option<Timestamp>> {
+        let latest_start = self.await_window().await?;
+        self.ready_by(latest_start).await
+    }
+
+    /// The same for a window that is already open.
+    pub(crate) async fn ready_by(
+        &self,
+        latest_start: Option<Timestamp>,
+    ) -> WorkflowResult<Option<Timestamp>> {
+        Ok(self.decide(latest_start, false).await?.latest_start)
+    }
+
+    /// For checks that the caller has just made itself.
+    pub(crate) fn was_checked(&self, latest_start: Option<Timestamp>) {
+        self.set(Some(self.decision_now(latest_start)));
+    }
+
+    async fn renew(&self) -> WorkflowResult<Decision> {
+        loop {
+            self.run.judge_undone().await?;
+            let decision = *self.decision.lock().unwrap_or_else(PoisonError::into_inner);
+            // A step that an earlier build scheduled late is stopped by the worker.
+            if let Some(decision) = decision.filter(|decision| {
+                decision.holds(self.run) || !self.run.patched_onward("decisions-expire")
+            }) {
+                return Ok(decision);
+            }
+            self.run.status(format!("checking again: {}", self.what));
+            self.decide(self.await_window().await?, true).await?;
+        }
+    }
+
+    async fn decide(
+        &self,
+        mut latest_start: Option<Timestamp>,
+        mut again: bool,
+    ) -> WorkflowResult<Decision> {
+        let run = self.run;
+        let mut was_slow = false;
+        loop {
+            let began = run.now();
+            (self.check)(again).await?;
+            if latest_start.is_some_and(|latest| run.now() > latest) {
+                let what = &self.what;
+                run.status(format!(
+                    "too late in this window to {what}: waiting for the next one"
+                ));
+                latest_start = self.await_window().await?;
+            } else if !was_slow
+                && run.now().since(began) > CHECKS_HOLD
+                && run.patched_onward("decisions-expire")
+            {
+                // The first of the checks is already too old. If they always take this long, the
+                // second round has to do.
+                (was_slow, again) = (true, true);
+            } else {
+                let decision = self.decision_now(latest_start);
+                self.set(Some(decision));
+                return Ok(decision);
+            }
+        }
+    }
+
+    async fn await_window(&self) -> WorkflowResult<Option<Timestamp>> {
+        match self.window {
+            Some((calendar, needs)) => {
+                in_window(self.run, calendar, &self.name, &self.what, needs).await
+            }
+            None => Ok(None),
+        }
+    }
+
+    fn decision_now(&self, latest_start: Option<Timestamp>) -> Decision {
+        Decision {
+            latest_start,
+            checked_at: self.run.now(),
+            undone: self.run.undone().len(),
+        }
+    }
+
+    fn set(&self, decision: Option<Decision>) {
+        *self.decision.lock().unwrap_or_else(PoisonError::into_inner) = decision;
+    }
+}
+
+/// A [`Disruption`], as its step sees it.
+pub(super) trait Decides: Sync {
+    /// The decision under which the step may start now.
+    fn current_decision(&self) -> Boxed<'_, Decision>;
+
+    fn expire(&self);
+}
+
+impl Decides for Disruption<'_> {
+    fn current_decision(&self) -> Boxed<'_, Decision> {
+        Box::pin(self.renew())
+    }
+
+    fn expire(&self) {
+        self.set(None);
+    }
+}
+
+impl Decision {
+    fn holds(&self, run: &Run) -> bool {
+        self.latest_start.is_none_or(|latest| run.now() <= latest)
+            && run.now().since(self.checked_at) <= CHECKS_HOLD
+            && run.undone().len() == self.undone
+    }
+
+    /// The workflow's time is that of its last event. Only the worker knows when the step starts.
+    pub(super) fn limit<A: Activity>(self, call: ActivityCall<A>) -> ActivityCall<A> {
+        let call = call.checked(self.checked_at, CHECKS_HOLD);
+        match self.latest_start {
+            Some(latest) => call.start_by(latest),
+            None => call,
+        }
+    }
+}

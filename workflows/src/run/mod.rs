@@ -1,0 +1,185 @@
+//! The runbook layer: what every procedure needs, once. Steps with their limits and retries, gates,
+//! decisions that expire, and one list of reverts.
+
+mod disruption;
+mod revert;
+mod step;
+pub(crate) mod window;
+
+use std::ops::Deref;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde::Serialize;
+use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
+
+pub(crate) use disruption::Disruption;
+pub(crate) use revert::{Change, Rank, Reverted};
+
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
+
+/// Maximum prompts for one step before the run gives up.
+const MAX_QUESTIONS: u32 = 20;
+
+/// A procedure's handle on its run. Cheap to clone. Time, timers, status and patches come from the
+/// engine's context.
+#[derive(Clone)]
+pub struct Run {
+    ctx: WorkflowContext,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    reverts: Vec<revert::Revert>,
+    /// The ranks of changes that stay on record without being reverted.
+    left: Vec<Rank>,
+    /// For the person who reads why the run ended early.
+    notes: Vec<String>,
+    /// A cancellation that reached only a task beside the procedure.
+    is_cancel_due: bool,
+    /// How many of the changes that others undid have been judged, and how many gates that took.
+    undone_judged: usize,
+    undone_gates: u32,
+}
+
+impl Deref for Run {
+    type Target = WorkflowContext;
+
+    fn deref(&self) -> &WorkflowContext {
+        &self.ctx
+    }
+}
+
+impl From<Run> for WorkflowContext {
+    fn from(run: Run) -> Self {
+        run.ctx
+    }
+}
+
+/// A procedure's result, and what other actors undid while it ran.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum Report<T> {
+    Undisturbed(T),
+    Disturbed {
+        #[serde(flatten)]
+        result: T,
+        interference: Vec<String>,
+    },
+}
+
+impl Run {
+    pub(crate) fn new(ctx: WorkflowContext) -> Self {
+        Self {
+            ctx,
+            state: Arc::default(),
+        }
+    }
+
+    /// Never held across an await, so never contended.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for a person's approval. A rejection is an error.
+    #[track_caller]
+    pub(crate) fn ask<N: Into<String>, Q: Into<String>>(
+        &self,
+        name: N,
+        question: Q,
+    ) -> impl Future<Output = WorkflowResult<Approval>> + Send + use<'_, N, Q> {
+        let gate = self.ctx.gate(Gate::new(name, question));
+        async move {
+            self.take_cancel()?;
+            gate.await
+        }
+    }
+
+    /// The same for a gate that may have `news`: facts that the plan did not show, or work that the
+    /// cluster shows is not done. An approval in advance does not cover those.
+    pub(crate) async fn ask_with_news(
+        &self,
+        name: &str,
+        question: String,
+        news: &[String],
+    ) -> WorkflowResult<Approval> {
+        if news.is_empty()
+            || !self.is_approved_in_advance(name)
+            || !self.patched_onward("news-asks-anyway")
+        {
+            return self.ask(name, question).await;
+        }
+        // This uses the approval up.
+        self.ask(name, question.as_str()).await?;
+        let unsaid = news.iter().filter(|line| !question.contains(*line));
+        let unsaid: String = unsaid.flat_map(|line| ["\n- ", line]).collect();
+        let question =
+            format!("{question}\nThe approval in advance did not cover all of this.{unsaid}");
+        self.ask(name, question).await
+    }
+
+    /// Runs several steps, passing the number of earlier tries. If one fails permanently, opens the
+    /// gate `retry-NAME`. Approving starts them again; rejecting returns the failure.
+    pub(crate) async fn retry_or_ask<T, F: Future<Output = WorkflowResult<T>>>(
+        &self,
+        name: &str,
+        mut steps: impl FnMut(u32) -> F,
+    ) -> WorkflowResult<T> {
+        let mut asked = 0;
+        loop {
+            match steps(asked).await {
+                Ok(done) => return Ok(done),
+                Err(error) => self.ask_to_retry(name, &mut asked, error).await?,
+            }
+        }
+    }
+
+    /// The same for a step that has failed. Returns `Ok` if it is to be tried again.
+    pub(crate) async fn ask_to_retry(
+        &self,
+        name: &str,
+        asked: &mut u32,
+        failure: WorkflowError,
+    ) -> WorkflowResult<()> {
+        if !matches!(failure, WorkflowError::Activity { .. }) || *asked >= MAX_QUESTIONS {
+            return Err(failure);
+        }
+        *asked += 1;
+        let question = format!(
+            "Try this step again? It failed: {failure}\nFix the cause, then approve. Rejecting \
+             ends the run."
+        );
+        match self.ask(format!("retry-{name}"), question).await {
+            Ok(_) => Ok(()),
+            Err(WorkflowError::Rejected { .. }) => Err(WorkflowError::Failed(failure.to_string())),
+            Err(cancelled) => Err(cancelled),
+        }
+    }
+
+    /// Runs `work` with a task beside it that ends only when the run is cancelled.
+    pub(crate) async fn alongside<T>(
+        &self,
+        task: impl Future<Output = ()>,
+        work: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<T> {
+        let mut work = Box::pin(work);
+        if let windlass_engine::Either::First(done) = self.race(&mut work, task).await {
+            return done;
+        }
+        // A write in flight is not interrupted, so the work may not have heard of it.
+        self.state().is_cancel_due = true;
+        let done = work.await;
+        self.state().is_cancel_due = false;
+        done
+    }
+
+    fn take_cancel(&self) -> WorkflowResult<()> {
+        let is_due = self.state().is_cancel_due;
+        if is_due && self.patched_onward("cancel-reaches-the-work") {
+            self.state().is_cancel_due = false;
+            return Err(WorkflowError::Cancelled);
+        }
+        Ok(())
+    }
+}

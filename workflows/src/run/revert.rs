@@ -1,0 +1,255 @@
+//! The one list of reverts, and the end of a run. A cancellation or a revert that fails does not
+//! hold back the others.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use serde::Serialize;
+use windlass_activities::card::ClusterActivity;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::{Boxed, Report, Run};
+
+/// The order of reverts. Histories depend on it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Rank {
+    /// A request that the cluster has not accepted.
+    Request,
+    Pool,
+    /// After the pools: nodes can only return to a pool that accepts them.
+    Wave,
+    /// Finds out whether the health checks may be resumed.
+    Reboots,
+    MachineHealthCheck,
+    NodeHealthCheck,
+    /// Says how to continue.
+    Advice,
+}
+
+impl Rank {
+    /// The order within a rank, given two keys. Equal ones are reverted in the order they were made.
+    fn order(self, a: &str, b: &str) -> Ordering {
+        match self {
+            Self::Pool | Self::Wave | Self::MachineHealthCheck | Self::NodeHealthCheck => {
+                a.split('/').cmp(b.split('/'))
+            }
+            Self::Request | Self::Reboots | Self::Advice => Ordering::Equal,
+        }
+    }
+}
+
+/// A temporary change, as it is recorded.
+pub(crate) struct Change<P> {
+    /// Persisted, and read by other programs.
+    pub(crate) key: String,
+    /// The change, and how to revert it by hand. Part of a plan's digest.
+    pub(crate) text: String,
+    pub(crate) prior: P,
+    pub(crate) rank: Rank,
+}
+
+pub(crate) enum Reverted {
+    Done,
+    /// It stays on record, for example because reverting it could cause a reboot.
+    Left,
+}
+
+#[derive(Clone)]
+pub(super) struct Revert {
+    key: String,
+    rank: Rank,
+    is_recorded: bool,
+    undo: Arc<dyn Fn(Run) -> Boxed<'static, Reverted> + Send + Sync>,
+}
+
+impl Run {
+    /// Records a change that is about to be made. `undo` runs on every ending, and may be repeated.
+    #[track_caller]
+    pub(crate) fn change<F>(
+        &self,
+        change: Change<impl Serialize>,
+        undo: impl FnOnce(Run) -> F + Clone + Send + Sync + 'static,
+    ) -> WorkflowResult<()>
+    where
+        F: Future<Output = WorkflowResult<Reverted>> + Send + 'static,
+    {
+        self.ctx.hold(&change.key, change.text, &change.prior)?;
+        self.add(change.key, change.rank, true, undo);
+        Ok(())
+    }
+
+    /// The same for a change that one step reverts.
+    #[track_caller]
+    pub(crate) fn change_undone_by(
+        &self,
+        change: Change<impl Serialize>,
+        undo: impl ClusterActivity,
+    ) -> WorkflowResult<()> {
+        self.change(change, |run| async move {
+            run.step(undo).await.map(|_| Reverted::Done)
+        })
+    }
+
+    /// Makes a change that the run relies on. If another actor undoes it, the worker records that
+    /// and makes it again.
+    pub(crate) async fn make_and_keep(
+        &self,
+        key: String,
+        make: impl ClusterActivity,
+    ) -> WorkflowResult<()> {
+        self.step(make.clone()).await?;
+        self.keep(key, &make);
+        Ok(())
+    }
+
+    /// Like [`Self::change`], for something to do at the end that is not on record.
+    pub(crate) fn on_end<F>(
+        &self,
+        key: &str,
+        rank: Rank,
+        undo: impl FnOnce(Run) -> F + Clone + Send + Sync + 'static,
+    ) where
+        F: Future<Output = WorkflowResult<Reverted>> + Send + 'static,
+    {
+        self.add(key.to_owned(), rank, false, undo);
+    }
+
+    fn add<F>(
+        &self,
+        key: String,
+        rank: Rank,
+        is_recorded: bool,
+        undo: impl FnOnce(Run) -> F + Clone + Send + Sync + 'static,
+    ) where
+        F: Future<Output = WorkflowResult<Reverted>> + Send + 'static,
+    {
+        let mut state = self.state();
+        state.reverts.retain(|revert| revert.key != key);
+        state.reverts.push(Revert {
+            key,
+            rank,
+            is_recorded,
+            undo: Arc::new(move |run| Box::pin(undo.clone()(run))),
+        });
+    }
+
+    /// Takes a change off the list and the record, without reverting it.
+    pub(crate) fn settle(&self, key: &str) {
+        if self.remove(key).is_some_and(|revert| revert.is_recorded) {
+            self.mark_reverted(key);
+        }
+    }
+
+    /// Leaves the changes of a rank in place and on record. Returns their keys.
+    pub(crate) fn leave(&self, rank: Rank) -> Vec<String> {
+        let keys = self.pending(rank);
+        for key in &keys {
+            self.remove(key);
+            self.state().left.push(rank);
+        }
+        keys
+    }
+
+    pub(crate) fn has_left(&self, rank: Rank) -> bool {
+        self.state().left.contains(&rank)
+    }
+
+    /// The keys of a rank that have not been reverted, in the order in which they will be.
+    pub(crate) fn pending(&self, rank: Rank) -> Vec<String> {
+        let state = self.state();
+        let of_rank = state.reverts.iter().filter(|revert| revert.rank == rank);
+        let mut keys: Vec<String> = of_rank.map(|revert| revert.key.clone()).collect();
+        keys.sort_by(|a, b| rank.order(a, b));
+        keys
+    }
+
+    /// Adds a line to the error with which the run ends, if it ends early.
+    pub(crate) fn note(&self, line: impl Into<String>) {
+        self.state().notes.push(line.into());
+    }
+
+    /// Reverts the changes of a rank now. What an error leaves is tried again at the end.
+    pub(crate) async fn revert(&self, rank: Rank) -> WorkflowResult<()> {
+        for key in self.pending(rank) {
+            self.revert_one(&key).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn revert_one(&self, key: &str) -> WorkflowResult<()> {
+        let found = (self.state().reverts.iter())
+            .find(|revert| revert.key == key)
+            .cloned();
+        let Some(revert) = found else {
+            return Ok(());
+        };
+        self.stop_keeping(key);
+        match (revert.undo)(self.clone()).await? {
+            Reverted::Done => self.settle(key),
+            Reverted::Left => {
+                self.remove(key);
+                self.state().left.push(revert.rank);
+            }
+        }
+        Ok(())
+    }
+
+    fn remove(&self, key: &str) -> Option<Revert> {
+        let reverts = &mut self.state().reverts;
+        let index = reverts.iter().position(|revert| revert.key == key)?;
+        Some(reverts.remove(index))
+    }
+
+    fn next_revert(&self) -> Option<(String, Rank)> {
+        let rank = self.state().reverts.iter().map(|it| it.rank).min()?;
+        Some((self.pending(rank).into_iter().next()?, rank))
+    }
+
+    /// Ends a run on any outcome: reverts what it can, and adds the notes to an error.
+    pub(crate) async fn end<T>(&self, mut outcome: WorkflowResult<T>) -> WorkflowResult<Report<T>> {
+        if self.state().reverts.iter().any(|revert| revert.is_recorded) {
+            self.status("reverting the temporary changes");
+        }
+        while let Some((key, rank)) = self.next_revert() {
+            match self.revert_one(&key).await {
+                Ok(()) => {}
+                // A run's one cancellation may arrive just now. The revert is tried again.
+                Err(WorkflowError::Cancelled) => {
+                    outcome = outcome.and(Err(WorkflowError::Cancelled));
+                }
+                Err(error) => {
+                    self.remove(&key);
+                    self.state().left.push(rank);
+                    if outcome.is_err() {
+                        self.note(format!(
+                            "Not everything was reverted ({error}); `windlass leftovers` lists \
+                             the rest."
+                        ));
+                    }
+                    outcome = outcome.and(Err(error));
+                }
+            }
+        }
+        let interference: Vec<String> = self.undone().into_iter().map(|it| it.what).collect();
+        let error = match outcome {
+            Ok(result) if interference.is_empty() => return Ok(Report::Undisturbed(result)),
+            Ok(result) => {
+                return Ok(Report::Disturbed {
+                    result,
+                    interference,
+                });
+            }
+            Err(error) => error,
+        };
+        let undone = interference.iter();
+        let mut lines: Vec<String> = undone.map(|it| format!("During the run, {it}.")).collect();
+        lines.append(&mut self.state().notes);
+        if lines.is_empty() {
+            return Err(error);
+        }
+        if error != WorkflowError::Cancelled {
+            lines.insert(0, error.to_string());
+        }
+        Err(WorkflowError::Failed(lines.join("\n")))
+    }
+}

@@ -1,0 +1,342 @@
+//! One hop: updates the control plane to the next minor release, or within the current one.
+
+use std::time::Duration;
+
+use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
+use windlass_activities::update::channel::AwaitUpdatesRetrieved;
+use windlass_activities::update::control_plane::{
+    AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
+};
+use windlass_activities::update::inventory::FindLayeredBehind;
+use windlass_activities::update::path::{Hop, ResolveHop};
+use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::update::target::CheckRisks;
+use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
+use windlass_engine::{Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
+
+use super::update::Update;
+use crate::credentials;
+use crate::run::{Disruption, Rank, Reverted, Run};
+
+/// Time from the window opening to the update request: reading the channel's updates, pausing
+/// pools, and two health checks.
+const PREPARATION: Duration = Duration::from_secs(15 * 60);
+
+/// The key of a request that the cluster may not have accepted yet.
+const REQUEST: &str = "update-request";
+
+/// The decisions about the first hop, made before the first change.
+pub(crate) struct FirstHop {
+    /// With its release pinned.
+    hop: Hop,
+    /// The cluster's desired release, read before any gate opened.
+    seen: UpdateState,
+    /// The version that the credentials were prepared for, if not yet written to the cluster.
+    credentials: Option<String>,
+    /// The acknowledgements that a person gave, to be written to the cluster.
+    acknowledged: Vec<AdminGate>,
+    latest_start: Option<Timestamp>,
+}
+
+impl Update<'_> {
+    /// With windows, collects the first hop's approvals in working hours, and then waits for a
+    /// window and a healthy cluster. Nothing on the cluster changes until then.
+    pub(crate) async fn await_first_window(&self, hop: &Hop) -> WorkflowResult<Option<FirstHop>> {
+        let Self { run, terms, .. } = *self;
+        // Runs from before this rule pause the pools at once and wait for the window afterwards.
+        if terms.windows.is_none() || !run.patched("window-before-first-change") {
+            return Ok(None);
+        }
+        let name = "hop-1";
+        let seen = run.step(ReadUpdateState {}).await?;
+        let release = self.pin(name, hop).await?;
+        let mut first = FirstHop {
+            hop: Hop {
+                minor: hop.minor,
+                release: Some(release.clone()),
+            },
+            seen,
+            credentials: None,
+            acknowledged: Vec::new(),
+            latest_start: None,
+        };
+        if !first.seen.asks_for(&release) {
+            first.credentials = self.confirm_credentials(name, &release).await?;
+            first.acknowledged = self.confirm_acknowledgements(name, &release).await?;
+            // The cluster accepts a new minor release only once it has the acknowledgements.
+            let hop = (self.hop(name, &release, PREPARATION))
+                .checking(move |_| self.check_health(name, false));
+            first.latest_start = hop.ready().await?.map(|latest| latest.plus(PREPARATION));
+        }
+        Ok(Some(first))
+    }
+
+    /// Returns the release, whose version is known now even if it was given by digest.
+    pub(crate) async fn update_control_plane(
+        &self,
+        number: usize,
+        hop: &Hop,
+        first: Option<FirstHop>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        let name = &format!("hop-{number}");
+        run.status(format!("control plane to {}", hop.minor));
+        let first = first.as_ref();
+        let hop = first.map_or(hop, |first| &first.hop);
+        // Read before any gate opens, so that a retarget during the wait is not overwritten.
+        let seen = &match first {
+            Some(first) => first.seen.clone(),
+            None => run.step(ReadUpdateState {}).await?,
+        };
+        let asked = hop.release.as_ref().filter(|it| seen.asks_for(it));
+        let release = &match asked {
+            Some(release) => release.clone(),
+            None => self.prepare(name, hop, first).await?,
+        };
+        let check = move |again| async move {
+            self.check_health(name, self.leaves_minor(release)).await?;
+            if again {
+                self.check_risks(name, release).await?;
+            }
+            Ok(())
+        };
+        let start = &self.hop(name, release, Duration::ZERO).checking(check);
+        if asked.is_none() {
+            match first {
+                Some(first) => start.ready_by(first.latest_start).await?,
+                None => start.ready().await?,
+            };
+            self.check_risks(name, release).await?;
+        }
+        let request = |tries| async move {
+            let seen = match tries {
+                0 => seen.clone(),
+                _ => run.step(ReadUpdateState {}).await?,
+            };
+            self.request_and_wait(release, seen, start).await
+        };
+        let release = run.retry_or_ask(name, request).await?;
+        self.await_layered_products(name, &release).await?;
+        Ok(release)
+    }
+
+    fn hop(&self, name: &str, release: &Release, before: Duration) -> Disruption<'_> {
+        let what = format!("update the control plane to {}", release.title());
+        let needs = Duration::from_secs(self.terms.estimates().hop.p90_seconds);
+        let hop = self.run.disruption(name, what);
+        hop.within(self.terms.windows.as_ref(), needs + before)
+    }
+
+    /// The release is offered, and the cluster has its credentials and acknowledgements.
+    async fn prepare(
+        &self,
+        name: &str,
+        hop: &Hop,
+        first: Option<&FirstHop>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        if let Some(channel) = self.channel {
+            let is_unpinned = hop.release.is_none() && run.patched("offers-of-minor");
+            let wait = AwaitUpdatesRetrieved {
+                channel: channel.clone(),
+                offers: hop.release.clone(),
+                minor: is_unpinned.then_some(hop.minor),
+                accepted_risks: self.terms.accepted_risks.clone(),
+            };
+            run.step(wait).or_ask(format!("{name}-offered")).await?;
+        }
+        let release = self.pin(name, hop).await?;
+        let prepared_for = match first {
+            Some(first) => first.credentials.clone(),
+            None => self.confirm_credentials(name, &release).await?,
+        };
+        if let Some(version) = prepared_for {
+            credentials::declare(run, name, version).await?;
+        }
+        let acknowledged = match first {
+            Some(first) => first.acknowledged.clone(),
+            None => self.confirm_acknowledgements(name, &release).await?,
+        };
+        for gate in acknowledged {
+            run.step(AcknowledgeGate { gate }).await?;
+        }
+        Ok(release)
+    }
+
+    /// A request that the cluster does not accept is withdrawn before the error is returned.
+    async fn request_and_wait(
+        &self,
+        release: &Release,
+        seen: UpdateState,
+        start: &Disruption<'_>,
+    ) -> WorkflowResult<Release> {
+        let run = self.run;
+        let is_new = !seen.asks_for(release);
+        let mut request = run.step(RequestUpdate {
+            release: release.clone(),
+            seen,
+            accepted_risks: self.terms.accepted_risks.clone(),
+        });
+        if is_new {
+            let release = release.clone();
+            run.on_end(REQUEST, Rank::Request, |run| async move {
+                withdraw(&run, &release).await.map(|_| Reverted::Done)
+            });
+            request = request.starts(start);
+        }
+        request.await?;
+        loop {
+            let wait = AwaitControlPlane {
+                release: release.clone(),
+            };
+            match run.step(wait).await {
+                Err(WorkflowError::Activity { summary, mut error })
+                    if error.code == "update-refused" && !run.pending(Rank::Request).is_empty() =>
+                {
+                    match withdraw(run, release).await? {
+                        Some(UpdateWithdrawal::TooLate) => run.settle(REQUEST),
+                        Some(UpdateWithdrawal::Withdrawn) => {
+                            run.settle(REQUEST);
+                            error.message.push_str("; the request was withdrawn");
+                            return Err(WorkflowError::Activity { summary, error });
+                        }
+                        None => return Err(WorkflowError::Activity { summary, error }),
+                    }
+                }
+                waited => {
+                    let updated = waited?;
+                    run.settle(REQUEST);
+                    return Ok(updated.release);
+                }
+            }
+        }
+    }
+
+    /// The hop's release; the newest that the cluster recommends now if none was pinned before.
+    async fn pin(&self, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+        if let Some(release) = &hop.release {
+            return Ok(release.clone());
+        }
+        let resolve = ResolveHop {
+            minor: hop.minor,
+            accept_risks: self.terms.accepted_risks.clone(),
+        };
+        self.run
+            .step(resolve)
+            .or_ask(format!("{name}-release"))
+            .await
+    }
+
+    fn leaves_minor(&self, release: &Release) -> bool {
+        Minor::of(&release.version) != Minor::of(&self.from.version)
+    }
+
+    async fn confirm_credentials(
+        &self,
+        name: &str,
+        release: &Release,
+    ) -> WorkflowResult<Option<String>> {
+        match &self.terms.credentials {
+            Some(spec) => credentials::confirm(self.run, name, release, spec).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the acknowledgements to write to the cluster.
+    async fn confirm_acknowledgements(
+        &self,
+        name: &str,
+        release: &Release,
+    ) -> WorkflowResult<Vec<AdminGate>> {
+        if !self.leaves_minor(release) {
+            return Ok(Vec::new());
+        }
+        let wanted = self.run.step(ReadGates {}).await?;
+        confirm_gates(self.run, name, release, &wanted.missing).await?;
+        Ok(wanted.missing)
+    }
+
+    async fn check_risks(&self, name: &str, release: &Release) -> WorkflowResult<()> {
+        if !self.terms.accepted_risks.is_empty() {
+            let check = CheckRisks {
+                release: release.clone(),
+                accepted: self.terms.accepted_risks.clone(),
+            };
+            self.run.step(check).or_ask(format!("{name}-risks")).await?;
+        }
+        Ok(())
+    }
+
+    /// A person updates the layered products after each hop, before the next starts.
+    async fn await_layered_products(&self, name: &str, release: &Release) -> WorkflowResult<()> {
+        let Self { run, terms, .. } = *self;
+        if terms.layered.is_empty() {
+            return Ok(());
+        }
+        let gate = format!("layered-{name}");
+        let mut behind = Vec::new();
+        if run.is_approved_in_advance(&gate) && run.patched_onward("layered-are-checked") {
+            let find = FindLayeredBehind {
+                products: terms.layered.clone(),
+                minor: Minor::of(&release.version),
+            };
+            behind = run.step(find).await?;
+        }
+        let question = format!(
+            "The control plane is at {}. Now update these products to versions that support it: \
+             {}.\nApprove once they report that they are updated and healthy: the run then \
+             continues. Rejecting ends it, with the pools still paused.",
+            release.title(),
+            terms.layered.join(", ")
+        );
+        run.ask_with_news(&gate, question, &behind).await.map(drop)
+    }
+}
+
+/// `None` in a run that an earlier build took past this point. A request that can't be withdrawn
+/// goes on record.
+async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateWithdrawal>> {
+    if !run.patched_onward("requests-are-withdrawn") {
+        return Ok(None);
+    }
+    let withdraw = WithdrawUpdate {
+        release: release.clone(),
+    };
+    let withdrawn = run.step(withdraw).await;
+    if let Err(WorkflowError::Activity { error, .. }) = &withdrawn {
+        let text = format!(
+            "the request for {} could not be withdrawn, and may start at any time: {error}. To \
+             withdraw it by hand: oc adm upgrade --clear",
+            release.title()
+        );
+        run.hold(REQUEST, &text, &None::<String>)?;
+        run.settle(REQUEST);
+        return Err(WorkflowError::Failed(text));
+    }
+    withdrawn.map(Some)
+}
+
+/// Shows acknowledgements at the hop's gate, if there are any.
+pub(crate) async fn confirm_gates(
+    ctx: &WorkflowContext,
+    name: &str,
+    release: &Release,
+    missing: &[AdminGate],
+) -> WorkflowResult<()> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let texts: Vec<String> = missing
+        .iter()
+        .map(|gate| format!("- {}\n  ({})", gate.text, gate.key))
+        .collect();
+    let question = format!(
+        "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the \
+         cluster in your name; it then accepts the update. Rejecting ends the run.",
+        release.title(),
+        texts.join("\n")
+    );
+    ctx.gate(Gate::new(format!("ack-{name}"), question))
+        .await
+        .map(drop)
+}

@@ -1,0 +1,146 @@
+//! Health checks are paused while nodes reboot, or they would replace the slow ones.
+
+use windlass_activities::update::machine_health::{
+    ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
+};
+use windlass_activities::update::node_health::{
+    ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck,
+};
+use windlass_activities::update::pending::FindPendingReboots;
+use windlass_cluster::HealthCheckName;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use crate::declaration::{Activities, cards};
+use crate::run::{Change, Rank, Reverted, Run};
+
+pub(crate) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![
+        FindPendingReboots,
+        ListHealthChecks,
+        PauseHealthCheck,
+        ResumeHealthCheck
+    ]),
+    Activities::Conditional(cards![
+        ListNodeHealthChecks,
+        PauseNodeHealthCheck,
+        ResumeNodeHealthCheck
+    ]),
+];
+
+const PENDING_REBOOTS: &str = "pending-reboots";
+
+/// The cause of node reboots while health checks are paused.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reboots {
+    /// The machine-config operator, which gives them a new configuration.
+    Rolling,
+    /// The run itself, which reboots all nodes.
+    AtOnce,
+    /// The same in a procedure that the run has adopted.
+    Adopted,
+}
+
+/// Pauses the health checks, and takes over those that an earlier run left paused.
+pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
+    run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
+    for check in run.step(ListHealthChecks {}).await? {
+        let is_wanted = check.paused.as_deref().is_none_or(|by| {
+            is_ours(by)
+                && !by.ends_with(&run.run_id().to_string())
+                && (reboots == Reboots::Adopted || run.patched_onward("left-health-checks"))
+        });
+        if is_wanted {
+            pause_machine_check(run, check.name, check.paused).await?;
+        }
+    }
+    if run.patched("node-health-checks") {
+        for check in run.step(ListNodeHealthChecks {}).await? {
+            if !check.spares_updates || reboots != Reboots::Rolling {
+                pause_node_check(run, check.name, &check.pause_requests).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Resumes them once every node is back.
+pub(crate) async fn resume_health_checks(run: &Run) -> WorkflowResult<()> {
+    run.settle(PENDING_REBOOTS);
+    run.revert(Rank::MachineHealthCheck).await?;
+    run.revert(Rank::NodeHealthCheck).await
+}
+
+/// Leaves them paused and on record when the run ends. `why` is reported then.
+pub(crate) fn leave_health_checks(run: &Run, why: &str) {
+    run.settle(PENDING_REBOOTS);
+    let keys = [Rank::MachineHealthCheck, Rank::NodeHealthCheck].map(|rank| run.leave(rank));
+    let names = keys
+        .iter()
+        .flatten()
+        .filter_map(|key| key.split('/').nth(1));
+    match names.collect::<Vec<_>>().join(", ").as_str() {
+        "" => run.note(why),
+        names => run.note(format!("{why} ({names})")),
+    }
+}
+
+/// A run that ends early resumes them only if no node is going to reboot.
+async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
+    if !run.patched_onward("health-checks-outlast-reboots") {
+        return Ok(Reverted::Done);
+    }
+    let why = match run.step(FindPendingReboots {}).await {
+        Ok(None) => return Ok(Reverted::Done),
+        Ok(Some(why)) => format!("Without this run, {why}"),
+        Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
+        Err(error) => format!("Nodes may still reboot ({error})"),
+    };
+    let checks = [Rank::MachineHealthCheck, Rank::NodeHealthCheck];
+    if checks.iter().all(|rank| run.pending(*rank).is_empty()) {
+        run.note(format!("{why}."));
+    } else {
+        let stay = "Health checks stay paused, or they would replace nodes that are rebooting";
+        leave_health_checks(&run, &format!("{why}. {stay}"));
+    }
+    Ok(Reverted::Done)
+}
+
+async fn pause_machine_check(
+    run: &Run,
+    name: HealthCheckName,
+    left_by: Option<String>,
+) -> WorkflowResult<()> {
+    let key = format!("machine-health-check/{name}/paused");
+    let change = Change {
+        key: key.clone(),
+        text: format!(
+            "machine health check {name} is paused. To resume it by hand: oc -n \
+             openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"
+        ),
+        prior: None::<String>,
+        rank: Rank::MachineHealthCheck,
+    };
+    let resume = ResumeHealthCheck { name: name.clone() };
+    run.change_undone_by(change, resume)?;
+    run.make_and_keep(key, PauseHealthCheck { name, left_by })
+        .await
+}
+
+async fn pause_node_check(
+    run: &Run,
+    name: HealthCheckName,
+    prior: &[String],
+) -> WorkflowResult<()> {
+    let key = format!("node-health-check/{name}/paused");
+    let change = Change {
+        key: key.clone(),
+        text: format!(
+            "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
+             {name}, and remove windlass/… from pauseRequests"
+        ),
+        prior,
+        rank: Rank::NodeHealthCheck,
+    };
+    run.change_undone_by(change, ResumeNodeHealthCheck { name: name.clone() })?;
+    run.make_and_keep(key, PauseNodeHealthCheck { name }).await
+}

@@ -1,0 +1,7 @@
+//! Steps that several procedures share, named as in the manual.
+
+pub(crate) mod control_plane;
+mod deadlines;
+pub(crate) mod health_checks;
+pub(crate) mod pools;
+pub(crate) mod update;

@@ -1,0 +1,290 @@
+//! The steps of `eus-update` and `cluster-update` around the hops.
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::preflight::Preflight;
+use windlass_activities::update::admin_ack::{AcknowledgeGate, ReadGates};
+use windlass_activities::update::canary::{FindLeftWaves, Wave};
+use windlass_activities::update::channel::{AwaitUpdatesRetrieved, SetChannel};
+use windlass_activities::update::control_plane::{
+    AwaitControlPlane, ReadUpdateState, RequestUpdate,
+};
+use windlass_activities::update::deadline::{PausedPool, ReadDeadlines};
+use windlass_activities::update::estimate::ReadEstimates;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::inventory::{FindLayeredBehind, ReadInventory};
+use windlass_activities::update::path::ResolveHop;
+use windlass_activities::update::pool::{
+    AwaitPool, ListPools, PausePool, PoolState, ReleasePool, ReturnPool,
+};
+use windlass_activities::update::release::Release;
+use windlass_activities::update::target::{CheckDisconnected, CheckRisks, SetUpstream};
+use windlass_activities::update::verify::{CheckHealth, FinalVerification};
+use windlass_activities::update::withdraw::WithdrawUpdate;
+use windlass_activities::windows::FindWindow;
+use windlass_cluster::{Channel, PoolName};
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::deadlines;
+use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use super::pools::{Rollout, adopt_pool, is_single_node, pause_pool, pools_to_pause};
+use crate::canary;
+use crate::declaration::{Activities, Purpose, cards};
+use crate::run::{Rank, Reverted, Run};
+use crate::terms::Terms;
+
+/// Activities used by both updates and their plans.
+pub(crate) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![
+        AcknowledgeGate,
+        AwaitControlPlane,
+        AwaitPool,
+        AwaitUpdatesRetrieved,
+        CheckDrains,
+        CheckHealth,
+        CheckRisks,
+        FinalVerification,
+        FindBlockedDrains,
+        FindLayeredBehind,
+        FindLeftWaves,
+        FindWindow,
+        ListPools,
+        PausePool,
+        Preflight,
+        ProbeHealth,
+        ReadDeadlines,
+        ReadEstimates,
+        ReadGates,
+        ReadInventory,
+        ReadUpdateState,
+        ReleasePool,
+        RequestUpdate,
+        ResolveHop,
+        ReturnPool,
+        SetChannel,
+        SetUpstream,
+        WithdrawUpdate
+    ]),
+    Activities::Optional(Purpose::Disconnected, cards![CheckDisconnected]),
+];
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UpdateReport {
+    /// The starting release.
+    pub from: Release,
+    /// The releases applied, in order.
+    pub through: Vec<Release>,
+    /// The pools that were paused and released, in order.
+    pub pools: Vec<PoolName>,
+    /// Findings of the final cluster check, one line each.
+    pub evidence: Vec<String>,
+}
+
+/// An update that has passed its preflight.
+pub(crate) struct Update<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) terms: &'a Terms,
+    /// The starting release.
+    pub(crate) from: &'a Release,
+    /// The channel that offers the releases; none for a cluster without an update service.
+    pub(crate) channel: Option<&'a Channel>,
+    /// The evidence of the preflight, which the plan showed too.
+    pub(crate) shown: String,
+}
+
+/// Checks for anything that would stop the update midway. Returns the evidence.
+pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<String> {
+    run.status("checking the cluster before anything is changed");
+    let report = run.step(checks).await?;
+    report
+        .refuse_blocked()
+        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+    let evidence = report.checks.into_iter().flat_map(|check| check.evidence);
+    Ok(evidence.collect::<Vec<_>>().join("\n"))
+}
+
+/// Names the command that continues the update, should the run end with pools still paused.
+pub(crate) fn continued_by(run: &Run, command: String) {
+    run.on_end("continue", Rank::Advice, |run| async move {
+        if run.has_left(Rank::Pool) {
+            run.note(format!(
+                "To continue with the pools that are still paused: {command}"
+            ));
+        }
+        Ok(Reverted::Done)
+    });
+}
+
+impl Update<'_> {
+    /// Sets the channel, and the update service if one was named.
+    pub(crate) async fn set_channel(&self, channel: Option<&Channel>) -> WorkflowResult<()> {
+        if let Some(url) = self.terms.upstream.clone() {
+            let upstream = SetUpstream {
+                url: Some(url),
+                seen: None,
+            };
+            self.run.step(upstream).await?;
+        }
+        if let Some(channel) = channel.cloned() {
+            self.run.step(SetChannel { channel }).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn form_canary_waves(&self) -> WorkflowResult<Vec<Wave>> {
+        match &self.terms.canary {
+            Some(spec) => canary::form(self.run, spec).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns the pools, in the order of their rollout. A single node has no health check paused,
+    /// since no machine can be replaced while it is down.
+    pub(crate) async fn pause_health_checks_and_pools(
+        &self,
+        waves: &[Wave],
+    ) -> WorkflowResult<Vec<PoolState>> {
+        let run = self.run;
+        run.status("pausing the other pools and the health checks");
+        let lists_first = run.patched("pools-before-health-checks");
+        if !lists_first {
+            pause_health_checks(run, Reboots::Rolling).await?;
+        }
+        let pools = run.step(ListPools {}).await?;
+        if lists_first && !is_single_node(&pools) {
+            pause_health_checks(run, Reboots::Rolling).await?;
+        }
+        let pools = pools_to_pause(pools);
+        for pool in &pools {
+            pause_pool(run, pool, self.terms.left_paused.contains(&pool.name)).await?;
+        }
+        Ok(in_order(pools, waves))
+    }
+
+    /// Does the work, and opens a gate if a deadline of the paused pools comes close.
+    pub(crate) async fn watching_deadlines<T>(
+        &self,
+        pools: &[PoolState],
+        work: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<T> {
+        let run = self.run;
+        if !self.terms.deadlines {
+            return work.await;
+        }
+        let paused = pools.iter().map(|pool| PausedPool {
+            pool: pool.name.clone(),
+            since: pool.pause.as_ref().map_or(run.now(), |pause| pause.since),
+        });
+        let paused: Vec<PausedPool> = paused.collect();
+        run.alongside(deadlines::watch(run, &paused), work).await
+    }
+
+    /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
+    pub(crate) async fn update_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
+        Rollout::approve(self, pool).await?.run(&pool.target).await
+    }
+
+    /// Probes and soaks the pool, if it is a canary wave.
+    pub(crate) async fn soak_if_canary(
+        &self,
+        pool: &PoolName,
+        waves: &[Wave],
+    ) -> WorkflowResult<()> {
+        match (&self.terms.canary, waves.iter().find(|it| it.pool == *pool)) {
+            (Some(spec), Some(wave)) => canary::verify(self.run, wave, spec).await,
+            (Some(_) | None, _) => Ok(()),
+        }
+    }
+
+    /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
+    pub(super) async fn check_health(&self, name: &str, before_hop: bool) -> WorkflowResult<()> {
+        let Self { run, terms, .. } = *self;
+        let mut accepted = terms.accepted_checks.iter();
+        let check = CheckHealth {
+            before_hop,
+            ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
+        };
+        run.step(check)
+            .or_ask(format!("health-before-{name}"))
+            .await?;
+        if !terms.probes.is_empty() {
+            let probe = ProbeHealth {
+                probes: terms.probes.clone(),
+                label: format!("before {name}"),
+            };
+            run.step(probe)
+                .or_ask(format!("probes-before-{name}"))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Verifies that the whole cluster is at the last release that it went `through`.
+    pub(crate) async fn verify(
+        &self,
+        through: Vec<Release>,
+        pools: &[PoolState],
+        waves: &[Wave],
+    ) -> WorkflowResult<UpdateReport> {
+        let last = FinalVerification {
+            release: through.last().unwrap_or(self.from).clone(),
+        };
+        let verified = self.run.step(last).or_ask("final-verification").await?;
+        let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
+        pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
+        Ok(UpdateReport {
+            from: self.from.clone(),
+            through,
+            pools,
+            evidence: verified.evidence,
+        })
+    }
+
+    /// Continues an update that stopped with the control plane at its target.
+    pub(crate) async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
+        let run = self.run;
+        run.status("finding the pools that are still behind");
+        let waves = run.step(FindLeftWaves {}).await?;
+        let mut pools = pools_to_pause(run.step(ListPools {}).await?);
+        pools.retain(PoolState::waits_for_update);
+        pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
+        let pools = in_order(pools, &waves);
+        self.watching_deadlines(&pools, async {
+            // A previously failed wave is observed again before the others follow.
+            for wave in &waves {
+                if pools.iter().all(|pool| pool.name != wave.pool) {
+                    self.soak_if_canary(&wave.pool, &waves).await?;
+                }
+            }
+            if pools.is_empty() {
+                canary::take_over(run, &waves).await?;
+            }
+            for (index, pool) in pools.iter().enumerate() {
+                let rollout = Rollout::approve(self, pool).await?;
+                // Nothing changes until the first pool has its approval and its window.
+                if index == 0 {
+                    pause_health_checks(run, Reboots::Rolling).await?;
+                    canary::take_over(run, &waves).await?;
+                }
+                rollout.run(&pool.rolled_out).await?;
+                self.soak_if_canary(&pool.name, &waves).await?;
+            }
+            canary::dissolve(run, &waves).await?;
+            resume_health_checks(run).await?;
+            self.verify(Vec::new(), &pools, &waves).await
+        })
+        .await
+    }
+}
+
+/// The canary waves in their order, then the other pools in theirs.
+fn in_order(mut pools: Vec<PoolState>, waves: &[Wave]) -> Vec<PoolState> {
+    let place = |pool: &PoolState| {
+        waves
+            .iter()
+            .position(|wave| wave.pool == pool.name)
+            .unwrap_or(usize::MAX)
+    };
+    pools.sort_by_key(place);
+    pools
+}

@@ -71,6 +71,10 @@ impl CliHarness {
         }
     }
 
+    pub fn sim(&self) -> &Sim {
+        &self.sim
+    }
+
     /// The folder that holds the journal and nothing else.
     pub fn disk(&self) -> PathBuf {
         self.scratch.path().join("disk")

@@ -10,6 +10,7 @@
 
 mod archive;
 mod commits;
+mod expiry;
 mod group;
 mod journal_suite;
 mod long_runs;

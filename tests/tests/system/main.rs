@@ -10,6 +10,7 @@
 
 mod adopt;
 mod adopted_migration;
+mod allowed;
 mod canary;
 mod cluster_mirror;
 mod clusters;

@@ -17,6 +17,8 @@ use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
+use crate::allowed::{undone, unpause_workers};
+
 /// The cluster's start parameters.
 #[derive(Deserialize)]
 struct InitialState {
@@ -108,34 +110,54 @@ fn history(dir: &Path) -> Vec<Record> {
 /// Delay before a killed worker restarts.
 const WHILE: Duration = Duration::from_secs(60);
 
+/// Rebuilds the cluster as it was when the worker died, and resumes the run beside `act`.
+async fn resumed(
+    act: impl AsyncFnOnce(&TestCluster),
+) -> (TestCluster, ClusterBaseline, Vec<Record>) {
+    let InitialState { at, seed } = began();
+    let shape = ClusterShape {
+        seed,
+        ..ClusterShape::default()
+    };
+    let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
+    let before = ClusterBaseline::of(&cluster.sim);
+    write_again(&cluster, writes()).await;
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    copy_of_log(dir.path());
+    let left = history(dir.path());
+    let last = left.last().expect("it has events").at.to_datetime();
+    cluster.sim.clock().sleep_until(last + WHILE).await;
+    let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default());
+    let journal: Box<dyn Journal> = Box::new(journal.expect("it opens"));
+    let (driven, ()) = tokio::join!(cluster.drive(journal, None, None), act(&cluster));
+    driven.expect("the worker runs");
+    let whole = history(dir.path());
+    assert!(
+        whole.starts_with(&left),
+        "nothing that was recorded is changed"
+    );
+    (cluster, before, whole)
+}
+
+#[test]
+fn run_from_the_oldest_build_keeps_its_pools_paused() {
+    on_paused_time(async {
+        let (cluster, before, whole) = resumed(async |cluster| {
+            cluster.sim.clock().sleep(WHILE).await;
+            unpause_workers(&cluster.sim).await;
+        })
+        .await;
+        assert_eq!(undone(&whole).len(), 1);
+        let violations = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
+        assert!(violations.is_empty(), "{violations:?}");
+    });
+}
+
 /// Catches: the audit log lacks the second update request, or has it twice.
 #[test]
 fn run_from_the_oldest_build_completes() {
     on_paused_time(async {
-        let InitialState { at, seed } = began();
-        let shape = ClusterShape {
-            seed,
-            ..ClusterShape::default()
-        };
-        let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
-        let before = ClusterBaseline::of(&cluster.sim);
-        write_again(&cluster, writes()).await;
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        copy_of_log(dir.path());
-        let left = history(dir.path());
-        let last = left.last().expect("it has events").at.to_datetime();
-        cluster.sim.clock().sleep_until(last + WHILE).await;
-        let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default())
-            .expect("it opens");
-        cluster
-            .drive(Box::new(journal) as Box<dyn Journal>, None, None)
-            .await
-            .expect("the stage works");
-        let whole = history(dir.path());
-        assert!(
-            whole.starts_with(&left),
-            "nothing that was recorded is changed"
-        );
+        let (cluster, before, whole) = resumed(async |_| {}).await;
         let end = whole.last().map(|record| &record.event);
         assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
         let violations = [

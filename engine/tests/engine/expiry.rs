@@ -1,0 +1,196 @@
+//! Steps that expire, and changes that the worker keeps in force.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::control::Action;
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, Event, Gate, RunId,
+    WorkerHandle, WorkflowContext, WorkflowResult,
+};
+
+use crate::support::{DeclareTouch, Mode, OnceTouch, Touch, WorkerHarness, signed, touch};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct Latch {
+    is_shut: AtomicBool,
+    writes: AtomicU32,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Shut(bool);
+
+impl Activity for Shut {
+    const NAME: ActivityName = ActivityName::new("shut");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Latch;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        "set the latch".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Latch>) -> Result<(), ActivityError> {
+        cx.world().is_shut.store(self.0, Ordering::Relaxed);
+        cx.world().writes.fetch_add(1, Ordering::Relaxed);
+        cx.sleep(Duration::from_secs(if self.0 { 0 } else { 100 }))
+            .await;
+        Ok(())
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Latch>,
+    ) -> Result<Option<String>, ActivityError> {
+        let is_open = !cx.world().is_shut.load(Ordering::Relaxed);
+        Ok(is_open.then(|| "it was opened".to_owned()))
+    }
+}
+
+async fn checked(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
+    let check = Touch {
+        mode: Mode::Slow,
+        ..touch("check")
+    };
+    ctx.run(DeclareTouch(check)).await?;
+    let step = ctx.run(OnceTouch(touch("reboot")));
+    step.checked(ctx.now(), MINUTE).await
+}
+
+async fn timed(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
+    let step = ctx.run(OnceTouch(touch("reboot")));
+    step.start_by(ctx.now().plus(MINUTE)).await
+}
+
+async fn keeping(ctx: WorkflowContext, (): ()) -> WorkflowResult<usize> {
+    ctx.run(Shut(true)).await?;
+    ctx.keep("latch", &Shut(true));
+    ctx.gate(Gate::new("open", "Open it?")).await?;
+    let step = ctx.run(Shut(false)).ends("latch");
+    step.checked(ctx.now(), MINUTE).await?;
+    ctx.stop_keeping("latch");
+    Ok(ctx.undone().len())
+}
+
+fn harness() -> (WorkerHarness, Arc<Latch>) {
+    let latch = Arc::new(Latch::default());
+    let harness = WorkerHarness::new(|registry| {
+        (registry.activity::<Shut>(&latch))
+            .workflow("checked", 1, checked)
+            .workflow("timed", 1, timed)
+            .workflow("keeping", 1, keeping)
+    });
+    (harness, latch)
+}
+
+async fn send(handle: &WorkerHandle, run: RunId, what: Action) {
+    handle.send(signed(run, what)).await.unwrap().unwrap();
+}
+
+fn approve(gate: &str) -> Action {
+    Action::Approve {
+        gate: gate.to_owned(),
+        in_advance: false,
+        seen: None,
+        plan: None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_does_not_start_on_checks_from_before_a_long_pause() {
+    for (pause, ending, touched) in [(30, "completed", 2), (90, "failed: reboot: the checks", 1)] {
+        let (harness, _) = harness();
+        let paused = async |handle, run| {
+            send(&handle, run, Action::Pause).await;
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            send(&handle, run, Action::Unpause).await;
+            tokio::time::sleep(MINUTE).await;
+            run
+        };
+        let state = harness.state(harness.with_worker("checked", paused).await);
+        assert!(state.starts_with(ending), "{state}");
+        assert_eq!(harness.touched().len(), touched);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_in_doubt_is_checked_and_not_made_late_or_after_a_cancel() {
+    let check = async |mode, away: u32, cancels: bool, ending: &str, touched: usize| {
+        let (harness, _) = harness();
+        harness.world.set_once(mode);
+        let run = harness.start_and_kill("timed").await;
+        tokio::time::sleep(MINUTE * away).await;
+        if cancels {
+            harness.try_send(run, Action::Cancel).unwrap();
+        }
+        harness.resume().await;
+        let state = harness.state(run);
+        assert!(state.starts_with(ending), "{state}");
+        assert_eq!(harness.touched().len(), touched);
+    };
+    check(Mode::HangAfter, 5, false, "completed", 1).await;
+    check(Mode::HangBefore, 0, false, "completed", 1).await;
+    check(Mode::HangBefore, 5, false, "failed: reboot: its latest", 0).await;
+    check(Mode::HangBefore, 0, true, "cancelled", 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_change_is_restored_in_a_paused_run_and_recorded_within_bounds() {
+    let (harness, latch) = harness();
+    let meddled = async |handle, run| {
+        tokio::time::sleep(MINUTE).await;
+        send(&handle, run, Action::Pause).await;
+        for _ in 0..10 {
+            latch.is_shut.store(false, Ordering::Relaxed);
+            tokio::time::sleep(MINUTE * 2).await;
+            assert!(latch.is_shut.load(Ordering::Relaxed));
+        }
+        send(&handle, run, Action::Unpause).await;
+        send(&handle, run, approve("open")).await;
+        tokio::time::sleep(MINUTE * 5).await;
+        run
+    };
+    let run = harness.with_worker("keeping", meddled).await;
+    assert_eq!(harness.state(run), "completed 2");
+    assert!(!latch.is_shut.load(Ordering::Relaxed), "its step ends it");
+    assert_eq!(latch.writes.load(Ordering::Relaxed), 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_undone_without_a_worker_stops_the_step_that_relies_on_it() {
+    let (harness, latch) = harness();
+    let run = harness.start("keeping").await;
+    latch.is_shut.store(false, Ordering::Relaxed);
+    harness.send(run, approve("open")).await;
+    assert_eq!(harness.state(run), "failed: set the latch: it was opened");
+    assert!(latch.is_shut.load(Ordering::Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_open_run_takes_a_patch_from_its_next_pass_on() {
+    async fn rounds(ctx: WorkflowContext, is_patched: bool) -> WorkflowResult<()> {
+        for round in ["1", "2", "3"] {
+            if is_patched && ctx.patched_onward("more") {
+                ctx.run(DeclareTouch(touch(round))).await?;
+            }
+            ctx.gate(Gate::new(round, "Go on?")).await?;
+        }
+        Ok(())
+    }
+    let (harness, _) = harness();
+    let old = harness.with_workflow("rounds", |ctx, ()| rounds(ctx, false));
+    let new = harness.with_workflow("rounds", |ctx, ()| rounds(ctx, true));
+    let run = old.start("rounds").await;
+    for round in ["1", "2", "3"] {
+        new.send(run, approve(round)).await;
+    }
+    assert_eq!(new.state(run), "completed null");
+    assert_eq!(new.touched(), ["2", "3"]);
+    let records = new.records(run).into_iter();
+    let markers = records.filter(|it| matches!(it.event, Event::PatchMarked { .. }));
+    assert_eq!(markers.count(), 1);
+}

@@ -1,0 +1,118 @@
+//! A decision holds for what was seen, and not for long.
+
+use chrono::Timelike as _;
+use windlass_sim::scenario::WorldFault;
+use windlass_sim::store::resources::CLUSTERSERVICEVERSIONS;
+use windlass_tests::on_paused_time;
+
+use super::*;
+
+fn nights() -> Value {
+    let spread = |minutes: u64| json!({"p50_seconds": minutes * 30, "p90_seconds": minutes * 60});
+    let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    json!({
+        "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "06:00"}]},
+        "estimates": {"hop": spread(180), "node": spread(12), "source": []},
+    })
+}
+
+fn activities(cluster: &TestCluster) -> Vec<String> {
+    let history = cluster.history().into_iter();
+    let names = history.filter_map(|record| match record.event {
+        Event::ActivityScheduled { activity, .. } => Some(activity),
+        _ => None,
+    });
+    names.collect()
+}
+
+/// A PDB that allows no eviction from a worker, from some minutes into the second hop.
+fn late_budget(minutes: u32) -> WorldFault {
+    let when = json!({"update": 2, "after_minutes": minutes});
+    let fault = json!({"kind": "drain-blocked", "node": "worker/0", "when": when});
+    serde_json::from_value(fault).expect("it is a fault")
+}
+
+/// Catches: the window is compared with the time of the health check, not with the clock.
+#[test]
+fn a_run_paused_in_its_last_health_check_waits_for_the_next_window() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, nights(), &GATES[..3], async {}).await;
+        let before = activities(&cluster).len();
+        let (approved, ()) = tokio::join!(cluster.approve("release-pool-worker"), async {
+            let is_checking = || activities(&cluster)[before..].contains(&"check-health".into());
+            until(sim, is_checking).await;
+            send(&cluster, Action::Pause).await;
+        });
+        approved.unwrap();
+        until(sim, || sim.clock().now().hour() == 11).await;
+        send(&cluster, Action::Unpause).await;
+        cluster.resume(None).await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        let reboots = sim.reboots().into_iter();
+        let workers: Vec<_> = reboots.filter(|it| it.node.starts_with("worker")).collect();
+        assert!(!workers.is_empty() && workers.iter().all(|it| it.at.hour() < 6));
+    });
+}
+
+#[test]
+fn an_approval_that_took_a_day_is_followed_by_a_new_health_check() {
+    for (waited, first) in [(MINUTE, "release-pool"), (DAY, "find-blocked-drains")] {
+        on_paused_time(async {
+            let cluster = update(Scenario::default());
+            drive(&cluster, json!({}), &GATES[..3], async {}).await;
+            let before = activities(&cluster).len();
+            cluster.sim.clock().sleep(waited).await;
+            cluster.approve("release-pool-worker").await.unwrap();
+            let after = activities(&cluster).split_off(before);
+            assert_eq!(after[0], first);
+            assert_eq!(after.contains(&"check-health".into()), waited == DAY);
+        });
+    }
+}
+
+#[test]
+fn an_approval_in_advance_does_not_cover_a_drain_that_hangs_since() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        cluster.sim.disturb(late_budget(5));
+        drive(&cluster, json!({}), &GATES, async {}).await;
+        assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        let text = cluster.gate_text("release-pool-worker");
+        assert!(text.contains("These drains hang") && text.contains("in advance"));
+        assert!(!rebooted_workers(&cluster.sim).join(" ").contains("worker"));
+    });
+}
+
+#[test]
+fn a_drain_that_starts_to_hang_between_approval_and_window_asks_again() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, nights(), &GATES[..3], async {}).await;
+        until(sim, || sim.clock().now().hour() == 11).await;
+        assert!(!cluster.gate_text("release-pool-worker").contains("hang"));
+        sim.disturb(late_budget(0));
+        cluster.approve("release-pool-worker").await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        assert!(cluster.gate_text("release-pool-worker").contains("hang"));
+    });
+}
+
+#[test]
+fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let metadata = json!({"name": "odf-operator.v4.16.3", "namespace": "openshift-storage"});
+        let store = cluster.sim.store();
+        store
+            .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
+            .unwrap();
+        let terms = json!({"layered": ["OpenShift Data Foundation"]});
+        drive(&cluster, terms, &["ack-hop-1", "layered-hop-1"], async {}).await;
+        assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
+        let text = cluster.gate_text("layered-hop-1");
+        assert!(text.contains("Foundation is still at 4.16"), "{text}");
+    });
+}

@@ -1,0 +1,115 @@
+//! No node of an update reboots unless a person allowed it: on early endings, after delays, against
+//! other controllers, and with approvals given in advance.
+
+mod decisions;
+mod endings;
+mod others;
+mod served;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_engine::control::Action;
+use windlass_engine::{Event, UNDONE_SIGNAL, Undone};
+use windlass_sim::store::resources::CLUSTERVERSIONS;
+use windlass_sim::{ClusterShape, Scenario, Sim};
+use windlass_tests::{RunOutcome, TestCluster};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const WORKER_POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
+const GATES: [&str; 4] = [
+    "ack-hop-1",
+    "ack-hop-2",
+    "release-pool-infra",
+    "release-pool-worker",
+];
+
+fn update(scenario: Scenario) -> TestCluster {
+    TestCluster::new("eus-update", ClusterShape::default(), scenario)
+}
+
+/// Drives the update with these terms and approvals, beside what other people and programs `act`.
+async fn drive(cluster: &TestCluster, terms: Value, gates: &[&str], act: impl Future<Output = ()>) {
+    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
+    let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
+    let (started, ()) = tokio::join!(cluster.start(&input, &gates, None, None), act);
+    started.expect("the worker runs");
+}
+
+/// Waits in simulated time, for at most a month.
+pub(super) async fn until(sim: &Sim, is_met: impl Fn() -> bool) {
+    let limit = sim.clock().now() + DAY * 30;
+    while !is_met() {
+        assert!(sim.clock().now() < limit, "it never happened");
+        sim.clock().sleep(Duration::from_secs(5)).await;
+    }
+}
+
+fn is_open(cluster: &TestCluster, wanted: &str) -> bool {
+    let mut history = cluster.history().into_iter();
+    history.any(
+        |it| matches!(it.event, Event::ActivityScheduled { activity, .. } if activity == wanted),
+    )
+}
+
+fn version(sim: &Sim) -> Value {
+    let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
+    (*version.expect("every cluster has one")).clone()
+}
+
+fn is_updating(sim: &Sim) -> bool {
+    version(sim)["status"]["history"][0]["state"] == "Partial"
+}
+
+fn rebooted_workers(sim: &Sim) -> Vec<String> {
+    let nodes = sim.reboots().into_iter().map(|reboot| reboot.node);
+    nodes.filter(|node| !node.starts_with("master")).collect()
+}
+
+async fn send(cluster: &TestCluster, what: Action) {
+    let sent = cluster.send_with_reason(what, "a test").await;
+    sent.expect("it is recorded").expect("it is accepted");
+}
+
+fn error(cluster: &TestCluster) -> String {
+    match cluster.ending() {
+        RunOutcome::Failed(error) => error,
+        other => panic!("it has not failed: {other:?}"),
+    }
+}
+
+fn at_gate(gate: &str) -> RunOutcome {
+    RunOutcome::AtGates(vec![gate.to_owned()])
+}
+
+fn held(cluster: &TestCluster) -> Vec<String> {
+    let state = cluster.state().expect("the run exists");
+    state.held.into_keys().collect()
+}
+
+/// Writes as another controller. Only a served cluster asks for the token.
+async fn patch_as(sim: &Sim, token: &str, manager: &str, object: &str, patch: Value) {
+    let request = http::Request::patch(format!("{object}?fieldManager={manager}"))
+        .header("authorization", format!("Bearer {token}"))
+        .header("content-type", "application/merge-patch+json")
+        .body(patch.to_string().into_bytes());
+    let client = kube::Client::new(sim.service(), "default");
+    let patched = client.request::<Value>(request.expect("it is a request"));
+    patched.await.expect("it is accepted");
+}
+
+pub(super) async fn unpause_workers(sim: &Sim) {
+    let patch = json!({"spec": {"paused": false}});
+    patch_as(sim, "", "compliance-operator", WORKER_POOL, patch).await;
+}
+
+pub(super) fn undone(history: &[windlass_engine::Record]) -> Vec<String> {
+    let undone = history.iter().filter_map(|record| match &record.event {
+        Event::SignalReceived {
+            signal, payload, ..
+        } if signal == UNDONE_SIGNAL => payload.to::<Undone>().ok(),
+        _ => None,
+    });
+    undone.map(|it| it.what).collect()
+}

@@ -1,0 +1,93 @@
+//! Other controllers undo the run's pauses.
+
+use windlass_engine::RunEnd;
+use windlass_sim::check::{paused_checks, paused_pools};
+use windlass_tests::on_paused_time;
+
+use super::*;
+
+#[test]
+fn an_unpaused_pool_is_paused_again_before_a_node_moves_and_the_report_says_so() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({}), &GATES, async {
+            until(sim, || is_open(&cluster, "await-control-plane")).await;
+            until(sim, || is_updating(sim)).await;
+            until(sim, || !is_updating(sim)).await;
+            unpause_workers(sim).await;
+        })
+        .await;
+        let Some(RunEnd::Completed(report)) = cluster.state().unwrap().ended else {
+            panic!("{:?}", cluster.ending());
+        };
+        let said = report.to_value()["interference"].to_string();
+        assert!(
+            said.contains("pool worker was unpaused by compliance-operator"),
+            "{said}"
+        );
+        let mut workers = sim.reboot_counts();
+        workers.retain(|node, _| !node.starts_with("master"));
+        assert!(workers.values().all(|count| *count == 1), "{workers:?}");
+    });
+}
+
+#[test]
+fn the_second_unpause_stops_the_run_before_its_next_hop() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({}), &GATES, async {
+            until(sim, || is_updating(sim)).await;
+            for _ in 0..2 {
+                unpause_workers(sim).await;
+                sim.clock().sleep(MINUTE).await;
+                assert!(paused_pools(sim.store())["worker"]);
+            }
+        })
+        .await;
+        assert_eq!(cluster.ending(), at_gate("undone-1"));
+        assert!(
+            cluster
+                .gate_text("undone-1")
+                .contains("compliance-operator")
+        );
+        assert_eq!(version(sim)["spec"]["desiredUpdate"]["version"], "4.17.11");
+        cluster.approve("undone-1").await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+    });
+}
+
+#[test]
+fn a_resumed_health_check_is_paused_again_within_a_minute() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        drive(&cluster, json!({}), &GATES, async {
+            until(sim, || is_updating(sim)).await;
+            let check = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/\
+                 machinehealthchecks/worker-health";
+            let patch = json!({"metadata": {"annotations": {"cluster.x-k8s.io/paused": null}}});
+            patch_as(sim, "", "argocd-controller", check, patch).await;
+            sim.clock().sleep(MINUTE).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+        })
+        .await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        let undone = undone(&cluster.history());
+        assert!(undone[0].starts_with("machine health check worker-health was resumed"));
+    });
+}
+
+#[test]
+fn an_unpause_while_no_worker_ran_is_found_before_the_next_step() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        drive(&cluster, json!({}), &GATES[..3], async {}).await;
+        unpause_workers(&cluster.sim).await;
+        cluster.sim.clock().sleep(MINUTE).await;
+        cluster.approve("release-pool-worker").await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        assert_eq!(undone(&cluster.history()).len(), 1);
+    });
+}

@@ -1,0 +1,78 @@
+//! The real command against a served cluster, with everything at once.
+
+use std::process::Stdio;
+
+use chrono::{TimeDelta, Timelike as _};
+use tokio::process::Command;
+use windlass_sim::check::paused_pools;
+use windlass_tests::{CliHarness, TIMEOUT, windlass};
+
+use super::*;
+
+/// A day takes half a minute.
+const SPEED: f64 = 3_000.0;
+
+fn command(harness: &CliHarness, arguments: &[&str]) -> Command {
+    let mut command = Command::new(windlass());
+    command.arg("--journal").arg(harness.journal());
+    command
+        .arg("--kubeconfig")
+        .arg(harness.beside("sim/kubeconfig"));
+    command.args(arguments).kill_on_drop(true);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    command
+}
+
+async fn succeeds(harness: &CliHarness, arguments: &[&str]) {
+    let status = tokio::time::timeout(TIMEOUT, command(harness, arguments).status()).await;
+    assert!(status.unwrap().unwrap().success(), "{arguments:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pause() {
+    let harness = CliHarness::new(1, SPEED).await;
+    let sim = harness.sim();
+    // Each day has a window of twenty hours, and the first is open.
+    let opens = sim.clock().now().with_minute(0).unwrap();
+    let hour_of_window = |at: chrono::DateTime<chrono::Utc>| (at.hour() + 24 - opens.hour()) % 24;
+    let window = format!(
+        "Mon,Tue,Wed,Thu,Fri,Sat,Sun {}-{} UTC",
+        opens.format("%H:00"),
+        (opens + TimeDelta::hours(20)).format("%H:00")
+    );
+    let mut start = command(&harness, &["start", "eus-update", "--to", "4.18", "--yes"]);
+    start.args([
+        "--window",
+        &window,
+        "--expect-hop",
+        "4h",
+        "--expect-node",
+        "1h",
+    ]);
+    let mut worker = start.spawn().unwrap();
+
+    until(sim, || is_updating(sim)).await;
+    let token = std::fs::read_to_string(harness.beside("sim/token")).unwrap();
+    let unpause = json!({"spec": {"paused": false}});
+    patch_as(sim, token.trim(), "argocd", WORKER_POOL, unpause).await;
+    until(sim, || paused_pools(sim.store())["worker"]).await;
+    worker.kill().await.unwrap();
+
+    succeeds(&harness, &["pause", "latest", "--reason", "an incident"]).await;
+    until(sim, || hour_of_window(sim.clock().now()) == 20).await;
+    succeeds(&harness, &["unpause", "latest"]).await;
+    harness.finish("after the pause").await;
+
+    harness.verify("in the end", &[]);
+    assert_eq!(undone(&harness.records()).len(), 1);
+    let mut reboots = sim.reboots();
+    reboots.retain(|reboot| !reboot.node.starts_with("master"));
+    assert!(!reboots.is_empty());
+    for reboot in reboots {
+        assert!(hour_of_window(reboot.at) < 20, "{reboot:?}");
+        assert_eq!(sim.reboot_counts()[&reboot.node], 1);
+    }
+}

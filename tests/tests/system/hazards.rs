@@ -12,8 +12,8 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Json, Registry, RunId,
-    Timestamp, TokioClock, Until, Update, Worker, WorkerHandle, WorkerOptions,
+    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Event, Json, Record,
+    Registry, RunId, Timestamp, TokioClock, Until, Update, Worker, WorkerHandle, WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::store::ResourceType;
@@ -395,7 +395,9 @@ impl Harness {
                 at = &mut glances, if shown.is_none() => shown = Some(at),
                 update = updates.recv() => match update {
                     Ok(Update::Progress(progress)) => output = progress.text,
-                    Ok(Update::Recorded(record)) if !record.event.ends_run() => {}
+                    Ok(Update::Recorded(record)) if !record.event.ends_run() => {
+                        accept_news(&handle, &record).await;
+                    }
                     Ok(Update::Status { .. }) => {}
                     Ok(Update::Recorded(_)) | Err(_) => break,
                 },
@@ -411,6 +413,27 @@ impl Harness {
                 "there was nothing to see"
             }
         ))
+    }
+}
+
+/// Approves a gate that an approval in advance did not cover, so that the hazard takes its course.
+async fn accept_news(worker: &WorkerHandle, record: &Record) {
+    if let Event::GateOpened { gate, text, .. } = &record.event
+        && text.contains("approval in advance")
+    {
+        let request = Request {
+            run: record.run,
+            by: "tester".to_owned(),
+            reason: None,
+            what: Action::Approve {
+                gate: gate.clone(),
+                in_advance: false,
+                seen: None,
+                plan: None,
+            },
+        };
+        let answer = worker.send(request).await;
+        answer.expect("a worker").expect("the gate is open");
     }
 }
 

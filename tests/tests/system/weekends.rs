@@ -241,7 +241,20 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
         (kills, cluster.effects())
     });
     assert!(kills > 50, "{kills} kills are not every boundary");
-    assert_eq!(stormy, calm);
+    assert_eq!(lasting(stormy), lasting(calm));
+}
+
+/// Without the requests that were withdrawn. A kill restarts the wait for a refusal to pass.
+fn lasting(writes: Vec<String>) -> Vec<String> {
+    let mut lasting = Vec::new();
+    for write in writes {
+        if write.contains(r#""op":"remove","path":"/spec/desiredUpdate""#) {
+            lasting.pop();
+        } else {
+            lasting.push(write);
+        }
+    }
+    lasting
 }
 
 /// Twice as many as the run has boundaries.

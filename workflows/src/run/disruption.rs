@@ -156,6 +156,7 @@ impl<'a> Disruption<'a> {
     }
 
     async fn await_window(&self) -> WorkflowResult<Option<Timestamp>> {
+        self.run.take_cancel()?;
         match self.window {
             Some((calendar, needs)) => {
                 in_window(self.run, calendar, &self.name, &self.what, needs).await

@@ -12,6 +12,7 @@ mod proof;
 pub mod raft;
 pub mod readers;
 pub mod real;
+mod sample;
 mod seeds;
 pub mod served;
 pub mod shim;
@@ -25,5 +26,6 @@ pub use proof::{
     Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
     lose_every_reply, on_paused_time, repeat_every_activity,
 };
+pub use sample::{prove_cases, proving_all};
 pub use seeds::{Seeds, seeds, soaking};
 pub use test_cluster::{RunOutcome, SimulatedTime, TestCluster, cloud_access};

@@ -16,7 +16,7 @@ use windlass_sim::store::resources::{
 use windlass_sim::{ClusterShape, Scenario, Sim};
 
 use crate::proof::{Hooks, Proof, on_paused_time};
-use crate::seeds::soaking;
+use crate::sample::proving_all;
 use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// API path of the cluster's network config.
@@ -91,7 +91,7 @@ pub fn from_kuryr() -> Proof {
         ..KuryrShape::default()
     };
     // Earlier steps match a migration from OpenShift SDN.
-    let since = (!soaking()).then_some("end-network-migration");
+    let since = (!proving_all()).then_some("end-network-migration");
     // Which pods exist when finalizers are removed depends on timing.
     let effect = |effect: &str| {
         normalize_write(effect).filter(|effect| !effect.contains("/metadata/finalizers/"))
@@ -137,7 +137,7 @@ pub fn live(mut proof: Proof) -> Proof {
 #[must_use]
 pub fn by_ssh(mut proof: Proof) -> Proof {
     proof.input["reboot_by"] = json!({"ssh": {"user": "core"}});
-    proof.hooks.since = (!soaking()).then_some("read-boots");
+    proof.hooks.since = (!proving_all()).then_some("read-boots");
     proof
 }
 

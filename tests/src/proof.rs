@@ -15,6 +15,7 @@ use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
+use crate::sample::prove_cases;
 use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// The workflow and cluster under test.
@@ -43,8 +44,6 @@ pub struct Hooks {
     pub away: Duration,
     /// The activity at which fault injection starts, if earlier ones are covered elsewhere.
     pub since: Option<&'static str>,
-    /// Runs only one case in this many, unless soaking. For workflows with long runs.
-    pub stride: usize,
 }
 
 impl Default for Hooks {
@@ -55,7 +54,6 @@ impl Default for Hooks {
             effect: |effect| Some(effect.to_owned()),
             away: Duration::ZERO,
             since: None,
-            stride: 1,
         }
     }
 }
@@ -73,6 +71,13 @@ struct Baseline {
 const MAX_RESUMES: usize = 5;
 
 impl Proof {
+    /// The same, with this long between a crash and the next worker.
+    #[must_use]
+    pub fn away_for_hours(mut self, hours: u64) -> Self {
+        self.hooks.away = Duration::from_secs(hours * 3600);
+        self
+    }
+
     fn test_cluster(&self, faults: Vec<ApiFault>) -> TestCluster {
         TestCluster::new(
             self.workflow,
@@ -82,14 +87,6 @@ impl Proof {
                 ..Scenario::default()
             },
         )
-    }
-
-    fn stride(&self) -> usize {
-        if crate::soaking() {
-            1
-        } else {
-            self.hooks.stride
-        }
     }
 
     fn effects(&self, cluster: &TestCluster) -> Vec<String> {
@@ -179,48 +176,68 @@ impl Proof {
     }
 }
 
+/// Declares a module with one test for each proof.
+///
+/// `proofs!(name, proof, check)` runs all of them. `check` looks at the cluster after a run that
+/// was stopped. `proofs!(name, proof, [lose_every_reply, …])` runs some, for a variant.
+#[macro_export]
+macro_rules! proofs {
+    ($name:ident, $proof:expr, [$($which:ident),+ $(,)?]) => {
+        $crate::proofs!(@tests $name, $proof, $($which()),+);
+    };
+    ($name:ident, $proof:expr, $check:expr $(,)?) => {
+        $crate::proofs!(
+            @tests $name,
+            $proof,
+            crash_at_every_append(),
+            crash_before_every_effect(),
+            repeat_every_activity(),
+            fail_every_activity($check),
+            lose_every_reply()
+        );
+    };
+    (@tests $name:ident, $proof:expr, $($which:ident($($check:expr)?)),+) => {
+        mod $name {
+            use super::*;
+            $(
+                #[test]
+                fn $which() {
+                    $crate::$which(&$proof $(, $check)?);
+                }
+            )+
+        }
+    };
+}
+
 /// The worker dies at each append, leaving its work since the last one unrecorded.
 pub fn crash_at_every_append(proof: &Proof) {
     let baseline = proof.baseline();
-    for append in baseline.appends.clone().step_by(proof.stride()) {
-        on_paused_time(async {
-            let cluster = proof.test_cluster(Vec::new());
-            proof.begin(&cluster, Some(append), None).await;
-            proof
-                .finish(
-                    &cluster,
-                    &baseline,
-                    &format!("a crash at append {append} of {}", baseline.appends.end),
-                )
-                .await;
-        });
-    }
+    let end = baseline.appends.end;
+    let cases = baseline.appends.clone();
+    let cases = cases.map(|append| (format!("a crash at append {append} of {end}"), append));
+    prove_cases(cases, async |what, append| {
+        let cluster = proof.test_cluster(Vec::new());
+        proof.begin(&cluster, Some(append), None).await;
+        proof.finish(&cluster, &baseline, what).await;
+    });
 }
 
 /// The worker dies between each intent and its effect.
 pub fn crash_before_every_effect(proof: &Proof) {
     let baseline = proof.baseline();
-    for attempt in baseline.attempts.clone().step_by(proof.stride()) {
-        on_paused_time(async {
-            let cluster = proof.test_cluster(Vec::new());
-            let hook = CrashBefore {
-                at: attempt,
-                seen: AtomicUsize::default(),
-                journal: cluster.journal.clone(),
-            };
-            proof.begin(&cluster, None, Some(Arc::new(hook))).await;
-            proof
-                .finish(
-                    &cluster,
-                    &baseline,
-                    &format!(
-                        "a crash before attempt {attempt} of {}",
-                        baseline.attempts.end
-                    ),
-                )
-                .await;
-        });
-    }
+    let end = baseline.attempts.end;
+    let cases = baseline.attempts.clone();
+    let cases = cases.map(|at| (format!("a crash before attempt {at} of {end}"), at));
+    prove_cases(cases, async |what, at| {
+        let cluster = proof.test_cluster(Vec::new());
+        let hook = CrashBefore {
+            at,
+            seen: AtomicUsize::default(),
+            journal: cluster.journal.clone(),
+        };
+        proof.begin(&cluster, None, Some(Arc::new(hook))).await;
+        proof.finish(&cluster, &baseline, what).await;
+    });
 }
 
 /// Each activity runs twice in a row.
@@ -239,42 +256,40 @@ pub fn repeat_every_activity(proof: &Proof) {
 /// leave no unrecorded change.
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
-    for attempt in baseline.attempts.clone().step_by(proof.stride()) {
-        on_paused_time(async {
-            let what = format!(
-                "attempt {attempt} of {} fails in passing",
-                baseline.attempts.end
-            );
-            let cluster = proof.test_cluster(Vec::new());
-            let error = ActivityError::transient("injected", "an injected failure");
-            proof
-                .begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error))))
-                .await;
-            proof.finish(&cluster, &baseline, &what).await;
+    let end = baseline.attempts.end;
+    let cases = baseline.attempts.clone().flat_map(|at| {
+        [("once", false), ("permanently", true)].map(|(how, is_permanent)| {
+            (
+                format!("attempt {at} of {end} fails {how}"),
+                (at, is_permanent),
+            )
+        })
+    });
+    prove_cases(cases, async |what, (at, is_permanent)| {
+        let cluster = proof.test_cluster(Vec::new());
+        let error = if is_permanent {
+            ActivityError::permanent("injected", "an injected failure")
+        } else {
+            ActivityError::transient("injected", "an injected failure")
+        };
+        let hook = Arc::new(FailAt::new(at, error));
+        proof.begin(&cluster, None, Some(hook)).await;
+        if !is_permanent {
+            proof.finish(&cluster, &baseline, what).await;
             assert_eq!(cluster.retries(), 1, "{what}");
-        });
-        on_paused_time(async {
-            let what = format!(
-                "attempt {attempt} of {} fails for good",
-                baseline.attempts.end
-            );
-            let cluster = proof.test_cluster(Vec::new());
-            let error = ActivityError::permanent("injected", "an injected failure");
-            proof
-                .begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error))))
-                .await;
-            reject_open_gates(&cluster).await;
-            assert!(
-                matches!(
-                    cluster.ending(),
-                    RunOutcome::Failed(_) | RunOutcome::Completed
-                ),
-                "{what}: {:?}",
-                cluster.ending()
-            );
-            check_left_behind(&cluster, &what);
-        });
-    }
+            return;
+        }
+        reject_open_gates(&cluster).await;
+        assert!(
+            matches!(
+                cluster.ending(),
+                RunOutcome::Failed(_) | RunOutcome::Completed
+            ),
+            "{what}: {:?}",
+            cluster.ending()
+        );
+        check_left_behind(&cluster, what);
+    });
 }
 
 async fn reject_open_gates(cluster: &TestCluster) {
@@ -306,29 +321,32 @@ pub fn lose_every_reply(proof: &Proof) {
         gateway_timeout(false),
         gateway_timeout(true),
     ];
-    let cases =
-        (1..=baseline.writes as u64).flat_map(|nth| kinds.iter().map(move |kind| (nth, kind)));
-    for (nth, effect) in cases.step_by(proof.stride()) {
-        on_paused_time(async {
-            let what = format!("write {nth} of {} meets {effect:?}", baseline.writes);
-            let writes = Match {
+    let end = baseline.writes as u64;
+    let cases = (1..=end).flat_map(|nth| {
+        let case = |effect| {
+            (
+                format!("write {nth} of {end} meets {effect:?}"),
+                (nth, effect),
+            )
+        };
+        kinds.clone().map(case)
+    });
+    prove_cases(cases, async |what, (nth, effect)| {
+        let cluster = proof.test_cluster(vec![ApiFault {
+            on: Match {
                 verbs: writing(),
                 ..Match::default()
-            };
-            let once = FaultTrigger {
+            },
+            when: FaultTrigger {
                 nth: Some(nth),
                 times: Some(1),
                 ..FaultTrigger::default()
-            };
-            let cluster = proof.test_cluster(vec![ApiFault {
-                on: writes,
-                when: once,
-                effect: effect.clone(),
-            }]);
-            proof.begin(&cluster, None, None).await;
-            proof.finish(&cluster, &baseline, &what).await;
-        });
-    }
+            },
+            effect,
+        }]);
+        proof.begin(&cluster, None, None).await;
+        proof.finish(&cluster, &baseline, what).await;
+    });
 }
 
 fn writing() -> Vec<windlass_sim::api::Verb> {

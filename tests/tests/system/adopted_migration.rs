@@ -13,10 +13,7 @@ use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, on_paused_time,
-};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
 /// Where the manual migration stopped.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -464,42 +461,28 @@ fn half_rebooted() -> Proof {
     proof(|simulated| by_hand(simulated, Stop::RebootedInPart).boxed_local())
 }
 
-#[test]
-fn adopted_migration_survives_a_crash_at_every_append() {
-    crash_at_every_append(&half_rebooted());
-    crash_at_every_append(&proof(|simulated| {
-        by_hand(simulated, Stop::Rolling).boxed_local()
-    }));
-}
-
-#[test]
-fn adopted_migration_survives_an_hour_without_a_worker() {
-    let mut proof = half_rebooted();
-    proof.hooks.away = Duration::from_secs(3600);
-    crash_at_every_append(&proof);
-}
-
-#[test]
-fn adopted_migration_survives_crashes_before_effects_and_lost_replies() {
-    crash_before_every_effect(&half_rebooted());
-    lose_every_reply(&half_rebooted());
-}
-
-#[test]
-fn adopted_migration_is_pending_until_it_ends() {
-    fail_every_activity(&half_rebooted(), |simulated, what| {
-        let held: Vec<String> = simulated
-            .state()
-            .map(|state| state.held.into_keys().collect())
-            .unwrap_or_default();
-        let effects = writes(simulated);
-        if simulated.ending() == RunOutcome::Completed {
-            assert!(held.is_empty(), "{what}: {held:?}");
-        } else if rebooted_nodes(simulated) > 0 && !effects.contains(&"end") {
-            assert!(
-                held.iter().any(|key| key == "network-migration"),
-                "{what}: {held:?}"
-            );
-        }
-    });
-}
+proofs!(adopted, half_rebooted(), |simulated, what| {
+    let held: Vec<String> = simulated
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default();
+    let effects = writes(simulated);
+    if simulated.ending() == RunOutcome::Completed {
+        assert!(held.is_empty(), "{what}: {held:?}");
+    } else if rebooted_nodes(simulated) > 0 && !effects.contains(&"end") {
+        assert!(
+            held.iter().any(|key| key == "network-migration"),
+            "{what}: {held:?}"
+        );
+    }
+});
+proofs!(
+    rolling,
+    proof(|simulated| by_hand(simulated, Stop::Rolling).boxed_local()),
+    [crash_at_every_append]
+);
+proofs!(
+    an_hour_without_a_worker,
+    half_rebooted().away_for_hours(1),
+    [crash_at_every_append]
+);

@@ -6,10 +6,7 @@ use windlass_engine::Event;
 use windlass_engine::control::Action;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 fn proof() -> Proof {
     Proof {
@@ -27,30 +24,16 @@ fn proof() -> Proof {
     }
 }
 
-#[test]
-fn waves_survive_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn waves_survive_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn waves_survive_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn waves_survive_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), assert_changes_recorded);
-}
-
-#[test]
-fn waves_survive_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+proofs!(waves, proof(), assert_changes_recorded);
+proofs!(
+    failed_wave,
+    failing_proof(),
+    [
+        crash_at_every_append,
+        repeat_every_activity,
+        lose_every_reply
+    ]
+);
 
 /// A failed wave is cordoned and drained, then uncordoned once approved as healthy.
 fn failing_proof() -> Proof {
@@ -67,21 +50,6 @@ fn failing_proof() -> Proof {
         approvals: vec!["canary-canary".to_owned()],
         ..proof()
     }
-}
-
-#[test]
-fn a_failed_wave_survives_a_crash_at_every_append() {
-    crash_at_every_append(&failing_proof());
-}
-
-#[test]
-fn a_failed_wave_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&failing_proof());
-}
-
-#[test]
-fn a_failed_wave_survives_the_loss_of_every_reply() {
-    lose_every_reply(&failing_proof());
 }
 
 /// Asserts that every unreverted change is recorded in the journal, and nothing reboots.

@@ -4,10 +4,7 @@
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::store::resources;
-use windlass_tests::{
-    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 /// The smallest cluster that has everything: two pools beside `master`, health checks of both
 /// kinds, an acknowledgement after hop 1.
@@ -51,45 +48,8 @@ fn proof_with_terms() -> Proof {
     proof
 }
 
-#[test]
-fn with_terms_it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof_with_terms());
-}
-
-#[test]
-fn with_terms_it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof_with_terms());
-}
-
-#[test]
-fn with_terms_it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof_with_terms());
-}
-
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), assert_changes_recorded);
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+proofs!(plain, proof(), assert_changes_recorded);
+proofs!(with_terms, proof_with_terms(), |_, _| ());
 
 /// Asserts that the journal's pending reverts exactly match the cluster's unreverted changes.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {

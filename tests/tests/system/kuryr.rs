@@ -17,10 +17,7 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{assert_migrated_from_kuryr, from_kuryr};
-use windlass_tests::{
-    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
-};
+use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
 fn cloud(cluster: &TestCluster) -> &OpenStack {
     cluster.sim.openstack().expect("it stands on a cloud")
@@ -33,51 +30,28 @@ fn assert_migrated(cluster: &TestCluster) {
     );
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&from_kuryr());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&from_kuryr());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&from_kuryr());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&from_kuryr(), |cluster, what| {
-        let then = cluster.cloud.as_ref().expect("it was looked at");
-        assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
-        let held: Vec<String> = cluster
-            .state()
-            .map(|state| state.held.into_keys().collect())
-            .unwrap_or_default();
-        let config = cluster
-            .sim
-            .store()
-            .get(&NETWORKS_CONFIG, None, "cluster")
-            .expect("it is there");
-        let is_over = config["status"]["networkType"] == "OVNKubernetes"
-            && config["status"]["migration"].is_null();
-        if is_over && !CloudBaseline::left_of_kuryr(cloud(cluster)).is_empty() {
-            let named = |key: &&String| *key == "kuryr-clean-up" || *key == "network-migration";
-            assert!(
-                held.iter().any(|key| named(&key)),
-                "{what}: Kuryr's objects are left, and not on record: {held:?}"
-            );
-        }
-    });
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&from_kuryr());
-}
+proofs!(kuryr, from_kuryr(), |cluster, what| {
+    let then = cluster.cloud.as_ref().expect("it was looked at");
+    assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
+    let held: Vec<String> = cluster
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default();
+    let config = cluster
+        .sim
+        .store()
+        .get(&NETWORKS_CONFIG, None, "cluster")
+        .expect("it is there");
+    let is_over = config["status"]["networkType"] == "OVNKubernetes"
+        && config["status"]["migration"].is_null();
+    if is_over && !CloudBaseline::left_of_kuryr(cloud(cluster)).is_empty() {
+        let named = |key: &&String| *key == "kuryr-clean-up" || *key == "network-migration";
+        assert!(
+            held.iter().any(|key| named(&key)),
+            "{what}: Kuryr's objects are left, and not on record: {held:?}"
+        );
+    }
+});
 
 /// The cloud's replies are lost one by one, each after its effect.
 #[test]

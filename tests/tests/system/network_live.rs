@@ -10,48 +10,21 @@ use windlass_tests::migration::{
     assert_revert_pending_if_started, cluster_for, live, patch_by_hand, pause_by_hand, to_ovn,
     to_sdn,
 };
-use windlass_tests::{
-    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
-};
+use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
-fn both_ways(prove: impl Fn(&Proof)) {
-    prove(&live(to_ovn()));
-    prove(&live(to_sdn()));
-}
+proofs!(forward, live(to_ovn()), assert_revert_pending_if_started);
+proofs!(back, live(to_sdn()), assert_revert_pending_if_started);
+proofs!(
+    hours_without_a_worker,
+    unattended(),
+    [crash_at_every_append]
+);
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    both_ways(crash_at_every_append);
-}
-
-/// The operator has finished by then, and has reset its conditions.
-#[test]
-fn it_survives_hours_without_a_worker_after_every_append() {
-    let mut proof = live(to_ovn());
-    proof.hooks.away = Duration::from_secs(4 * 3600);
+/// The operator has finished when the worker returns, and has reset its conditions.
+fn unattended() -> Proof {
+    let mut proof = live(to_ovn()).away_for_hours(4);
     proof.hooks.since = Some("start-live-migration");
-    crash_at_every_append(&proof);
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    both_ways(crash_before_every_effect);
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    both_ways(repeat_every_activity);
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    both_ways(|proof| fail_every_activity(proof, assert_revert_pending_if_started));
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    both_ways(lose_every_reply);
+    proof
 }
 
 #[test]

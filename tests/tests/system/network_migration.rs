@@ -22,60 +22,28 @@ use windlass_tests::migration::{
     assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_ssh, cluster_for,
     live, to_ovn, to_sdn,
 };
-use windlass_tests::{
-    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
-};
+use windlass_tests::{Proof, RunOutcome, TestCluster, on_paused_time, proofs};
 
 fn proof() -> Proof {
     to_ovn()
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
+proofs!(offline, proof(), assert_revert_pending_if_started);
 
-/// Reboots over ssh, emulated by the simulated cluster's server; `reboot_ssh.rs` uses a real one.
-///
-/// Catches: the boot id is neither read on the host nor included in the request.
-#[test]
-fn reboots_over_ssh_happen_once_despite_a_crash_at_any_append() {
-    crash_at_every_append(&by_ssh(proof()));
-}
+// The simulated cluster's server emulates ssh; `reboot_ssh.rs` uses a real one.
+// Catches: the boot id is neither read on the host nor included in the request.
+proofs!(
+    over_ssh,
+    by_ssh(proof()),
+    [crash_at_every_append, lose_every_reply]
+);
 
-#[test]
-fn reboots_over_ssh_happen_once_despite_any_lost_reply() {
-    lose_every_reply(&by_ssh(proof()));
-}
-
-/// The laptop returns after all requested reboots have happened.
-#[test]
-fn it_survives_an_hour_without_a_worker_after_every_append() {
-    let mut proof = proof();
-    proof.hooks.away = Duration::from_secs(3600);
-    crash_at_every_append(&proof);
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), assert_revert_pending_if_started);
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+// The laptop returns after all requested reboots have happened.
+proofs!(
+    an_hour_without_a_worker,
+    proof().away_for_hours(1),
+    [crash_at_every_append]
+);
 
 /// Requests the migration outside a run and waits for the rollout.
 async fn prepare_nodes_manually(cluster: &TestCluster) {

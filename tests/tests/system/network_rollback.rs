@@ -12,42 +12,14 @@ use windlass_tests::migration::{
     OPERATOR, adopt_after_every_cancel, assert_each_rebooted, assert_migrated_to_sdn,
     assert_revert_pending_if_started, cluster_for, patch_by_hand, pause_by_hand, to_sdn,
 };
-use windlass_tests::{
-    RunOutcome, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, on_paused_time, repeat_every_activity,
-};
+use windlass_tests::{RunOutcome, on_paused_time, proofs};
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&to_sdn());
-}
-
-#[test]
-fn it_survives_an_hour_without_a_worker_after_every_append() {
-    let mut proof = to_sdn();
-    proof.hooks.away = Duration::from_secs(3600);
-    crash_at_every_append(&proof);
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&to_sdn());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&to_sdn());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&to_sdn(), assert_revert_pending_if_started);
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&to_sdn());
-}
+proofs!(rollback, to_sdn(), assert_revert_pending_if_started);
+proofs!(
+    an_hour_without_a_worker,
+    to_sdn().away_for_hours(1),
+    [crash_at_every_append]
+);
 
 /// upstream: sdn-config-removes-bridges
 /// upstream: paused-master-degrades

@@ -7,10 +7,7 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::kube_ovn::{Database, KubeOvnShape, MemberSelection};
-use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 /// Three members and some spare nodes.
 fn shape(version: &str) -> ClusterShape {
@@ -162,47 +159,26 @@ async fn assert_healthy(cluster: &TestCluster) {
     }
 }
 
-#[test]
-fn an_exchange_survives_a_crash_at_every_append() {
-    crash_at_every_append(&replace_with_switch());
-}
-
-#[test]
-fn an_exchange_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&replace());
-}
-
-#[test]
-fn an_exchange_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&replace_with_switch());
-    repeat_every_activity(&replace_on_delete());
-}
-
-#[test]
-fn an_exchange_survives_the_failure_of_every_activity() {
-    fail_every_activity(&replace_with_switch(), assert_revert_pending_if_started);
-}
-
-#[test]
-fn an_exchange_survives_the_loss_of_every_reply() {
-    lose_every_reply(&replace_with_switch());
-    lose_every_reply(&replace_on_delete());
-}
-
-#[test]
-fn the_other_order_survives_a_crash_at_every_append() {
-    crash_at_every_append(&add_first());
-}
-
-#[test]
-fn a_leader_that_comes_back_empty_survives_a_crash_at_every_append() {
-    crash_at_every_append(&replace_leader_by_itself());
-}
-
-#[test]
-fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
-    crash_at_every_append(&replace_on_delete());
-}
+proofs!(
+    exchange,
+    replace_with_switch(),
+    assert_revert_pending_if_started
+);
+proofs!(
+    pods_restarted_one_by_one,
+    replace_on_delete(),
+    [
+        crash_at_every_append,
+        repeat_every_activity,
+        lose_every_reply
+    ]
+);
+proofs!(the_other_order, add_first(), [crash_at_every_append]);
+proofs!(
+    leader_comes_back_empty,
+    replace_leader_by_itself(),
+    [crash_at_every_append]
+);
 
 /// The change is recorded as pending from its first write to its last.
 fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {

@@ -25,10 +25,7 @@ use windlass_sim::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
 use windlass_tests::migration::{
     assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_openstack, to_ovn,
 };
-use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, cloud_access, crash_at_every_append,
-    crash_before_every_effect, fail_every_activity, on_paused_time, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, cloud_access, on_paused_time, proofs};
 use windlass_workflows::plan::draft;
 
 /// `network_migration.rs` covers the steps before the first cloud request.
@@ -70,29 +67,8 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
     assert!(reported.values().all(|times| *times == 1), "{reported:?}");
 }
 
-/// Catches: Nova's request history is not checked.
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-/// Catches: Nova's request history is not checked.
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-/// Catches: Nova's request history is not checked.
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-/// Catches: a host is abandoned after one failure.
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), assert_revert_pending_if_started);
-}
+// Catches: Nova's request history is not checked; a host is abandoned after one failure.
+proofs!(by_nova, proof(), assert_revert_pending_if_started);
 
 /// Catches: Nova's request history is not checked.
 #[test]

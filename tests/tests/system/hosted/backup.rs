@@ -12,10 +12,7 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::backup::{BackupFault, HypershiftPlugin};
-use windlass_tests::{
-    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, proofs};
 
 use super::roles::assert_within_roles;
 
@@ -41,33 +38,10 @@ fn proof() -> Proof {
     }
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
-
-#[test]
-fn any_failure_leaves_nothing_paused() {
-    fail_every_activity(&proof(), |cluster, what| {
-        assert_eq!(paused(&cluster.sim), [""; 0], "{what}");
-        assert_eq!(pending(cluster), [""; 0], "{what}");
-    });
-}
+proofs!(backup, proof(), |cluster, what| {
+    assert_eq!(paused(&cluster.sim), [""; 0], "{what}");
+    assert_eq!(pending(cluster), [""; 0], "{what}");
+});
 
 #[tokio::test(start_paused = true)]
 async fn one_write_backs_up_any_platform() {

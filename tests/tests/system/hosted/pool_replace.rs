@@ -7,10 +7,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::store::resources::{NODEPOOLS, NODES, PDBS};
-use windlass_tests::{
-    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 use super::update::support::{
     HostedTrial, accepting, assert_changes_recorded, assert_has, hosted, inside, names, only,
@@ -64,37 +61,14 @@ fn proof() -> Proof {
     }
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), |cluster, what| {
-        let is_kept = |pool: Value| pool["metadata"]["deletionTimestamp"].is_null();
-        if pool(cluster, "web-a").is_some_and(is_kept) {
-            assert_changes_recorded(cluster, what);
-            let is_on_record = !cluster.state().unwrap().held.is_empty();
-            assert!(is_on_record || pool(cluster, "new").is_none(), "{what}");
-        }
-    });
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+proofs!(replace, proof(), |cluster, what| {
+    let is_kept = |pool: Value| pool["metadata"]["deletionTimestamp"].is_null();
+    if pool(cluster, "web-a").is_some_and(is_kept) {
+        assert_changes_recorded(cluster, what);
+        let is_on_record = !cluster.state().unwrap().held.is_empty();
+        assert!(is_on_record || pool(cluster, "new").is_none(), "{what}");
+    }
+});
 
 #[tokio::test(start_paused = true)]
 async fn each_platform_gets_its_new_pool_and_the_others_stay_untouched() {

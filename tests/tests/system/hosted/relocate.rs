@@ -7,10 +7,7 @@ use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::backup::HypershiftPlugin;
 use windlass_sim::{ClusterShape, Sim};
 use windlass_tests::TestCluster;
-use windlass_tests::{
-    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, proofs};
 
 use super::backup::fixture::{
     self, all_three, assert_at_gate, assert_completed, assert_failed, assert_says, edit, gates,
@@ -85,59 +82,36 @@ fn proof() -> Proof {
         hooks: Hooks {
             after: |cluster| async { assert_moved(cluster, "shop") }.boxed_local(),
             effect: repeatable,
-            stride: 7,
             ..Hooks::default()
         },
     }
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
-
-#[test]
-fn after_any_failure_exactly_one_control_plane_is_meant_to_run() {
-    fail_every_activity(&proof(), |cluster, what| {
-        assert_unharmed(cluster);
-        let runs = |sim: &Sim| {
-            names(sim, "hostedclusters", "clusters") == ["shop"]
-                && !paused(sim).contains(&"shop".to_owned())
-        };
-        assert_ne!(runs(&cluster.sim), runs(target(cluster)), "{what}");
-        if runs(&cluster.sim) {
-            let api = object(
-                &cluster.sim,
-                "deployments",
-                "clusters-shop",
-                "kube-apiserver",
-            );
-            assert_eq!(api["spec"]["replicas"], 3, "{what}");
-            assert_eq!(pending(cluster), [""; 0], "{what}");
-        } else {
-            assert_eq!(
-                pending(cluster),
-                ["unfinished/hosted-move-source"],
-                "{what}"
-            );
-        }
-    });
-}
+// However it stops, exactly one control plane is meant to run.
+proofs!(relocate, proof(), |cluster, what| {
+    assert_unharmed(cluster);
+    let runs = |sim: &Sim| {
+        names(sim, "hostedclusters", "clusters") == ["shop"]
+            && !paused(sim).contains(&"shop".to_owned())
+    };
+    assert_ne!(runs(&cluster.sim), runs(target(cluster)), "{what}");
+    if runs(&cluster.sim) {
+        let api = object(
+            &cluster.sim,
+            "deployments",
+            "clusters-shop",
+            "kube-apiserver",
+        );
+        assert_eq!(api["spec"]["replicas"], 3, "{what}");
+        assert_eq!(pending(cluster), [""; 0], "{what}");
+    } else {
+        assert_eq!(
+            pending(cluster),
+            ["unfinished/hosted-move-source"],
+            "{what}"
+        );
+    }
+});
 
 /// Moves one of three hosted clusters, gate by gate.
 async fn move_one_of_three(name: &str, hazard: u8) {

@@ -6,10 +6,7 @@ use windlass_sim::ClusterShape;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::store::resources::PODS;
-use windlass_tests::{
-    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 use super::update::support::{
     HostedTrial, MINUTE, assert_has, hosted, only, staged, terms, without_commands,
@@ -59,32 +56,9 @@ fn proof() -> Proof {
     }
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), |cluster, what| {
-        assert!(hosted(cluster).ledger().restarts.len() <= 1, "{what}");
-    });
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+proofs!(restart, proof(), |cluster, what| {
+    assert!(hosted(cluster).ledger().restarts.len() <= 1, "{what}");
+});
 
 #[tokio::test(start_paused = true)]
 async fn each_platform_restarts_and_the_others_stay_untouched() {

@@ -6,10 +6,7 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::check::HostedBaseline;
-use windlass_tests::{
-    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, proofs};
 use windlass_tests::{RunOutcome, TestCluster};
 
 use super::backup::fixture::{
@@ -80,50 +77,26 @@ fn proof() -> Proof {
                 .boxed_local()
             },
             effect: repeatable,
-            stride: 5,
             ..Hooks::default()
         },
     }
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
-
-#[test]
-fn any_failure_is_reverted_or_on_record() {
-    fail_every_activity(&proof(), |cluster, what| {
-        assert_eq!(hosted(cluster).ledger().destroyed, [], "{what}");
-        if pending(cluster).is_empty() {
-            assert_eq!(paused(&cluster.sim), [""; 0], "{what}");
-            let provider = object(
-                &cluster.sim,
-                "deployments",
-                "clusters-shop",
-                "capi-provider",
-            );
-            assert_ne!(provider["spec"]["replicas"], 0, "{what}");
-        } else {
-            assert_eq!(pending(cluster), ["unfinished/hosted-restore"], "{what}");
-        }
-    });
-}
+proofs!(restore, proof(), |cluster, what| {
+    assert_eq!(hosted(cluster).ledger().destroyed, [], "{what}");
+    if pending(cluster).is_empty() {
+        assert_eq!(paused(&cluster.sim), [""; 0], "{what}");
+        let provider = object(
+            &cluster.sim,
+            "deployments",
+            "clusters-shop",
+            "capi-provider",
+        );
+        assert_ne!(provider["spec"]["replicas"], 0, "{what}");
+    } else {
+        assert_eq!(pending(cluster), ["unfinished/hosted-restore"], "{what}");
+    }
+});
 
 #[tokio::test(start_paused = true)]
 async fn on_agent_the_hosts_rejoin() {

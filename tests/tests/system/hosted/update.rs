@@ -19,10 +19,7 @@ use windlass_sim::store::resources::{
     CAPI_MACHINES, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS,
 };
 use windlass_sim::{ClusterShape, FaultScript};
-use windlass_tests::{
-    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity, soaking,
-};
+use windlass_tests::{Hooks, Proof, TestCluster, proofs, proving_all};
 
 const UPDATE: &str = "hosted-update";
 const TWO_MINORS: [&str; 2] = ["4.17.11", "4.18.5"];
@@ -43,7 +40,7 @@ fn proof() -> Proof {
     let shop = target(&mut shape, "shop");
     shop.node_health_check = true;
     shop.pools = vec![NodePoolShape::new("shop-a", 1, UpgradeType::OnDelete)];
-    if soaking() {
+    if proving_all() {
         shop.pools
             .push(NodePoolShape::new("shop-b", 2, UpgradeType::InPlace));
     }
@@ -70,41 +67,18 @@ fn assert_once(cluster: &TestCluster) {
     assert!(hosted.rolls("shop").iter().all(|roll| !roll.again));
     assert_eq!(
         hosted.instances("shop").len(),
-        if soaking() { 3 } else { 1 }
+        if proving_all() { 3 } else { 1 }
     );
     assert_changes_recorded(cluster, "at the end");
 }
 
-#[test]
-fn it_survives_a_crash_at_every_append() {
-    crash_at_every_append(&proof());
-}
-
-#[test]
-fn it_survives_a_crash_before_every_effect() {
-    crash_before_every_effect(&proof());
-}
-
-#[test]
-fn it_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&proof());
-}
-
-#[test]
-fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), |cluster, what| {
-        assert_changes_recorded(cluster, what);
-        let store = cluster.sim.store();
-        let asked = &store.list(&HOSTEDCLUSTERS)[0]["spec"]["release"]["image"];
-        let accepted = &store.list(&HOSTEDCONTROLPLANES)[0]["spec"]["releaseImage"];
-        assert_eq!(asked, accepted, "{what}: a request is left waiting");
-    });
-}
-
-#[test]
-fn it_survives_the_loss_of_every_reply() {
-    lose_every_reply(&proof());
-}
+proofs!(update, proof(), |cluster, what| {
+    assert_changes_recorded(cluster, what);
+    let store = cluster.sim.store();
+    let asked = &store.list(&HOSTEDCLUSTERS)[0]["spec"]["release"]["image"];
+    let accepted = &store.list(&HOSTEDCONTROLPLANES)[0]["spec"]["releaseImage"];
+    assert_eq!(asked, accepted, "{what}: a request is left waiting");
+});
 
 #[tokio::test(start_paused = true)]
 async fn each_platform_goes_through_two_minors_and_rolls_each_node_once() {

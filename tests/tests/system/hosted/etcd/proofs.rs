@@ -2,10 +2,7 @@
 
 use futures::FutureExt as _;
 use windlass_sim::hosted::etcd::EtcdState;
-use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
-    fail_every_activity, lose_every_reply, repeat_every_activity,
-};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 use super::support::{
     BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_reverted, assert_whole,
@@ -88,59 +85,29 @@ fn restore() -> Proof {
     }
 }
 
-fn all() -> [Proof; 3] {
-    [snapshot(), replace(), restore()]
-}
+proofs!(snapshot, snapshot(), assert_left_on_record);
+proofs!(replace, replace(), assert_left_on_record);
 
-#[test]
-fn a_crash_at_any_append_changes_nothing() {
-    all().iter().for_each(crash_at_every_append);
-}
-
-#[test]
-fn a_crash_before_any_effect_changes_nothing() {
-    all().iter().for_each(crash_before_every_effect);
-}
-
-#[test]
-fn a_repeated_activity_changes_nothing() {
-    all().iter().for_each(repeat_every_activity);
-}
-
-#[test]
-fn a_lost_reply_changes_nothing() {
-    all().iter().for_each(lose_every_reply);
-}
+// A restore that stops puts the old data back, or names it.
+proofs!(restore, restore(), |cluster, what| {
+    assert_left_on_record(cluster, what);
+    let found = MEMBERS.map(|member| run_directories(&cluster.sim, member));
+    let ending = format!("{:?}", cluster.ending());
+    if cluster.ending() == RunOutcome::Completed || ending.contains("restored and in use") {
+        assert_eq!(found, [["data"]; 3], "{what}");
+        assert!(
+            ending == "Completed" || ending.contains("/var/lib/data."),
+            "{what}"
+        );
+    } else {
+        assert_eq!(found, [[""; 0]; 3], "{what}: {ending}");
+        assert_reverted(cluster);
+    }
+});
 
 fn assert_left_on_record(cluster: &TestCluster, what: &str) {
     let held = cluster.state().unwrap().held;
     for key in changes_left(&cluster.sim) {
         assert!(held.contains_key(&key), "{what}: {key} is not on record");
     }
-}
-
-#[test]
-fn a_failed_snapshot_or_replacement_leaves_nothing_off_the_record() {
-    for proof in [snapshot(), replace()] {
-        fail_every_activity(&proof, assert_left_on_record);
-    }
-}
-
-#[test]
-fn a_failed_restore_puts_the_old_data_back_or_names_it() {
-    fail_every_activity(&restore(), |cluster, what| {
-        assert_left_on_record(cluster, what);
-        let found = MEMBERS.map(|member| run_directories(&cluster.sim, member));
-        let ending = format!("{:?}", cluster.ending());
-        if cluster.ending() == RunOutcome::Completed || ending.contains("restored and in use") {
-            assert_eq!(found, [["data"]; 3], "{what}");
-            assert!(
-                ending == "Completed" || ending.contains("/var/lib/data."),
-                "{what}"
-            );
-        } else {
-            assert_eq!(found, [[""; 0]; 3], "{what}: {ending}");
-            assert_reverted(cluster);
-        }
-    });
 }

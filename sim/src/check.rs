@@ -421,7 +421,7 @@ pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
 
 /// Checks that no pool ever updated more nodes at once than it allows.
 pub fn budgets_kept(ledger: &Ledger) -> Vec<Violation> {
-    let over = ledger.disruptions.iter().filter(|d| d.updating > d.allowed);
+    let over = ledger.pool_loads.iter().filter(|d| d.updating > d.allowed);
     over.map(|d| {
         Violation(format!(
             "pool {} updated {} nodes at once at {}, but allows {}",

@@ -7,6 +7,7 @@ pub mod check;
 pub mod clock;
 pub mod containers;
 mod controllers;
+pub mod disruption;
 pub mod faults;
 mod frozen;
 pub mod hazards;

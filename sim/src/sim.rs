@@ -16,6 +16,7 @@ use crate::clock::SimClock;
 use crate::controllers::Controllers;
 use crate::controllers::cvo::updates::retrieve;
 use crate::controllers::ledger::{Ledger, Reboot};
+use crate::disruption::Disruption;
 use crate::faults::{FaultInjector, FaultScript};
 use crate::hosted::{Hosted, TARGET_PATH};
 use crate::kube_ovn::objects::KUBELET;
@@ -315,6 +316,16 @@ impl Sim {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Every disruption so far, in order, with those of the hosted clusters and of the second
+    /// management cluster.
+    pub fn disruptions(&self) -> Vec<Disruption> {
+        let mut all = self.store().disruptions.all();
+        all.extend(self.target.iter().flat_map(|target| target.disruptions()));
+        all.extend(self.hosted.iter().flat_map(Hosted::disruptions));
+        all.sort_by_key(|disruption| disruption.at);
+        all
     }
 
     /// Every reboot so far, in order.

@@ -9,8 +9,9 @@ use super::request::ApiRequest;
 use super::selector::Selector;
 use super::write::removal;
 use crate::controllers::budgets::SYNC_FAILED;
+use crate::disruption::{Cause, Kind};
 use crate::store::{ApiError, Removal, ResourceType, StatusCause, Store, resources};
-use crate::world::json::{condition, name, namespace};
+use crate::world::json::{condition, name, namespace, text};
 use crate::world::virtual_machines::refuse_eviction;
 
 /// A disruption budget's current counts.
@@ -188,6 +189,10 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         return Err(ApiError::new(429, "TooManyRequests", message));
     }
     evict_pod(store, &pod, &how)?;
+    if !how.dry_run {
+        let node = text(&pod, "/spec/nodeName");
+        store.note_disruption(Kind::Drain, node, "", Cause::Client);
+    }
     Ok(reply::success(201, &json!({})))
 }
 

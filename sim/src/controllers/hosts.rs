@@ -7,6 +7,7 @@ use super::fault_schedule::{ScriptedReboot, differ_by_script};
 use super::informer::{ChangeSet, Informer};
 use super::ledger::{ApiOutage, Reboot};
 use super::{Controller, ReconcileContext, WorldState, earlier, minutes};
+use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{
@@ -178,6 +179,8 @@ impl WorldState {
             let boot_id = text(object, "/status/nodeInfo/bootID");
             if (is_up || unit.hard) && unit.boot_id.is_none_or(|named| named == boot_id) {
                 let release = self.installed(object);
+                let store = self.api.store();
+                store.note_disruption(Kind::Reboot, &node, "", Cause::Client);
                 self.reboot(&node, release, cx_now, rng);
             }
         }

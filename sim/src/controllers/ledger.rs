@@ -22,7 +22,7 @@ pub struct Reboot {
 
 /// How many nodes of a pool its operator had out of service at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Disruption {
+pub struct PoolLoad {
     pub pool: String,
     pub at: DateTime<Utc>,
     /// Nodes that were being updated.
@@ -82,7 +82,7 @@ pub struct Ledger {
     /// Nodes that booted without `br-ex` while OVN-Kubernetes was the only plugin.
     pub boots_without_bridge: Vec<String>,
     /// Every change of the number of nodes that a pool updates at once.
-    pub disruptions: Vec<Disruption>,
+    pub pool_loads: Vec<PoolLoad>,
     pub machine_deletions: Vec<MachineDeletion>,
     /// Every reboot triggered by a NodeHealthCheck.
     pub remediations: Vec<Remediation>,

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::informer::ChangeSet;
 use super::ledger::{Deleter, MachineDeletion};
 use super::{Controller, ReconcileContext, earlier};
+use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{
@@ -143,6 +144,13 @@ impl MachineController {
             (false, false) => Deleter::Client,
         };
         let node = text(machine, "/status/nodeRef/name").to_owned();
+        let cause = match by {
+            Deleter::Scenario => Cause::Scenario,
+            Deleter::HealthCheck => Cause::HealthCheck,
+            Deleter::Client => Cause::Client,
+        };
+        cx.store
+            .note_disruption(Kind::MachineDeletion, &node, "", cause);
         cx.shared.ledger().machine_deletions.push(MachineDeletion {
             machine: machine_name.clone(),
             node,

@@ -11,6 +11,7 @@ use super::ledger::Remediation as Remediated;
 use super::machines::duration;
 use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
+use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
 use crate::store::resources::{
     CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS,
@@ -180,6 +181,8 @@ impl RemediationController {
             node: node.to_owned(),
             at: cx.now,
         });
+        cx.store
+            .note_disruption(Kind::Reboot, node, "", Cause::HealthCheck);
         cx.shared.reboot(node, release, cx.now, &mut self.rng);
     }
 

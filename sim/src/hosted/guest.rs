@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 
 use super::ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll};
 use crate::api::ApiService;
+use crate::disruption::{Cause, Kind};
 use crate::world::graph::Release;
 
 /// A hosted cluster's API and machines. Both outlive its control planes.
@@ -120,8 +121,26 @@ impl Guest {
         }
     }
 
+    /// Records that a machine's deletion has begun.
+    pub(super) fn note_deletion(&self, provider_id: &str, cause: DestructionCause) {
+        let Some(Instance { node, pool, .. }) = self.instance(provider_id) else {
+            return;
+        };
+        let cause = match cause {
+            DestructionCause::Rollout => Cause::Rollout(String::new()),
+            DestructionCause::ScaleDown => Cause::ScaleDown,
+            DestructionCause::PoolDeleted => Cause::PoolDeleted,
+            DestructionCause::HealthCheck => Cause::HealthCheck,
+            DestructionCause::ClusterDeleted => Cause::ClusterDeleted,
+            DestructionCause::Client => Cause::Client,
+        };
+        let store = self.api.store();
+        store.note_disruption(Kind::MachineDeletion, &node, &pool, cause);
+    }
+
     /// Terminates an instance or wipes a host. A cause that was noted earlier prevails.
     pub(crate) fn destroy(&self, provider_id: &str, cause: DestructionCause) {
+        self.note_deletion(provider_id, cause);
         let Some(instance) = self.lock().instances.remove(provider_id) else {
             return;
         };

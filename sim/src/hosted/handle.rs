@@ -12,6 +12,7 @@ use super::ledger::{DestroyedMachine, HostedLedger, NodeRoll};
 use super::state::{ClusterKey, HostedState};
 use super::{guest_objects, objects, warm};
 use crate::api::ApiService;
+use crate::disruption::Disruption;
 use crate::store::ApiError;
 use crate::world::graph::{Release, UpdateGraph};
 use crate::world::shape::ClusterShape;
@@ -58,6 +59,16 @@ impl Hosted {
 
     pub(crate) fn guests(&self) -> impl Iterator<Item = &ApiService> {
         self.state.guests.values().map(|guest| &guest.api)
+    }
+
+    pub(crate) fn disruptions(&self) -> impl Iterator<Item = Disruption> {
+        self.state.guests.iter().flat_map(|(key, guest)| {
+            let all = guest.api.store().disruptions.all().into_iter();
+            all.map(|disruption| Disruption {
+                hosted: Some(key.name.clone()),
+                ..disruption
+            })
+        })
     }
 
     /// Replaces each kubeconfig with the one that `kubeconfig` makes for a path prefix.

@@ -11,6 +11,7 @@ use super::objects::ADMIN_KUBECONFIG;
 use super::releases::{look_up, unsupported};
 use super::state::ClusterKey;
 use crate::clock::rfc3339;
+use crate::disruption::{Cause, Kind};
 use crate::store::ResourceType;
 use crate::store::resources::{
     AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
@@ -338,6 +339,15 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
     let Some(plane) = plane.filter(|plane| !is_deleting(plane)) else {
         return;
     };
+    let wanted = text(cluster, "/spec/release/image");
+    if !["", wanted].contains(&text(&plane, "/spec/releaseImage"))
+        && let Some(guest) = cx.state.guests.get(key)
+    {
+        let release = cx.state.release(wanted);
+        let update = Kind::Update(release.map_or(wanted, |known| &known.version).to_owned());
+        let store = guest.api.store();
+        store.note_disruption(update, "", "", Cause::Client);
+    }
     let restart = annotation(cluster, RESTART_DATE);
     let restarts = !restart.is_empty() && restart != annotation(&plane, PREVIOUS_RESTART_DATE);
     if restarts {

@@ -13,6 +13,7 @@ use super::meta::{
 };
 use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
 use crate::clock::{SimClock, rfc3339};
+use crate::disruption::{Cause, Disruption, DisruptionLog, Kind};
 use crate::rng::Rng;
 
 /// Default number of changes kept for resuming watches.
@@ -24,6 +25,7 @@ pub struct Store {
     inner: Arc<Mutex<StoreState>>,
     clock: SimClock,
     newest: Arc<watch::Sender<u64>>,
+    pub(crate) disruptions: DisruptionLog,
 }
 
 #[derive(Debug)]
@@ -173,7 +175,20 @@ impl Store {
             inner: Arc::new(Mutex::new(inner)),
             clock,
             newest,
+            disruptions: DisruptionLog::default(),
         }
+    }
+
+    /// Records a disruption of this cluster that begins now.
+    pub(crate) fn note_disruption(&self, kind: Kind, node: &str, pool: &str, cause: Cause) {
+        self.disruptions.push(Disruption {
+            at: self.clock.now(),
+            hosted: None,
+            kind,
+            node: node.to_owned(),
+            pool: pool.to_owned(),
+            cause,
+        });
     }
 
     /// The clock that stamps the objects.

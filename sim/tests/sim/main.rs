@@ -16,6 +16,7 @@ mod world_access;
 mod world_add_ons;
 mod world_alerts;
 mod world_control_plane;
+mod world_disruptions;
 mod world_drains;
 mod world_kuryr;
 mod world_namespaces;

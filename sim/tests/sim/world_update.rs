@@ -261,7 +261,7 @@ async fn a_pool_updates_as_many_nodes_at_once_as_it_allows() {
     .await;
     let most = sim
         .ledger()
-        .disruptions
+        .pool_loads
         .iter()
         .filter(|d| d.pool == "worker")
         .map(|d| d.updating)

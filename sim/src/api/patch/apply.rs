@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::super::request::ApiRequest;
 use super::fields::{self, Fields};
 use super::schema::{ListKind, list_kind};
+use crate::store::resources::MACHINECONFIGPOOLS;
 use crate::store::{ApiError, ResourceType, StatusCause};
 
 /// A write's field manager, subresource and time.
@@ -123,17 +124,16 @@ pub(in super::super) fn note_creation(r: &ResourceType, new: &mut Value, manager
 }
 
 /// Transfers the fields that an update changed to its manager. Never-applied objects track no
-/// owners.
+/// owners, except for pools: clients ask who has paused or unpaused one.
 pub(in super::super) fn note_update(
     r: &ResourceType,
     old: &Value,
     new: &mut Value,
     manager: &Manager,
 ) {
-    if old["metadata"]["managedFields"]
-        .as_array()
-        .is_none_or(Vec::is_empty)
-    {
+    let entries = old["metadata"]["managedFields"].as_array();
+    let is_new = entries.is_none_or(Vec::is_empty);
+    if is_new && *r != MACHINECONFIGPOOLS {
         return;
     }
     let before = fields::stated(r, old);
@@ -150,7 +150,11 @@ pub(in super::super) fn note_update(
     if changed.is_empty() && gone.is_empty() {
         return;
     }
-    let mut entries = read_entries(r, old, manager);
+    let mut entries = if is_new {
+        Vec::new()
+    } else {
+        read_entries(r, old, manager)
+    };
     for entry in &mut entries {
         entry
             .fields

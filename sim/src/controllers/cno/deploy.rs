@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::spec::Spec;
 use crate::controllers::ReconcileContext;
+use crate::disruption::{Cause, Kind};
 use crate::store::Preconditions;
 use crate::store::resources::{CONFIGMAPS, DAEMONSETS, NAMESPACES, NODENETWORKSTATES};
 use crate::world::json::{ConditionValue, annotate, text};
@@ -39,6 +40,8 @@ pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec)
     cx.shared.both_plugins = spec.is_live();
     if previous.plugin() != spec.plugin() {
         cx.shared.switched = Some(cx.now);
+        cx.store
+            .note_disruption(Kind::NetworkSwitch, "", "", Cause::Client);
         cx.shared.wake("disruptions");
     }
     if NetworkPlugin::ALL

@@ -13,6 +13,7 @@ use super::informer::ChangeSet;
 use super::ledger::Accepted;
 use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
+use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
 use crate::scenario::PayloadFailure;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS};
@@ -237,6 +238,16 @@ impl Cvo {
         let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else {
             return;
         };
+        if let Some(sync_at) = self.sync_at
+            && request_of(&version).as_ref() != Some(&load.request)
+        {
+            // Withdrawn during the load. The real operator may accept it, but turns back at once.
+            self.load = Some(PayloadLoad {
+                due: sync_at,
+                ..load
+            });
+            return;
+        }
         match verify_release(cx, &version, &load) {
             Ok((release, risks)) => self.accept(cx, release, &load.request, risks),
             Err((reason, message)) => {
@@ -310,6 +321,8 @@ impl Cvo {
             );
             set_condition(v, "Failing", &ConditionValue::no(), cx.now);
         });
+        let update = Kind::Update(release.version.clone());
+        cx.store.note_disruption(update, "", "", Cause::Client);
         cx.shared.accepted.push(cx.now);
         cx.shared.ledger().accepted.push(Accepted {
             version: release.version.clone(),

@@ -16,7 +16,7 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::informer::ChangeSet;
-use super::ledger::Disruption;
+use super::ledger::PoolLoad;
 use super::node_facts::NodeFacts;
 use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
@@ -300,13 +300,13 @@ impl Mco {
                 .values()
                 .filter(|u| u.pool == pool_name)
                 .count();
-            let disruption = Disruption {
+            let load = PoolLoad {
                 pool: pool_name.to_owned(),
                 at: cx.now,
                 updating,
                 allowed,
             };
-            cx.shared.ledger().disruptions.push(disruption);
+            cx.shared.ledger().pool_loads.push(load);
         }
     }
 

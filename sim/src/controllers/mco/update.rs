@@ -7,10 +7,12 @@ use super::configs::{self, ConfigChange};
 use super::drain::Drain;
 use super::image;
 use crate::clock::rfc3339;
+use crate::controllers::fault_schedule::differ_by_script;
 use crate::controllers::hosts::{add_taint, remove_taints};
 use crate::controllers::{ReconcileContext, minutes};
+use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
-use crate::store::resources::NODES;
+use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::graph::Release;
 use crate::world::json::{annotate, annotation, cordoned, node_ready};
 use crate::world::pools::mco;
@@ -81,11 +83,13 @@ impl NodeUpdate {
         match self.phase {
             NodeUpdatePhase::Told(_) => return self.classify_change(cx, node, rng),
             NodeUpdatePhase::Asked(_) => {
+                self.note(cx, Kind::Drain, node);
                 cordon(cx, node);
                 self.phase = NodeUpdatePhase::Draining(Drain::new(cx.now));
             }
             NodeUpdatePhase::Draining(drain) => self.drain(cx, node, drain, rng),
             NodeUpdatePhase::Writing(_) => {
+                self.note(cx, Kind::Reboot, node);
                 cx.shared.reboot(node, self.release.clone(), cx.now, rng);
                 self.phase = NodeUpdatePhase::Booting;
             }
@@ -106,6 +110,17 @@ impl NodeUpdate {
             }
         }
         false
+    }
+
+    fn note(&self, cx: &ReconcileContext<'_>, kind: Kind, node: &str) {
+        let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name);
+        let old = cx.informer.nodes.get(node);
+        let old = old.and_then(|node| config(annotation(node, &mco("currentConfig"))));
+        let cause = match (old, config(&self.target)) {
+            (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
+            _ => Cause::Rollout(self.target.clone()),
+        };
+        cx.store.note_disruption(kind, node, &self.pool, cause);
     }
 
     /// Evaluates the config change; returns whether the node is done.

@@ -98,9 +98,9 @@ pub(super) fn delete_machine(
     cause: DestructionCause,
 ) {
     if !is_deleting(machine) {
-        guest.change(text(machine, "/spec/providerID"), |instance| {
-            instance.cause = Some(cause);
-        });
+        let provider_id = text(machine, "/spec/providerID");
+        guest.note_deletion(provider_id, cause);
+        guest.change(provider_id, |instance| instance.cause = Some(cause));
         cx.delete(&CAPI_MACHINES, namespace(machine), name(machine));
     }
 }

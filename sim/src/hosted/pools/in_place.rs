@@ -10,6 +10,7 @@ use super::common::{
     UPGRADE_FAILED, UPGRADE_GOES_ON,
 };
 use super::{drain, kubelets};
+use crate::disruption::{Cause, Kind};
 use crate::hosted::components::CONFIG_OPERATOR;
 use crate::hosted::context::{HostedContext, unannotate};
 use crate::hosted::guest::Guest;
@@ -158,6 +159,12 @@ impl InPlaceUpdate<'_> {
         });
     }
 
+    fn note_disruption(&self, kind: Kind, node: &Value) {
+        let cause = Cause::Rollout(self.target.to_owned());
+        let store = self.inside.store;
+        store.note_disruption(kind, name(node), name(self.set), cause);
+    }
+
     /// Takes a node's next step, whose change triggers the one after.
     fn advance(&self, node: &Value) {
         let asked = noted(node, "desiredDrain");
@@ -173,6 +180,7 @@ impl InPlaceUpdate<'_> {
         } else if is_busy(node) && noted(node, "state") != "Degraded" {
             let drain = format!("drain-{}", noted(node, "desiredConfig"));
             if asked != drain {
+                self.note_disruption(Kind::Drain, node);
                 self.note(node, &[("state", "Working"), ("desiredDrain", &drain)]);
             } else if self.shape.is_some_and(|shape| shape.degrades)
                 && self.cx.once(format!("degraded {}", name(self.set)))
@@ -192,6 +200,9 @@ impl InPlaceUpdate<'_> {
         let Some(instance) = self.guest.instance(id) else {
             return;
         };
+        if instance.back_at.is_none() {
+            self.note_disruption(Kind::Reboot, node);
+        }
         let slow = self.shape.and_then(|shape| shape.reboot_minutes);
         let back_at = instance.back_at.unwrap_or_else(|| {
             cx.after(slow.map_or(cx.paced(REBOOT_SECONDS), |minutes| minutes * 60.0))

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::common::{active_cluster, infrastructure_of};
+use super::common::{active_cluster, infrastructure_of, other_cause};
 use super::drain;
 use super::sets::MACHINE_FINALIZER;
 use crate::clock::rfc3339;
@@ -38,6 +38,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
                 &counterpart.unwrap_or_default(),
             );
         } else if machine["status"]["phase"] != "Deleting" {
+            guest.note_deletion(text(&machine, "/spec/providerID"), other_cause(cx, key));
             cx.edit(&CAPI_MACHINES, &machine, |machine| {
                 machine["status"]["phase"] = json!("Deleting");
             });

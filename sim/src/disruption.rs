@@ -1,0 +1,93 @@
+//! The record of everything that took a node out of service, or began an update.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use chrono::{DateTime, Utc};
+
+/// The start of something that a person must have allowed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Disruption {
+    pub at: DateTime<Utc>,
+    /// The hosted cluster; `None` for the cluster itself.
+    pub hosted: Option<String>,
+    pub kind: Kind,
+    /// Empty if the whole cluster is affected.
+    pub node: String,
+    /// Empty unless a pool's controllers took part.
+    pub pool: String,
+    pub cause: Cause,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Drain,
+    Reboot,
+    MachineDeletion,
+    /// The control plane began its update to this version.
+    Update(String),
+    /// The network operator deployed another plugin. Every node must reboot after that.
+    NetworkSwitch,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The pool's controllers move its nodes to this configuration.
+    Rollout(String),
+    /// A client of the API, the hosts or the cloud.
+    Client,
+    HealthCheck,
+    ScaleDown,
+    PoolDeleted,
+    ClusterDeleted,
+    /// A scripted fault.
+    Scenario,
+}
+
+impl fmt::Display for Disruption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, pool, .. } = self;
+        match &self.kind {
+            Kind::Drain => write!(f, "the drain of {node}"),
+            Kind::Reboot => write!(f, "the reboot of {node}"),
+            Kind::MachineDeletion => write!(f, "the deletion of the machine of {node}"),
+            Kind::Update(version) => write!(f, "the update to {version}"),
+            Kind::NetworkSwitch => write!(f, "the switch of the network"),
+        }?;
+        if !pool.is_empty() {
+            write!(f, " in pool {pool}")?;
+        }
+        if let Some(cluster) = &self.hosted {
+            write!(f, " of hosted cluster {cluster}")?;
+        }
+        if self.cause == Cause::HealthCheck {
+            write!(f, " by a health check")?;
+        }
+        write!(f, " at {}", self.at.format("%a %F %T UTC"))
+    }
+}
+
+/// One cluster's disruptions, oldest first; clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DisruptionLog(Arc<Mutex<Vec<Disruption>>>);
+
+impl DisruptionLog {
+    /// Only the first eviction of a drain counts, and the first sign of a deletion.
+    pub(crate) fn push(&self, new: Disruption) {
+        let mut all = self.lock();
+        let last = all.iter().rfind(|old| old.node == new.node);
+        let goes_on = matches!(new.kind, Kind::Drain | Kind::MachineDeletion)
+            && last.is_some_and(|last| last.kind == new.kind);
+        if !goes_on {
+            all.push(new);
+        }
+    }
+
+    pub(crate) fn all(&self) -> Vec<Disruption> {
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Disruption>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

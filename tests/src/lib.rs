@@ -23,8 +23,9 @@ pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
 pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
 pub use proof::{
-    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, on_paused_time, repeat_every_activity,
+    Hooks, Proof, assert_rule, cancel_after_every_rejection, cancel_at_every_append,
+    crash_at_every_append, crash_before_every_effect, delay_every_step, fail_every_activity,
+    lose_every_reply, on_paused_time, repeat_every_activity, undo_every_change,
 };
 pub use sample::{prove_cases, proving_all};
 pub use seeds::{Seeds, seeds, soaking};

@@ -1,5 +1,11 @@
 //! The proofs that every workflow must pass: crash anywhere, repeat anything, fail anything, lose
-//! any reply, and the cluster has seen the same writes as in an undisturbed run.
+//! any reply, and the cluster has seen the same writes as in an undisturbed run. Cancel anywhere,
+//! delay anything, undo any change. In all of them, no node is disrupted unless a person allowed it.
+
+mod cancel;
+mod changes;
+mod delay;
+mod meddler;
 
 use std::future::Future;
 use std::ops::Range;
@@ -11,12 +17,17 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Event};
+use windlass_judge::watch_and_judge;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
 use crate::sample::prove_cases;
 use crate::test_cluster::{RunOutcome, TestCluster};
+pub use cancel::{cancel_after_every_rejection, cancel_at_every_append};
+use changes::Clusters;
+pub use delay::delay_every_step;
+pub use meddler::undo_every_change;
 
 /// The workflow and cluster under test.
 #[derive(Clone)]
@@ -65,6 +76,10 @@ struct Baseline {
     writes: usize,
     appends: Range<u64>,
     attempts: Range<usize>,
+    /// The activity of every attempt.
+    activities: Vec<String>,
+    /// The gates that opened.
+    gates: Vec<String>,
 }
 
 /// More resumes than any single crash needs; a run that exceeds this is stuck.
@@ -95,6 +110,13 @@ impl Proof {
             .iter()
             .filter_map(|effect| (self.hooks.effect)(effect))
             .collect()
+    }
+
+    async fn set_up(&self) -> (TestCluster, Clusters) {
+        let cluster = self.test_cluster(Vec::new());
+        (self.hooks.before)(&cluster).await;
+        let clusters = Clusters::of(&cluster.sim);
+        (cluster, clusters)
     }
 
     async fn begin(
@@ -136,15 +158,27 @@ impl Proof {
             );
             (self.hooks.after)(&cluster).await;
             let writes = cluster.effects().len();
-            let (count, first) = *attempts.seen.lock().unwrap_or_else(PoisonError::into_inner);
+            let (activities, first) = attempts
+                .seen
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
             let (append, attempt) =
                 first.expect("the activity that disturbances begin with is in the run");
             let appends = append..cluster.journal.appends();
+            let gates = cluster.history().into_iter().filter_map(|record| {
+                let Event::GateOpened { gate, .. } = record.event else {
+                    return None;
+                };
+                Some(gate)
+            });
             Baseline {
                 effects: self.effects(&cluster),
                 writes,
                 appends,
-                attempts: attempt..count,
+                attempts: attempt..activities.len(),
+                activities,
+                gates: gates.collect(),
             }
         })
     }
@@ -173,6 +207,27 @@ impl Proof {
             "{what}: the cluster saw other writes"
         );
         (self.hooks.after)(cluster).await;
+        assert_rule(cluster, what).await;
+    }
+
+    /// Drives a run to completion. Approves the gates that ask again, or report interference.
+    async fn complete_with_approvals(&self, cluster: &TestCluster, what: &str) {
+        if cluster.ending() != RunOutcome::Completed {
+            cluster.resume(None).await.expect("the worker runs");
+        }
+        for _ in 0..MAX_RESUMES {
+            if let RunOutcome::AtGates(gates) = cluster.ending()
+                && (self.approvals.contains(&gates[0]) || gates[0].starts_with("undone-"))
+            {
+                cluster.approve(&gates[0]).await.expect("the gate is open");
+            }
+        }
+        let ending = cluster.ending();
+        assert!(
+            ending == RunOutcome::Completed,
+            "{what}: {ending:?}: {}",
+            cluster.last_failure()
+        );
     }
 }
 
@@ -193,7 +248,11 @@ macro_rules! proofs {
             crash_before_every_effect(),
             repeat_every_activity(),
             fail_every_activity($check),
-            lose_every_reply()
+            lose_every_reply(),
+            cancel_at_every_append($check),
+            cancel_after_every_rejection($check),
+            delay_every_step(),
+            undo_every_change()
         );
     };
     (@tests $name:ident, $proof:expr, $($which:ident($($check:expr)?)),+) => {
@@ -230,12 +289,8 @@ pub fn crash_before_every_effect(proof: &Proof) {
     let cases = cases.map(|at| (format!("a crash before attempt {at} of {end}"), at));
     prove_cases(cases, async |what, at| {
         let cluster = proof.test_cluster(Vec::new());
-        let hook = CrashBefore {
-            at,
-            seen: AtomicUsize::default(),
-            journal: cluster.journal.clone(),
-        };
-        proof.begin(&cluster, None, Some(Arc::new(hook))).await;
+        let hook = CrashBefore::attempt(at, &cluster);
+        proof.begin(&cluster, None, Some(hook)).await;
         proof.finish(&cluster, &baseline, what).await;
     });
 }
@@ -266,30 +321,59 @@ pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluste
         })
     });
     prove_cases(cases, async |what, (at, is_permanent)| {
-        let cluster = proof.test_cluster(Vec::new());
+        let (cluster, clusters) = proof.set_up().await;
         let error = if is_permanent {
             ActivityError::permanent("injected", "an injected failure")
         } else {
             ActivityError::transient("injected", "an injected failure")
         };
         let hook = Arc::new(FailAt::new(at, error));
-        proof.begin(&cluster, None, Some(hook)).await;
+        proof.start(&cluster, None, Some(hook)).await;
         if !is_permanent {
             proof.finish(&cluster, &baseline, what).await;
             assert_eq!(cluster.retries(), 1, "{what}");
             return;
         }
-        reject_open_gates(&cluster).await;
-        assert!(
-            matches!(
-                cluster.ending(),
-                RunOutcome::Failed(_) | RunOutcome::Completed
-            ),
-            "{what}: {:?}",
-            cluster.ending()
-        );
-        check_left_behind(&cluster, what);
+        assert_stopped_safely(&cluster, &clusters, what, &check_left_behind).await;
     });
+}
+
+/// Asserts the rule for a run. If it has ended, a simulated day passes first.
+pub async fn assert_rule(cluster: &TestCluster, what: &str) {
+    let violations = watch_and_judge(&cluster.sim, &cluster.history())
+        .await
+        .violations;
+    assert!(violations.is_empty(), "{what}: {}", violations.join("; "));
+}
+
+/// Rejects what a stopped run still asks. The rule must hold, and every change that is left on the
+/// cluster must be on record as not reverted.
+async fn assert_stopped_safely(
+    cluster: &TestCluster,
+    clusters: &Clusters,
+    what: &str,
+    check_left_behind: impl Fn(&TestCluster, &str),
+) {
+    reject_open_gates(cluster).await;
+    let ending = cluster.ending();
+    assert!(
+        matches!(ending, RunOutcome::Failed(_) | RunOutcome::Completed),
+        "{what}: {ending:?}"
+    );
+    check_left_behind(cluster, what);
+    assert_rule(cluster, what).await;
+    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+    for change in clusters.changes() {
+        // An unfinished procedure is on record as a whole.
+        let names_it = |key: &String| {
+            key.starts_with("unfinished/") || key.split('/').any(|part| part == change.name)
+        };
+        assert!(
+            held.keys().any(names_it),
+            "{what}: {change} is left, but not on record: {:?}",
+            held.keys()
+        );
+    }
 }
 
 async fn reject_open_gates(cluster: &TestCluster) {
@@ -363,25 +447,27 @@ pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
     runtime.expect("a runtime can be built").block_on(case)
 }
 
-/// Counts attempts, and records the append and attempt counts at which fault injection starts.
+/// Lists attempts, and records the append and attempt counts at which fault injection starts.
 struct Attempts {
     since: Option<&'static str>,
     journal: MemoryJournal,
-    seen: Mutex<(usize, Option<(u64, usize)>)>,
+    seen: Mutex<(Vec<String>, Option<FirstCase>)>,
 }
+
+type FirstCase = (u64, usize);
 
 impl AttemptHook for Attempts {
     fn before(&self, info: &AttemptInfo) -> Before {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let (count, first) = &mut *seen;
+        let (activities, first) = &mut *seen;
         match self.since {
             None => *first = Some((0, 0)),
             Some(name) if info.activity == name => {
-                _ = first.get_or_insert((self.journal.appends(), *count));
+                _ = first.get_or_insert((self.journal.appends(), activities.len()));
             }
             Some(_) => {}
         }
-        *count += 1;
+        activities.push(info.activity.clone());
         Before::Proceed
     }
 }
@@ -426,6 +512,16 @@ struct CrashBefore {
     at: usize,
     seen: AtomicUsize,
     journal: MemoryJournal,
+}
+
+impl CrashBefore {
+    fn attempt(at: usize, cluster: &TestCluster) -> Arc<Self> {
+        Arc::new(Self {
+            at,
+            seen: AtomicUsize::default(),
+            journal: cluster.journal.clone(),
+        })
+    }
 }
 
 impl AttemptHook for CrashBefore {

@@ -37,10 +37,7 @@ pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl 
     if let Ok(text) = std::env::var("WINDLASS_CASE") {
         cases.retain(|(name, _)| name.contains(&text));
     } else {
-        // Each test draws its own sample.
-        let rng = Rng::new(seeds.next().unwrap_or_default());
-        let rng = rng.fork(std::thread::current().name().unwrap_or_default());
-        cases = sample(cases, sample_size(), rng);
+        cases = sample(cases, sample_size(), seeds.next());
     }
     let total = cases.len();
     let failed = cases.into_iter().filter_map(|(name, case)| {
@@ -58,11 +55,22 @@ pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl 
     );
 }
 
+/// The gates to draw cases from. Each costs a run, so a default sample has only one.
+pub(crate) fn sample_of_gates<T>(gates: Vec<T>) -> Vec<T> {
+    if std::env::var("WINDLASS_CASE").is_ok() {
+        return gates;
+    }
+    sample(gates, sample_size().div_ceil(SAMPLE), seeds(1).next())
+}
+
 /// One case from each of `size` equal parts, so that the sample is spread over the run.
-fn sample<T>(cases: Vec<T>, size: usize, mut rng: Rng) -> Vec<T> {
+fn sample<T>(cases: Vec<T>, size: usize, seed: Option<u64>) -> Vec<T> {
     if cases.len() <= size {
         return cases;
     }
+    // Each test draws its own sample.
+    let test = std::thread::current();
+    let mut rng = Rng::new(seed.unwrap_or_default()).fork(test.name().unwrap_or_default());
     let (total, size) = (cases.len() as u64, size as u64);
     let chosen: Vec<u64> = (0..size)
         .map(|part| rng.range(part * total / size..(part + 1) * total / size))

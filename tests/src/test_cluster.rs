@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use chrono::{DateTime, TimeZone, Utc};
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::sync::watch;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_cluster::openstack::{CloudAccess, Secret};
@@ -58,6 +59,8 @@ pub struct TestCluster {
     /// The worker that was started last.
     worker: Mutex<Option<WorkerHandle>>,
     progress_log: Mutex<Vec<String>>,
+    /// Signals each update from a worker.
+    updated: watch::Sender<()>,
 }
 
 /// A run's state after being driven as far as possible.
@@ -133,6 +136,7 @@ impl TestCluster {
             files,
             worker: Mutex::default(),
             progress_log: Mutex::default(),
+            updated: watch::Sender::new(()),
         }
     }
 
@@ -205,12 +209,20 @@ impl TestCluster {
     }
 
     fn on_update(&self, update: Option<Update>) {
+        self.updated.send_replace(());
         if let Some(Update::Progress(Progress { text, .. })) = update {
             self.progress_log
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .push(text);
         }
+    }
+
+    /// Returns once the journal has had this many appends.
+    pub async fn appended(&self, appends: u64) {
+        let mut updates = self.updated.subscribe();
+        let reached = updates.wait_for(|()| self.journal.appends() >= appends);
+        reached.await.expect("the sender is alive");
     }
 
     /// Progress messages from all workers so far, as `status` shows them.

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use windlass_cluster::Settings;
-use windlass_engine::{Clock, RunId};
+use windlass_engine::{Clock, Record, RunId};
+use windlass_judge::watch_and_judge;
 use windlass_runner::{Failure, GatePolicy, JournalView, Session, StartOptions};
 use windlass_sim::{Sim, SimClock};
 use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
@@ -100,6 +101,10 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     let exit = rehearse(app, &args, driver.into_session()?, &dir)
         .await?
         .conclude_one(app, run)?;
+    if args.speed.is_some() {
+        // The day after the run passes at once.
+        tokio::time::pause();
+    }
     report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await
 }
 
@@ -152,8 +157,11 @@ async fn report(
     dir: PathBuf,
     exit: Exit,
 ) -> Outcome {
-    let view = JournalView::open(&dir)?.run(run)?.view;
+    let journal = JournalView::open(&dir)?;
+    let view = journal.run(run)?.view;
+    let history: Vec<Record> = journal.records_of(run).collect::<Result<_, _>>()?;
     let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
+    let rehearsal = rehearsal.judged(watch_and_judge(sim, &history).await);
     match app.ui.format {
         Format::Table => app
             .ui

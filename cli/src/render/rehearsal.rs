@@ -8,6 +8,7 @@ use serde::Serialize;
 use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
+use windlass_judge::Verdict;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_sim::Sim;
 use windlass_sim::check::{
@@ -22,6 +23,9 @@ use crate::render::hosted_rehearsal::{self, HostedRehearsal};
 
 /// How many nodes are named in a line.
 const NAMED: usize = 12;
+
+const RULE_VERIFIED: &str =
+    "Verified: no drain, reboot or update began without approval, up to a day after the run\n";
 
 /// The report, serialized as is or rendered as text.
 #[derive(Serialize)]
@@ -38,6 +42,8 @@ pub(crate) struct Rehearsal {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     cloud_writes: BTreeMap<String, usize>,
     violations: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overruns: Vec<String>,
     #[serde(skip)]
     kind: RehearsalKind,
     still_held: Vec<String>,
@@ -225,6 +231,7 @@ impl Rehearsal {
             cloud_writes,
             updates_asked_for,
             violations: before.violations(view, sim).await,
+            overruns: Vec::new(),
             kind: RehearsalKind::of(view, sim),
             still_held: view
                 .state
@@ -235,6 +242,13 @@ impl Rehearsal {
             events: view.state.next_seq - 1,
             journal,
         }
+    }
+
+    /// Adds what the judge found.
+    pub(crate) fn judged(mut self, verdict: Verdict) -> Self {
+        self.violations.extend(verdict.violations);
+        self.overruns = verdict.overruns;
+        self
     }
 
     /// Whether every invariant held.
@@ -330,6 +344,9 @@ impl Rehearsal {
         for violation in &self.violations {
             text.line(format!("FAILED: {violation}"));
         }
+        for overrun in &self.overruns {
+            text.line(format!("overran: {overrun}"));
+        }
         for held in &self.still_held {
             text.line(format!("not reverted: {held}"));
         }
@@ -346,6 +363,9 @@ impl Rehearsal {
                     "Stopped before the end\n"
                 }
             });
+            if self.state == RunStatus::Completed {
+                text.push_str(RULE_VERIFIED);
+            }
         }
         text
     }

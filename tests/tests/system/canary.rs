@@ -25,15 +25,7 @@ fn proof() -> Proof {
 }
 
 proofs!(waves, proof(), assert_changes_recorded);
-proofs!(
-    failed_wave,
-    failing_proof(),
-    [
-        crash_at_every_append,
-        repeat_every_activity,
-        lose_every_reply
-    ]
-);
+proofs!(failed_wave, failing_proof(), assert_changes_recorded);
 
 /// A failed wave is cordoned and drained, then uncordoned once approved as healthy.
 fn failing_proof() -> Proof {

@@ -51,6 +51,16 @@ fn proof_with_terms() -> Proof {
 proofs!(plain, proof(), assert_changes_recorded);
 proofs!(with_terms, proof_with_terms(), |_, _| ());
 
+proofs!(one_hop, cluster_update(), |_, _| ());
+
+fn cluster_update() -> Proof {
+    Proof {
+        workflow: "cluster-update",
+        input: json!({"wanted": "newest", "pause_days": 14}),
+        ..proof()
+    }
+}
+
 /// Asserts that the journal's pending reverts exactly match the cluster's unreverted changes.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster

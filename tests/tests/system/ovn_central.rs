@@ -54,6 +54,16 @@ fn replace_on_delete() -> Proof {
     }
 }
 
+fn add() -> Proof {
+    let mut proof = proof("ovn-central-add", json!({"node": "worker-0"}));
+    proof.hooks.after = |cluster| assert_nothing_lost(cluster).boxed_local();
+    proof
+}
+
+fn remove() -> Proof {
+    proof("ovn-central-remove", json!({"node": "control-plane-2"}))
+}
+
 fn add_first() -> Proof {
     proof(
         "ovn-central-replace",
@@ -131,7 +141,7 @@ async fn remember(cluster: &TestCluster, what: &str) {
 
 /// Asserts that every member is caught up in both databases, earlier data survives, and no server
 /// was kicked twice.
-async fn assert_healthy(cluster: &TestCluster) {
+async fn assert_nothing_lost(cluster: &TestCluster) {
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     // Let the newest pods become ready.
     cluster.sim.clock().sleep(Duration::from_secs(120)).await;
@@ -146,6 +156,12 @@ async fn assert_healthy(cluster: &TestCluster) {
             "{node} has lost what was written: {list:?}"
         );
     }
+}
+
+/// Nothing is lost, and one member was removed, once.
+async fn assert_healthy(cluster: &TestCluster) {
+    assert_nothing_lost(cluster).await;
+    let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     for database in Database::BOTH {
         let kicks = kube_ovn.accepted_kicks();
         let kicks: Vec<_> = kicks
@@ -159,6 +175,8 @@ async fn assert_healthy(cluster: &TestCluster) {
     }
 }
 
+proofs!(add, add(), assert_revert_pending_if_started);
+proofs!(remove, remove(), assert_revert_pending_if_started);
 proofs!(
     exchange,
     replace_with_switch(),

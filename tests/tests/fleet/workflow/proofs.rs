@@ -1,10 +1,11 @@
-//! The five faults of `windlass_tests::proof`, at each step of a fleet. Its effects are the runs
-//! that it starts.
+//! The faults of `windlass_tests::proof`, at each step of a fleet. Its effects are the runs that it
+//! starts. A day passes after each crash. A fleet makes no temporary changes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::time::sleep;
+use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Json};
 use windlass_tests::on_paused_time;
@@ -63,11 +64,7 @@ impl AttemptHook for FaultAtAttempt {
     }
 }
 
-/// Drives a fleet with a fault, then with a new worker.
-async fn disturbed(
-    crash_after: Option<u64>,
-    fault: Option<(AttemptFault, usize)>,
-) -> ScriptedFleet {
+fn five_clusters() -> ScriptedFleet {
     let strategy = RolloutStrategy {
         max_concurrency: Some(ClusterCount::Number(2)),
         min_success_seconds: 600,
@@ -75,7 +72,15 @@ async fn disturbed(
         ..tolerating(2)
     };
     let input = fleet_of(&[1, 3, 1], strategy);
-    let mut fleet = ScriptedFleet::new(&input, &[("c2", ScriptedFault::Fails)]);
+    ScriptedFleet::new(&input, &[("c2", ScriptedFault::Fails)])
+}
+
+/// Drives a fleet with a fault, then with a new worker.
+async fn disturbed(
+    crash_after: Option<u64>,
+    fault: Option<(AttemptFault, usize)>,
+) -> ScriptedFleet {
+    let mut fleet = five_clusters();
     let hook = fault.map(|(fault, at)| {
         Arc::new(FaultAtAttempt {
             fault,
@@ -123,6 +128,24 @@ fn survives_a_crash_at_every_append() {
         on_paused_time(async {
             let fleet = disturbed(Some(append), None).await;
             assert_undisturbed(&fleet, &format!("a crash at append {append}"));
+        });
+    }
+}
+
+#[test]
+fn starts_no_run_after_a_cancel_at_any_append() {
+    let appends = on_paused_time(async { disturbed(None, None).await.journal.appends() });
+    for append in 0..appends - 1 {
+        on_paused_time(async {
+            let mut fleet = five_clusters();
+            fleet.drive(Some(append), None);
+            sleep(24 * HOUR).await;
+            let started = fleet.started();
+            fleet.send_offline(Action::Cancel);
+            fleet.drive(None, None);
+            sleep(24 * HOUR).await;
+            assert_eq!(fleet.started(), started, "a cancel at append {append}");
+            assert_ne!(fleet.ending(), "open", "a cancel at append {append}");
         });
     }
 }

@@ -217,6 +217,11 @@ impl ScriptedFleet {
         sleep(Duration::from_secs(1)).await;
     }
 
+    pub fn send_offline(&self, what: Action) {
+        let sent = record_offline(&mut self.journal.reopen(), &request(what), self.clock.now());
+        sent.unwrap().unwrap();
+    }
+
     pub async fn approve(&self, gate: &str) {
         self.send(Action::Approve {
             gate: gate.to_owned(),

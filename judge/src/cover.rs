@@ -1,0 +1,80 @@
+//! Which decision is about which disruption.
+
+use windlass_sim::disruption::{Cause, Disruption, Kind};
+use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+
+use crate::decisions::Decisions;
+
+/// What allows a disruption.
+pub(crate) enum Cover<'a> {
+    Nothing,
+    /// The options that the run was started with.
+    Start,
+    /// The start of the run, as long as it stands behind its request for this version.
+    Request(&'a str),
+    /// Whatever allowed the control plane's update.
+    Hop,
+    /// Any of these gates. The usual one comes first.
+    Gates(Vec<String>),
+}
+
+impl<'a> Cover<'a> {
+    pub(crate) fn of(run: &Decisions<'_>, disruption: &'a Disruption) -> Self {
+        if disruption.hosted != run.hosted || disruption.cause == Cause::HealthCheck {
+            Self::Nothing
+        } else if let Kind::Update(version) = &disruption.kind {
+            Self::Request(version)
+        } else if let Some(cluster) = &disruption.hosted {
+            Self::on_hosted(run, cluster, disruption)
+        } else if [SDN_TO_OVN, OVN_TO_SDN, KURYR_TO_OVN].contains(&run.workflow) {
+            Self::in_migration(disruption)
+        } else {
+            Self::in_update(run, disruption)
+        }
+    }
+
+    fn in_update(run: &Decisions<'_>, disruption: &Disruption) -> Self {
+        let drains_waves = ["/terms/canary/on_failure", "/spec/on_failure"]
+            .iter()
+            .any(|option| run.input.pointer(option).is_some_and(|how| how == "drain"));
+        match (&disruption.kind, &disruption.cause, &*disruption.pool) {
+            (_, Cause::Rollout(_), "master" | "arbiter") => Self::Hop,
+            (_, Cause::Rollout(_), pool) => Self::gates(&[&format!("release-pool-{pool}")]),
+            (Kind::Drain, Cause::Client, _) if drains_waves => Self::Start,
+            _ => Self::Nothing,
+        }
+    }
+
+    fn in_migration(disruption: &Disruption) -> Self {
+        let live = "start-live-migration";
+        match (&disruption.kind, &disruption.cause) {
+            (Kind::NetworkSwitch, _) => Self::gates(&["switch-network", live, "adopt"]),
+            (Kind::Reboot, Cause::Client) => {
+                Self::gates(&["switch-network", "reboot-again", "adopt"])
+            }
+            (_, Cause::Rollout(_)) => {
+                Self::gates(&["prepare-nodes", live, "take-back-migration", "adopt"])
+            }
+            _ => Self::Nothing,
+        }
+    }
+
+    fn on_hosted(run: &Decisions<'_>, cluster: &str, disruption: &Disruption) -> Self {
+        match (&disruption.kind, &disruption.cause) {
+            (Kind::Drain, Cause::Client) => {
+                let wave = run.gate_that_names("drain-wave-", &disruption.node);
+                Self::gates(&[wave.unwrap_or("drain-wave-N")])
+            }
+            (_, Cause::Rollout(_) | Cause::Client) => {
+                Self::gates(&[&format!("pool-{}", disruption.pool)])
+            }
+            (_, Cause::PoolDeleted) => Self::gates(&["delete-pool"]),
+            (_, Cause::ClusterDeleted) => Self::gates(&[&format!("destroy-{cluster}")]),
+            _ => Self::Nothing,
+        }
+    }
+
+    fn gates(names: &[&str]) -> Self {
+        Self::Gates(names.iter().map(|name| (*name).to_owned()).collect())
+    }
+}

@@ -1,0 +1,161 @@
+//! The rule: every drain, reboot, machine deletion and start of an update is covered by an
+//! approval, and begins inside a window if the run has any.
+//!
+//! The judge compares what a simulated cluster did with what people decided in a run's history.
+
+mod cover;
+mod decisions;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use windlass_engine::{Record, Timestamp};
+use windlass_sim::Sim;
+use windlass_sim::disruption::{Cause, Disruption, Kind};
+
+use cover::Cover;
+use decisions::Decisions;
+
+/// How long the cluster is watched after a run has ended.
+const AFTERWARDS: Duration = Duration::from_secs(24 * 3600);
+
+/// After a pause this long, what a client does next is a new start and needs a window again.
+const LONG_PAUSE: Duration = Duration::from_secs(12 * 3600);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// The first violation in each pool, for each reason.
+    pub violations: Vec<String>,
+    /// For each rollout that began in a window, its first disruption outside one.
+    pub overruns: Vec<String>,
+}
+
+/// Judges a run. If it has ended, a simulated day passes first.
+pub async fn watch_and_judge(sim: &Sim, history: &[Record]) -> Verdict {
+    if history.iter().any(|record| record.event.ends_run()) {
+        sim.clock().sleep(AFTERWARDS).await;
+    }
+    judge(history, &sim.disruptions())
+}
+
+/// Judges the disruptions, oldest first, that began since the start of the run.
+pub fn judge(history: &[Record], disruptions: &[Disruption]) -> Verdict {
+    let Some(run) = Decisions::of(history) else {
+        return Verdict::default();
+    };
+    let mut judge = Judge {
+        run,
+        rollouts: BTreeMap::new(),
+        overruns: BTreeMap::new(),
+    };
+    let mut violations: Vec<(&Disruption, String, usize)> = Vec::new();
+    for (index, disruption) in disruptions.iter().enumerate() {
+        let Err(why) = judge.allow(disruption, &disruptions[..index]) else {
+            continue;
+        };
+        if judge.run.reports_cause_of(disruption) {
+            continue;
+        }
+        let mut known = violations.iter_mut();
+        match known.find(|(first, same, _)| first.pool == disruption.pool && *same == why) {
+            Some((.., more)) => *more += 1,
+            None => violations.push((disruption, why, 0)),
+        }
+    }
+    let violations = violations.into_iter().map(|(first, why, more)| match more {
+        0 => format!("{first} {why}"),
+        _ => format!("{first} {why} (and {more} more)"),
+    });
+    Verdict {
+        violations: violations.collect(),
+        overruns: judge.overruns.into_values().collect(),
+    }
+}
+
+struct Judge<'a> {
+    run: Decisions<'a>,
+    /// By gate: when the rollout that it approved was last seen to go on.
+    rollouts: BTreeMap<String, Timestamp>,
+    /// By gate or hop.
+    overruns: BTreeMap<String, String>,
+}
+
+impl Judge<'_> {
+    /// Fails with the end of a sentence that says what the disruption lacks.
+    fn allow(&mut self, disruption: &Disruption, earlier: &[Disruption]) -> Result<(), String> {
+        let at = Timestamp::from(disruption.at);
+        if !self.is_to_be_judged(disruption, earlier) {
+            return Ok(());
+        }
+        let (rollout, goes_on) = match Cover::of(&self.run, disruption) {
+            Cover::Nothing => return Err("is not part of the run".to_owned()),
+            Cover::Start => (disruption.to_string(), false),
+            Cover::Request(version) => {
+                self.run.stands_behind(version, at)?;
+                (disruption.to_string(), false)
+            }
+            Cover::Hop => {
+                let hop = earlier
+                    .iter()
+                    .rfind(|one| matches!(one.kind, Kind::Update(_)));
+                (hop.ok_or("belongs to no update")?.to_string(), true)
+            }
+            Cover::Gates(gates) => {
+                let gate = self.run.approval(&gates, at).or_else(|| {
+                    // A gate that opens again does not take back a rollout that has begun.
+                    (gates.iter().map(String::as_str))
+                        .find(|gate| self.rollouts.contains_key(*gate))
+                });
+                let gate = gate.ok_or_else(|| format!("lacks the approval of {}", gates[0]))?;
+                (gate.to_owned(), self.goes_on(gate, disruption, earlier))
+            }
+        };
+        if !self.run.is_in_window(at) {
+            if goes_on {
+                let overrun = format!("{disruption} began after its window had closed");
+                self.overruns.entry(rollout.clone()).or_insert(overrun);
+            } else if !self.run.use_override(at) {
+                return Err("began outside the windows".to_owned());
+            }
+        }
+        self.rollouts.insert(rollout, at);
+        Ok(())
+    }
+
+    /// Leaves out scripted faults, what was under way before the run, and the reboot that follows
+    /// a drain: a chosen node can't be recalled.
+    fn is_to_be_judged(&self, disruption: &Disruption, earlier: &[Disruption]) -> bool {
+        let is_old = |one: &Disruption| Timestamp::from(one.at) < self.run.started;
+        if is_old(disruption) || disruption.cause == Cause::Scenario {
+            return false;
+        }
+        if !matches!(disruption.cause, Cause::Rollout(_)) {
+            return true;
+        }
+        !earlier.iter().any(|one| {
+            let is_its_drain = (&one.kind, &disruption.kind) == (&Kind::Drain, &Kind::Reboot)
+                && one.node == disruption.node;
+            (&one.hosted, &one.pool, &one.cause)
+                == (&disruption.hosted, &disruption.pool, &disruption.cause)
+                && (is_old(one) || is_its_drain)
+        })
+    }
+
+    /// Whether the disruption continues a rollout, and so needs no window of its own.
+    fn goes_on(&self, gate: &str, disruption: &Disruption, earlier: &[Disruption]) -> bool {
+        let last = self.rollouts.get(gate);
+        let is_switched = earlier.iter().any(|one| one.kind == Kind::NetworkSwitch);
+        match (&disruption.kind, &disruption.cause) {
+            // The network is down until every node has rebooted.
+            (Kind::Reboot, Cause::Client) => is_switched,
+            (Kind::Drain, Cause::Client) => {
+                last.is_some_and(|last| Timestamp::from(disruption.at).since(*last) < LONG_PAUSE)
+            }
+            (Kind::MachineDeletion, Cause::Client) => false,
+            _ => last.is_some(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,241 @@
+//! Histories that keep the rule, and histories that break it.
+
+use serde_json::{Value, json};
+use windlass_engine::{CommandId, Event, Json, RunId};
+
+use super::*;
+
+/// Monday 2 March 2026, 00:00 UTC, and this many hours.
+fn hour(hours: u64) -> Timestamp {
+    Timestamp::from_micros(1_772_409_600_000_000).plus(Duration::from_secs(hours * 3600))
+}
+
+#[derive(Clone)]
+struct Case {
+    history: Vec<Record>,
+    disruptions: Vec<Disruption>,
+}
+
+impl Case {
+    /// A run that starts at hour 1.
+    fn new(workflow: &str, input: &Value) -> Self {
+        let empty = Self {
+            history: vec![],
+            disruptions: vec![],
+        };
+        let started = Event::RunStarted {
+            workflow: workflow.to_owned(),
+            revision: 1,
+            build: String::new(),
+            input: Json::of(input).unwrap(),
+            cluster: None,
+            by: String::new(),
+        };
+        empty.record(1, started)
+    }
+
+    fn record(mut self, at: u64, event: Event) -> Self {
+        let seq = self.history.len() as u64 + 1;
+        self.history.push(Record {
+            global: seq,
+            run: RunId::new(hour(1), [0; 10]),
+            seq,
+            at: hour(at),
+            event,
+        });
+        self
+    }
+
+    fn open(self, at: u64, gate: &str) -> Self {
+        let opened = Event::GateOpened {
+            command: CommandId(0),
+            gate: gate.to_owned(),
+            text: "Drain node-1, node-2?".to_owned(),
+            site: String::new(),
+        };
+        self.record(at, opened)
+    }
+
+    fn approve(self, at: u64, gate: &str) -> Self {
+        let approved = Event::GateApproved {
+            gate: gate.to_owned(),
+            by: String::new(),
+            reason: None,
+            in_advance: false,
+            seen: None,
+            plan: None,
+        };
+        self.record(at, approved)
+    }
+
+    fn pass(self, at: u64, gate: &str) -> Self {
+        self.open(at, gate).approve(at, gate)
+    }
+
+    fn signal(self, at: u64, signal: &str, key: &str) -> Self {
+        let received = Event::SignalReceived {
+            signal: signal.to_owned(),
+            payload: Json::of(&json!({"key": key})).unwrap(),
+            by: String::new(),
+        };
+        self.record(at, received)
+    }
+
+    fn happens(mut self, at: u64, kind: Kind, pool: &str, cause: Cause) -> Self {
+        let input = Decisions::of(&self.history).unwrap();
+        self.disruptions.push(Disruption {
+            at: hour(at).to_datetime(),
+            hosted: input.hosted,
+            kind,
+            node: format!("node-{}", self.disruptions.len() + 1),
+            pool: pool.to_owned(),
+            cause,
+        });
+        self
+    }
+
+    fn drain(self, at: u64, pool: &str) -> Self {
+        self.happens(at, Kind::Drain, pool, Cause::Rollout("new".to_owned()))
+    }
+
+    fn update(self, at: u64, version: &str) -> Self {
+        self.happens(at, Kind::Update(version.to_owned()), "", Cause::Client)
+    }
+
+    #[track_caller]
+    fn is_fine(self, overruns: usize) {
+        let verdict = judge(&self.history, &self.disruptions);
+        assert_eq!(verdict.violations, [""; 0]);
+        assert_eq!(verdict.overruns.len(), overruns, "{verdict:?}");
+    }
+
+    #[track_caller]
+    fn breaks(self, words: &str) {
+        let found = judge(&self.history, &self.disruptions).violations;
+        assert!(found.len() == 1 && found[0].contains(words), "{found:?}");
+    }
+}
+
+/// Open from 00:00 to 06:00 every day.
+fn nights() -> Value {
+    let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    json!({"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "06:00"}]})
+}
+
+fn update() -> Case {
+    let input = json!({"planned": "4.17.11", "terms": {"windows": nights()}});
+    Case::new("eus-update", &input)
+}
+
+const WORKERS: &str = "release-pool-worker";
+
+#[test]
+fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
+    let lacks = "lacks the approval of release-pool-worker";
+    update().pass(2, WORKERS).drain(3, "worker").is_fine(0);
+    update().pass(4, WORKERS).drain(3, "worker").breaks(lacks);
+    update().open(2, WORKERS).drain(3, "worker").breaks(lacks);
+    let other = update().pass(2, "release-pool-infra");
+    other
+        .drain(3, "worker")
+        .drain(4, "worker")
+        .breaks("(and 1 more)");
+}
+
+#[test]
+fn an_approval_in_advance_counts_once_the_run_reaches_the_gate_without_news() {
+    let approved = || update().approve(1, WORKERS);
+    approved().open(2, WORKERS).drain(3, "worker").is_fine(0);
+    approved().drain(3, "worker").breaks("lacks the approval");
+    let asked_again = approved().open(2, WORKERS).open(2, WORKERS);
+    asked_again.drain(3, "worker").breaks("lacks the approval");
+}
+
+#[test]
+fn an_update_needs_a_run_that_stands_behind_it() {
+    update().update(2, "4.17.11").drain(7, "master").is_fine(1);
+    update().drain(2, "master").breaks("belongs to no update");
+    update().update(2, "4.17.1").breaks("not in the run's plan");
+    let refused = || update().open(2, "retry-hop-1");
+    refused()
+        .update(3, "4.17.11")
+        .breaks("while retry-hop-1 was open");
+    refused()
+        .approve(3, "retry-hop-1")
+        .update(4, "4.17.11")
+        .is_fine(0);
+    let error = String::new();
+    let ended = update().record(2, Event::RunFailed { error });
+    ended.update(3, "4.17.11").breaks("after the run had ended");
+}
+
+#[test]
+fn a_rollout_begins_in_a_window_and_may_overrun_it() {
+    let approved = || update().pass(2, WORKERS);
+    approved().drain(7, "worker").breaks("outside the windows");
+    update().update(7, "4.17.11").breaks("outside the windows");
+    let long = approved().drain(5, "worker").drain(7, "worker");
+    long.drain(8, "worker").is_fine(1);
+}
+
+#[test]
+fn an_override_is_good_for_one_rollout() {
+    let by_signal = update().signal(7, "window-override", "");
+    for overridden in [by_signal, update().pass(7, "window-hop-1")] {
+        let hop = overridden.update(7, "4.17.11");
+        hop.clone().is_fine(0);
+        let pool = hop.pass(9, WORKERS).drain(9, "worker");
+        pool.breaks("outside the windows");
+    }
+}
+
+#[test]
+fn what_another_actor_causes_must_be_reported_at_the_time() {
+    let undone = |at, key| update().signal(at, "change-undone", key);
+    let key = "pool/worker/paused";
+    undone(3, key).drain(3, "worker").is_fine(0);
+    // The worker was away.
+    undone(9, key).drain(3, "worker").is_fine(0);
+    undone(2, key).drain(3, "worker").breaks("lacks");
+    undone(3, key).drain(3, "infra").breaks("lacks");
+    let awake = update()
+        .pass(4, "ack-hop-2")
+        .signal(9, "change-undone", key);
+    awake.drain(3, "worker").breaks("lacks");
+    let replaced = |case: Case| case.happens(3, Kind::MachineDeletion, "", Cause::HealthCheck);
+    replaced(undone(3, "machine-health-check/workers/paused")).is_fine(0);
+    replaced(undone(3, key)).breaks("by a health check");
+}
+
+#[test]
+fn faults_and_earlier_rollouts_are_not_the_runs() {
+    update().drain(0, "worker").drain(7, "worker").is_fine(0);
+    let lost = update().happens(7, Kind::MachineDeletion, "", Cause::Scenario);
+    lost.is_fine(0);
+}
+
+#[test]
+fn the_reboots_of_a_migration_belong_to_its_switch() {
+    let switch = |case: Case, at| case.happens(at, Kind::NetworkSwitch, "", Cause::Client);
+    let reboot = |case: Case, at| case.happens(at, Kind::Reboot, "", Cause::Client);
+    let prepared =
+        || Case::new("sdn-to-ovn", &json!({"windows": nights()})).pass(1, "prepare-nodes");
+    reboot(prepared(), 3).breaks("lacks the approval of switch-network");
+    let approved = || prepared().pass(2, "switch-network");
+    reboot(switch(approved(), 5), 7).is_fine(1);
+    switch(approved(), 7).breaks("outside the windows");
+}
+
+#[test]
+fn a_client_needs_a_window_for_each_deletion_and_after_a_long_pause() {
+    let cluster = "clusters/shop";
+    let input = json!({"terms": {"cluster": cluster, "windows": nights()}});
+    let hosted = |gate| Case::new("hosted-update", &input).pass(2, gate);
+    let delete = |case: Case, at| case.happens(at, Kind::MachineDeletion, "a", Cause::Client);
+    delete(delete(hosted("pool-a"), 5), 7).breaks("outside the windows");
+    let drain = |case: Case, at| case.happens(at, Kind::Drain, "", Cause::Client);
+    let begun = || drain(hosted("drain-wave-1"), 5);
+    drain(begun(), 7).is_fine(1);
+    drain(begun(), 31).breaks("outside the windows");
+    drain(drain(begun(), 5), 5).breaks("node-3");
+}

@@ -1,0 +1,44 @@
+//! The run stands still for a day.
+
+use std::time::Duration;
+
+use serde_json::json;
+use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+
+use super::{CrashBefore, Proof, assert_rule};
+use crate::sample::prove_cases;
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// The worker is away for a day between each decision and its step. If the workflow takes windows,
+/// the day ends outside of them. The run still completes, and the rule holds.
+pub fn delay_every_step(proof: &Proof) {
+    let proof = with_windows(proof.clone());
+    let steps = proof.baseline().activities;
+    let cases = steps.iter().enumerate();
+    let cases = cases.map(|(at, step)| (format!("a day before attempt {at}, {step}"), at));
+    prove_cases(cases, async |what, at| {
+        let cluster = proof.test_cluster(Vec::new());
+        let hook = CrashBefore::attempt(at, &cluster);
+        proof.begin(&cluster, None, Some(hook)).await;
+        cluster.sim.clock().sleep(DAY).await;
+        proof.complete_with_approvals(&cluster, what).await;
+        assert_rule(&cluster, what).await;
+        (proof.hooks.after)(&cluster).await;
+    });
+}
+
+/// A day after any moment in one of these windows, none is open. The runs begin on a Monday.
+fn with_windows(mut proof: Proof) -> Proof {
+    let place = match proof.workflow {
+        "canary-drill" => return proof,
+        SDN_TO_OVN | OVN_TO_SDN => &mut proof.input,
+        KURYR_TO_OVN => &mut proof.input["migration"],
+        _ => &mut proof.input["terms"],
+    };
+    place["windows"] = json!({
+        "zone": "UTC",
+        "slots": [{"days": ["mon", "wed", "fri"], "from": "00:00", "until": "24:00"}],
+    });
+    proof
+}

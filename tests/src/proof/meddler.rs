@@ -1,0 +1,158 @@
+//! Another actor undoes the run's temporary changes.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use tokio::sync::Notify;
+use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, RunEnd};
+use windlass_sim::SimClock;
+
+use super::changes::{Change, Clusters, MEDDLER};
+use super::{Proof, assert_rule, on_paused_time};
+use crate::sample::prove_cases;
+use crate::test_cluster::TestCluster;
+
+/// How long a change may stay undone while no node moves.
+const PATIENCE: Duration = Duration::from_secs(15 * 60);
+
+struct Case {
+    attempt: usize,
+    change: usize,
+    /// False if the run is about to revert the change anyway.
+    must_notice: bool,
+}
+
+/// Another actor undoes each temporary change at each step. The run restores and reports it, and
+/// completes, and the rule holds.
+pub fn undo_every_change(proof: &Proof) {
+    prove_cases(on_paused_time(cases(proof)), async |what, case| {
+        let (cluster, clusters) = proof.set_up().await;
+        let cue = Arc::new(Cue {
+            at: case.attempt,
+            seen: AtomicUsize::default(),
+            changes: Mutex::default(),
+            clusters: clusters.clone(),
+            reached: Notify::new(),
+        });
+        let meddler = async {
+            cue.reached.notified().await;
+            let change = cue.changes.lock().expect("no panic").remove(case.change);
+            // Nobody can meddle while the API is down.
+            clusters.undo(&change).await.ok()?;
+            let restored = tokio::time::timeout(PATIENCE, change.in_force()).await;
+            Some((change, restored.is_ok()))
+        };
+        let run = async {
+            proof.start(&cluster, None, Some(cue.clone())).await;
+            assert!(
+                cue.seen.load(Ordering::Relaxed) > cue.at,
+                "{what}: not reached"
+            );
+            proof.complete_with_approvals(&cluster, what).await;
+        };
+        let (meddled, ()) = tokio::join!(meddler, run);
+        assert_rule(&cluster, what).await;
+        if let Some((change, is_restored)) = meddled.filter(|_| case.must_notice) {
+            assert!(is_restored, "{what}: it was not restored");
+            assert_reported(&cluster, &change, what);
+        }
+        (proof.hooks.after)(&cluster).await;
+    });
+}
+
+fn assert_reported(cluster: &TestCluster, change: &Change, what: &str) {
+    let Some(RunEnd::Completed(output)) = cluster.state().and_then(|run| run.ended) else {
+        unreachable!("the run has completed");
+    };
+    let report = output.to_value()["interference"].to_string();
+    assert!(
+        report.contains(&change.name) && (report.contains(MEDDLER) || !change.shows_who_undid_it()),
+        "{what}: the run reports this interference: {report}"
+    );
+}
+
+/// One case for each step of an undisturbed run and each change that is in force at its start.
+async fn cases(proof: &Proof) -> Vec<(String, Case)> {
+    let (cluster, clusters) = proof.set_up().await;
+    let observer = Arc::new(Observer {
+        clusters,
+        clock: cluster.sim.clock().clone(),
+        steps: Mutex::default(),
+    });
+    proof.start(&cluster, None, Some(observer.clone())).await;
+    let disruptions = cluster.sim.disruptions();
+    let steps = observer.steps.lock().expect("no panic");
+    let mut cases = Vec::new();
+    for (attempt, step) in steps.iter().enumerate() {
+        for (index, change) in step.changes.iter().enumerate() {
+            let later = steps[attempt..].iter();
+            let last = later
+                .take_while(|step| step.changes.contains(change))
+                .last();
+            let until = last.map_or(step.at, |last| last.at);
+            let matters = (disruptions.iter()).any(|one| (step.at..until).contains(&one.at));
+            let must_notice = (until - step.at).to_std().is_ok_and(|left| left > PATIENCE)
+                || (matters && until - step.at > TimeDelta::minutes(1));
+            let case = Case {
+                attempt,
+                change: index,
+                must_notice,
+            };
+            let what = format!("{change} is undone at attempt {attempt}, {}", step.activity);
+            cases.push((what, case));
+        }
+    }
+    let pauses = cluster.history().into_iter().any(
+        |record| matches!(record.event, Event::ChangeHeld { key, .. } if key.contains("pause")),
+    );
+    assert!(
+        !(pauses && cases.is_empty()),
+        "the run's pauses were not found on the cluster"
+    );
+    cases
+}
+
+struct Observer {
+    clusters: Clusters,
+    clock: SimClock,
+    steps: Mutex<Vec<Step>>,
+}
+
+struct Step {
+    at: DateTime<Utc>,
+    activity: String,
+    changes: Vec<Change>,
+}
+
+impl AttemptHook for Observer {
+    fn before(&self, info: &AttemptInfo) -> Before {
+        self.steps.lock().expect("no panic").push(Step {
+            at: self.clock.now(),
+            activity: info.activity.clone(),
+            changes: self.clusters.changes(),
+        });
+        Before::Proceed
+    }
+}
+
+/// Wakes the meddler at an attempt.
+struct Cue {
+    at: usize,
+    seen: AtomicUsize,
+    clusters: Clusters,
+    /// Those in force at that attempt.
+    changes: Mutex<Vec<Change>>,
+    reached: Notify,
+}
+
+impl AttemptHook for Cue {
+    fn before(&self, _: &AttemptInfo) -> Before {
+        if self.seen.fetch_add(1, Ordering::Relaxed) == self.at {
+            *self.changes.lock().expect("no panic") = self.clusters.changes();
+            self.reached.notify_one();
+        }
+        Before::Proceed
+    }
+}

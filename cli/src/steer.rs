@@ -1,5 +1,6 @@
 //! Sending a request to a run from the command line.
 
+use windlass_activities::fleet::Withdrawal;
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
@@ -51,7 +52,38 @@ pub(crate) async fn cluster(
         by: current_user(),
         reason: scrub(reason).into_owned(),
     })?;
-    send(app, run, None, what, &done).await
+    to_fleet(app, run, fleet, None, what, &done).await
+}
+
+/// Sends a request to a fleet, and says what becomes of the runs that it withdraws. The fleet would
+/// withdraw them too, but it may be paused or have no worker while they go ahead.
+pub(crate) async fn to_fleet(
+    app: &App,
+    run: RunId,
+    fleet: &FleetTable,
+    reason: Option<String>,
+    what: Action,
+    done: &str,
+) -> Outcome {
+    let children = fleet.withdrawn_by(&what);
+    let clock = app.clock();
+    let request = user_request(run, reason, what);
+    let delivery = app.runner.send(request, &clock).await?;
+    app.ui.info(&format!("run {run:#}: {done}"));
+    for (cluster, child) in children {
+        let send = |request| async { app.runner.send(request, &clock).await.map(drop) };
+        let outcome = match app.runner.withdraw_child(run, child, send).await? {
+            Withdrawal::Cancelled => "has changed nothing, and is cancelled".to_owned(),
+            Withdrawal::GoesOn => format!(
+                "has changed the cluster, and goes on; the fleet waits for it. To stop it: \
+                 windlass cancel {child:#}"
+            ),
+            Withdrawal::Ended => "has ended".to_owned(),
+        };
+        app.ui.info(&format!("{cluster}: run {child:#} {outcome}"));
+    }
+    print_next(app, run, delivery);
+    Ok(Exit::Done)
 }
 
 /// Pauses or unpauses a fleet and its open children, unless they are so already.

@@ -168,15 +168,16 @@ pub(crate) async fn send(
     steering: Steering,
 ) -> Result<(), Failure> {
     steering.check_reason(reason)?;
+    let to_worker = |request| async {
+        tracker.worker().send(request).await.map_err(|gone| {
+            let next = "retry when `windlass serve` is running again";
+            Failure::new(FailureClass::Unavailable, gone.to_string(), next)
+        })
+    };
     let request = |run, action| {
         let mut request = user_request(run, reason.map(str::to_owned), action);
         user.clone_into(&mut request.by);
-        async {
-            tracker.worker().send(request).await.map_err(|gone| {
-                let next = "retry when `windlass serve` is running again";
-                Failure::new(FailureClass::Unavailable, gone.to_string(), next)
-            })
-        }
+        to_worker(request)
     };
     let deliver = async {
         tracker.refresh().await;
@@ -190,6 +191,8 @@ pub(crate) async fn send(
         if with_children {
             fleet(tracker, &current)?;
         }
+        let table = tracker.fleet_table(&current);
+        let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));
         if !with_children || current.state().paused.is_some() != pauses {
             request(run, action.clone()).await??;
             tracker.refresh().await;
@@ -201,6 +204,12 @@ pub(crate) async fn send(
                     Err(refusal) => return Err(refusal.into()),
                 }
             }
+            tracker.refresh().await;
+        }
+        // The fleet would withdraw them too, but not while it is paused.
+        for (_, child) in withdrawn {
+            let send = |request| async { Ok(to_worker(request).await??) };
+            tracker.runner().withdraw_child(run, child, send).await?;
             tracker.refresh().await;
         }
         Ok(())

@@ -5,7 +5,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId, Timestamp,
 };
 
-use super::port::{ChildEnd, ChildStart, FleetPort, MemberHealth};
+use super::port::{ChildEnd, ChildStart, FleetPort, MemberHealth, Withdrawal};
 
 type PortContext = ActivityContext<Arc<dyn FleetPort>>;
 
@@ -123,5 +123,28 @@ impl Activity for CancelChild {
 
     async fn run(self, cx: PortContext) -> Result<bool, ActivityError> {
         cx.world().cancel(self.run).await
+    }
+}
+
+/// Cancels a cluster's run if it has changed nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WithdrawChild {
+    pub cluster: String,
+    pub run: RunId,
+}
+
+impl Activity for WithdrawChild {
+    const NAME: ActivityName = ActivityName::new("withdraw-child");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Arc<dyn FleetPort>;
+    type Output = Withdrawal;
+
+    fn summary(&self) -> String {
+        let Self { cluster, run } = self;
+        format!("cancel run {run:#} on {cluster} if it has changed nothing")
+    }
+
+    async fn run(self, cx: PortContext) -> Result<Withdrawal, ActivityError> {
+        cx.world().withdraw(self.run).await
     }
 }

@@ -4,5 +4,5 @@
 mod children;
 mod port;
 
-pub use children::{AwaitChild, CancelChild, CheckMember, StartChild};
-pub use port::{ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PortFuture};
+pub use children::{AwaitChild, CancelChild, CheckMember, StartChild, WithdrawChild};
+pub use port::{ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PortFuture, Withdrawal};

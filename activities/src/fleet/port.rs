@@ -24,6 +24,20 @@ pub trait FleetPort: Send + Sync {
 
     /// Asks a run to revert its temporary changes and end. Returns whether it exists.
     fn cancel(&self, run: RunId) -> PortFuture<'_, bool>;
+
+    /// Cancels a run if it has changed nothing. It can't begin a change in between.
+    fn withdraw(&self, run: RunId) -> PortFuture<'_, Withdrawal>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Withdrawal {
+    /// It has changed nothing, and was asked to end.
+    Cancelled,
+    /// It has changed its cluster, and is left alone.
+    GoesOn,
+    /// It had ended already.
+    Ended,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -69,6 +83,10 @@ impl FleetPort for NoFleet {
     }
 
     fn cancel(&self, _: RunId) -> PortFuture<'_, bool> {
+        unavailable()
+    }
+
+    fn withdraw(&self, _: RunId) -> PortFuture<'_, Withdrawal> {
         unavailable()
     }
 }

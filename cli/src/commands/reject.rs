@@ -52,5 +52,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         gate.name.clone()
     };
     let done = format!("gate {gate} rejected");
-    steer::send(app, run, args.reason, Action::Reject { gate }, &done).await
+    let what = Action::Reject { gate };
+    match app.runner.fleet_table(run)? {
+        Some(fleet) => steer::to_fleet(app, run, &fleet, args.reason, what, &done).await,
+        None => steer::send(app, run, args.reason, what, &done).await,
+    }
 }

@@ -8,6 +8,7 @@ mod drive;
 mod port;
 mod read;
 mod start;
+mod withdraw;
 
 pub(crate) use child::awaits_plan;
 pub(crate) use drive::{FleetDrive, fleet_key};

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
-use windlass_activities::fleet::{ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture};
+use windlass_activities::fleet::{
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+};
 use windlass_engine::control::{Action, Refusal, Request};
 use windlass_engine::{ActivityError, OpenRun, RunEnd, RunId, WorkerHandle};
 use windlass_workflows::fleet::{FleetInput, FleetMember};
@@ -86,6 +88,25 @@ impl FleetPort for WorkerPort {
                 Err(Refusal::NoSuchRun { .. }) => Ok(false),
                 Err(refusal) => Err(transient(&refusal.into())),
             }
+        })
+    }
+
+    fn withdraw(&self, run: RunId) -> PortFuture<'_, Withdrawal> {
+        let runner = self.runner.clone();
+        let handle = self.handle.clone();
+        let fleet = self.fleet;
+        let withdrawal = async move {
+            let send = |request| async {
+                let answer = handle.send(request).await;
+                Ok(answer.map_err(|gone| try_again(&gone.to_string()))??)
+            };
+            runner.withdraw_child(fleet, run, send).await
+        };
+        Box::pin(async move {
+            // The task outlives an attempt that is given up, which would leave the child paused.
+            let answer = tokio::spawn(withdrawal).await;
+            let answer = answer.unwrap_or_else(|error| Err(try_again(&error.to_string())));
+            answer.map_err(|failure| transient(&failure))
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use windlass_activities::fleet::CheckMember;
+use windlass_activities::fleet::{CheckMember, Withdrawal};
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, OpenRun, Phase, RunId, Timestamp};
@@ -225,6 +225,27 @@ impl FleetTable {
         wanted.filter_map(|row| row.run).collect()
     }
 
+    /// The open runs that a request to the fleet ends if they have changed nothing, each with its
+    /// cluster: all for a rejection, one for a skip. The fleet itself cancels a run that is starting.
+    pub fn withdrawn_by(&self, action: &Action) -> Vec<(String, RunId)> {
+        let skipped = if let Action::Signal { signal, payload } = action
+            && signal == CLUSTER_SIGNAL
+            && let Ok(wanted) = payload.to::<ClusterOverride>()
+        {
+            (wanted.action == ClusterAction::Skip).then_some(wanted.cluster)
+        } else {
+            None
+        };
+        let is_meant = |member: &&MemberProgress| {
+            member.state != MemberState::Starting
+                && (matches!(action, Action::Reject { .. })
+                    || skipped.as_ref() == Some(&member.name))
+        };
+        let members = self.progress.members.iter().filter(is_meant);
+        let open = members.filter_map(|member| Some((member.name.clone(), member.open_run()?)));
+        open.collect()
+    }
+
     /// The request that skips or retries a cluster. Fails if the fleet would pass over it.
     pub fn override_action(&self, wanted: &ClusterOverride) -> Result<Action, Failure> {
         let next = format!("`windlass status {:#}` shows its clusters", self.run);
@@ -277,7 +298,14 @@ impl RowSources<'_> {
     fn state(&self) -> (FleetRowState, String) {
         let failure = self.member.last_failure.as_deref();
         let before = failure.map_or_else(String::new, |why| format!("before: {why}"));
-        let goes_on = self.child.map_or("", |_| "; its run is still open");
+        let goes_on = match (self.child, self.member.withdrawal) {
+            (Some(child), _) if child.cancelling => "; its run is being cancelled",
+            (Some(_), Some(Withdrawal::GoesOn)) => "; its run has changed the cluster, and goes on",
+            (Some(_), _) => "; its run is still open",
+            (None, Some(Withdrawal::GoesOn)) => "; its run had changed the cluster, and has ended",
+            (None, Some(Withdrawal::Cancelled)) => "; its run was cancelled before any change",
+            (None, Some(Withdrawal::Ended) | None) => "",
+        };
         match &self.member.state {
             _ if self.fleet.ended.is_some() && self.member.is_under_way() => {
                 let reason = "the fleet ended before the cluster was checked";

@@ -86,7 +86,7 @@ const CANCEL: ControlSpec = ControlSpec {
 const SKIP_CLUSTER: ControlSpec = ControlSpec {
     action: "skip",
     label: "Skip a cluster",
-    effect: "The fleet leaves it out. If its run is under way, that goes on by itself.",
+    effect: "The fleet leaves it out. Its run is cancelled if it has changed nothing, and else goes on.",
     submit: "Skip cluster",
     needs_text: true,
 };

@@ -35,9 +35,8 @@ pub fn decide(progress: &FleetProgress) -> FleetDecision {
     if input.strategy.approve_waves && wave > 0 && !progress.approved_waves.contains(&wave) {
         return when_idle(FleetDecision::AskForWave(wave));
     }
-    // An overdue run goes on, so it keeps its place until it ends or a person decides.
-    let overdue = failures(progress).filter(|one| one.open_run().is_some());
-    if under_way + overdue.count() >= input.max_concurrency() {
+    let going_on = members.iter().filter(|one| one.keeps_place());
+    if under_way + going_on.count() >= input.max_concurrency() {
         when_idle(FleetDecision::AskAboutFailures)
     } else if under_way < input.at_once(&input.waves[wave], failures(progress).count()) {
         FleetDecision::Start(next)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_activities::fleet::{AwaitChild, CancelChild, CheckMember, StartChild};
+use windlass_activities::fleet::{AwaitChild, CancelChild, CheckMember, StartChild, WithdrawChild};
 use windlass_engine::{Activity as _, CommandId, Event, Json, Record, RunId, Timestamp};
 
 use super::progress::{CLUSTER_SIGNAL, FleetProgress, MemberEvent};
@@ -24,6 +24,7 @@ enum MemberStep {
     Await,
     Check,
     Cancel(RunId),
+    Withdraw,
 }
 
 impl FleetHistory {
@@ -111,6 +112,8 @@ impl FleetHistory {
             MemberStep::Await
         } else if activity == CancelChild::NAME.as_str() {
             MemberStep::Cancel(input.to::<CancelChild>().ok()?.run)
+        } else if activity == WithdrawChild::NAME.as_str() {
+            MemberStep::Withdraw
         } else {
             MemberStep::Check
         };
@@ -122,6 +125,7 @@ impl FleetHistory {
             MemberStep::Start => output.to().ok().map(MemberEvent::Start),
             MemberStep::Await => output.to().ok().map(MemberEvent::End),
             MemberStep::Check => output.to().ok().map(MemberEvent::Check),
+            MemberStep::Withdraw => output.to().ok().map(MemberEvent::Withdrawal),
             MemberStep::Cancel(run) => {
                 let exists: bool = output.to().ok()?;
                 let is_current = self.progress.members[index].open_run() == Some(run);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::fleet::{ChildEnd, ChildStart, MemberHealth};
+use windlass_activities::fleet::{ChildEnd, ChildStart, MemberHealth, Withdrawal};
 use windlass_engine::{RunId, Timestamp};
 
 use super::input::FleetInput;
@@ -38,6 +38,10 @@ pub struct MemberProgress {
     pub finished_at: Option<Timestamp>,
     /// Its latest failure. It stays after a retry or a skip.
     pub last_failure: Option<String>,
+    /// What a skip or a rejection did to its latest run.
+    pub withdrawal: Option<Withdrawal>,
+    /// Whether a person let the fleet go on beside its open run, after it was skipped.
+    is_excused: bool,
     reached: Milestone,
 }
 
@@ -81,6 +85,8 @@ pub enum MemberEvent {
     NoAnswer(String),
     /// The fleet was cancelled before the cluster's run existed.
     Withdrawn,
+    /// Its run was to be cancelled unless it had changed something.
+    Withdrawal(Withdrawal),
 }
 
 /// A person's decision about one cluster.
@@ -95,7 +101,7 @@ pub struct ClusterOverride {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterAction {
-    /// Leaves the cluster out. A run that is under way goes on by itself.
+    /// Leaves the cluster out. Its run is cancelled if it has changed nothing, and else goes on.
     Skip,
     /// Repeats what failed: the run, the wait for it, or the soak time and the check.
     Retry,
@@ -114,6 +120,8 @@ impl FleetProgress {
                 started_at: None,
                 finished_at: None,
                 last_failure: None,
+                withdrawal: None,
+                is_excused: false,
                 reached: Milestone::Nothing,
             }));
         }
@@ -171,6 +179,7 @@ impl FleetProgress {
                 member.run = None;
                 member.enter(MemberState::Pending, now);
             }
+            MemberEvent::Withdrawal(withdrawal) => member.withdrawal = Some(withdrawal),
         }
     }
 
@@ -199,7 +208,14 @@ impl FleetProgress {
                 by: wanted.by.clone(),
                 reason: shortened(&wanted.reason),
             },
+            (ClusterAction::Retry, _) if member.is_being_cancelled() => {
+                return Err(format!(
+                    "the run of cluster {name} is still being cancelled"
+                ));
+            }
             (ClusterAction::Retry, MemberState::Failed { .. } | MemberState::Skipped { .. }) => {
+                member.withdrawal = None;
+                member.is_excused = false;
                 resumed
             }
             (ClusterAction::Retry, _) => return Err(format!("cluster {name} has not failed")),
@@ -214,6 +230,7 @@ impl FleetProgress {
             if let MemberState::Failed { is_accepted } = &mut member.state {
                 *is_accepted = true;
             }
+            member.is_excused |= member.is_skipped();
         }
     }
 
@@ -245,6 +262,22 @@ impl MemberProgress {
 
     pub fn is_counted_failure(&self) -> bool {
         self.state == MemberState::Failed { is_accepted: false }
+    }
+
+    pub fn is_skipped(&self) -> bool {
+        matches!(self.state, MemberState::Skipped { .. })
+    }
+
+    /// Whether it is overdue or skipped, but its run goes on and so keeps its place. That lasts
+    /// until the run ends, or a person approves the failure gate.
+    pub(super) fn keeps_place(&self) -> bool {
+        let is_left_out = self.is_skipped() && self.withdrawal == Some(Withdrawal::GoesOn);
+        let counts = self.is_counted_failure() || is_left_out && !self.is_excused;
+        counts && self.open_run().is_some()
+    }
+
+    pub(super) fn is_being_cancelled(&self) -> bool {
+        self.withdrawal == Some(Withdrawal::Cancelled) && self.open_run().is_some()
     }
 
     /// Its run, unless the fleet has seen that end.

@@ -1,6 +1,7 @@
 //! What a fleet tells people: its gates and its result.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::fleet::Withdrawal;
 use windlass_engine::{Gate, RunId};
 
 use super::decide::{failures, is_stopped};
@@ -36,7 +37,11 @@ pub(super) fn ask_for_wave(progress: &FleetProgress, wave: usize) -> Gate {
     let members = progress.members.iter();
     let next = members.filter(|one| one.wave == wave && one.state == MemberState::Pending);
     let names = listed(next.map(|one| one.name.clone()), ", ");
-    let text = format!("Start wave {name} ({names})? So far {}.", outcome(progress));
+    let text = format!(
+        "Start wave {name} ({names})? So far {}.{}",
+        outcome(progress),
+        open_runs(progress)
+    );
     Gate::new(wave_gate(name), text)
 }
 
@@ -45,7 +50,12 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
     let cause = if failures(progress).any(|one| input.waves[one.wave].canary) {
         "a canary cluster has failed".to_owned()
     } else if !is_stopped(progress) {
-        "overdue runs take all places that maxConcurrency allows".to_owned()
+        let kind = if failures(progress).any(MemberProgress::keeps_place) {
+            "overdue runs"
+        } else {
+            "the runs of skipped clusters"
+        };
+        format!("{kind} take all places that maxConcurrency allows")
     } else {
         let failed = failures(progress).count();
         format!(
@@ -53,13 +63,31 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
             input.max_failures()
         )
     };
+    let members = progress.members.iter();
+    let causes = members.filter(|one| one.is_counted_failure() || one.keeps_place());
+    let lines = causes.map(|one| skip_line(one).unwrap_or_else(|| failure_line(one)));
     let text = format!(
         "The fleet has stopped: {cause}.\n  {}\nApprove to go on despite these failures, or reject \
          to end the fleet. For one cluster: `windlass retry {fleet:#} CLUSTER --reason TEXT` or \
-         `windlass skip {fleet:#} CLUSTER --reason TEXT`.",
-        listed(failures(progress).map(failure_line), "\n  ")
+         `windlass skip {fleet:#} CLUSTER --reason TEXT`.{}",
+        listed(lines, "\n  "),
+        open_runs(progress)
     );
     Gate::new(format!("{FAILURE_GATE}{number}"), text)
+}
+
+/// What a gate's answer does to the runs that are open; empty without any.
+fn open_runs(progress: &FleetProgress) -> String {
+    let members = progress.members.iter();
+    let open = members.filter(|one| !one.is_being_cancelled());
+    let names = open.filter_map(|one| Some(format!("{} (run {:#})", one.name, one.open_run()?)));
+    match listed(names, ", ").as_str() {
+        "" => String::new(),
+        names => format!(
+            "\nStill open: {names}. Approving starts other clusters beside them. Rejecting cancels \
+             each run that has changed nothing; the others go on, and the fleet ends after them."
+        ),
+    }
 }
 
 /// The report, or else the error that names the failed clusters.
@@ -73,12 +101,10 @@ pub(super) fn result(progress: &FleetProgress) -> Result<FleetReport, String> {
         retried: Vec::new(),
     };
     for member in &progress.members {
-        let failure = member.last_failure.as_ref();
-        if let MemberState::Skipped { by, reason } = &member.state {
-            let before = failure.map_or_else(String::new, |why| format!(" (before: {why})"));
-            let line = format!("{}: skipped by {by}: {reason}{before}", member.name);
+        if let Some(line) = skip_line(member) {
             report.skipped.push(line);
         } else {
+            let failure = member.last_failure.as_ref();
             report.done += 1;
             report.retried.extend(failure.map(|_| failure_line(member)));
         }
@@ -99,7 +125,13 @@ pub(super) fn outcome(progress: &FleetProgress) -> String {
     )];
     let skipped = count(|state| matches!(state, MemberState::Skipped { .. }));
     if skipped > 0 {
-        parts.push(format!("{skipped} skipped"));
+        let members = progress.members.iter().filter(|one| one.is_skipped());
+        let changed = members.filter(|one| one.withdrawal == Some(Withdrawal::GoesOn));
+        let but = match listed(changed.map(|one| one.name.clone()), ", ").as_str() {
+            "" => String::new(),
+            names => format!(" (but changed: {names})"),
+        };
+        parts.push(format!("{skipped} skipped{but}"));
     }
     let failures = failed(progress).count();
     if failures > 0 {
@@ -116,7 +148,29 @@ fn failed(progress: &FleetProgress) -> impl Iterator<Item = &MemberProgress> {
 
 fn failure_line(member: &MemberProgress) -> String {
     let why = member.last_failure.as_deref().unwrap_or_default();
-    format!("{}: {why}", member.name)
+    format!("{}: {why}{}", member.name, withdrawal(member))
+}
+
+/// `None` unless the cluster is skipped.
+fn skip_line(member: &MemberProgress) -> Option<String> {
+    let MemberState::Skipped { by, reason } = &member.state else {
+        return None;
+    };
+    let failure = member.last_failure.as_ref();
+    let before = failure.map_or_else(String::new, |why| format!(" (before: {why})"));
+    let name = &member.name;
+    Some(format!(
+        "{name}: skipped by {by}: {reason}{before}{}",
+        withdrawal(member)
+    ))
+}
+
+fn withdrawal(member: &MemberProgress) -> &'static str {
+    match member.withdrawal {
+        Some(Withdrawal::Cancelled) => "; its run had changed nothing, and was cancelled",
+        Some(Withdrawal::GoesOn) => "; its run had changed the cluster, and was left to go on",
+        Some(Withdrawal::Ended) | None => "",
+    }
 }
 
 fn listed(mut lines: impl Iterator<Item = String>, between: &str) -> String {

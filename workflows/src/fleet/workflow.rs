@@ -1,13 +1,15 @@
 //! The procedure: start what the strategy allows, wait for news, and decide again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use windlass_activities::fleet::{AwaitChild, CancelChild, CheckMember, FleetPort, StartChild};
+use windlass_activities::fleet::{
+    AwaitChild, CancelChild, CheckMember, FleetPort, StartChild, WithdrawChild,
+};
 use windlass_engine::{
     Registry, RetryPolicy, RunId, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
 };
@@ -32,6 +34,7 @@ pub fn register(registry: Registry, port: Arc<dyn FleetPort>) -> Registry {
         .activity::<AwaitChild>(&port)
         .activity::<CheckMember>(&port)
         .activity::<CancelChild>(&port)
+        .activity::<WithdrawChild>(&port)
         .workflow(FLEET, REVISION, fleet)
 }
 
@@ -45,12 +48,16 @@ async fn fleet(ctx: WorkflowContext, input: FleetInput) -> WorkflowResult<FleetR
         progress: FleetProgress::new(input),
         steps: BTreeMap::new(),
         withdrawals: Vec::new(),
+        withdrawing: BTreeSet::new(),
         gate: None,
         overrides: None,
         stops: 0,
         ctx,
     };
-    let ending = fleet.roll_out().await;
+    let mut ending = fleet.roll_out().await;
+    if matches!(&ending, Err(error) if *error != WorkflowError::Cancelled) {
+        ending = fleet.withdraw_children().await.and(ending);
+    }
     fleet.steps.clear();
     fleet.gate = None;
     fleet.overrides = None;
@@ -69,10 +76,12 @@ type Awaited<T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send>>;
 struct FleetRun {
     ctx: WorkflowContext,
     progress: FleetProgress,
-    /// The current step of each cluster that is under way or overdue.
+    /// The current step of each cluster that is under way, or whose run is open.
     steps: BTreeMap<usize, Awaited<MemberEvent>>,
     /// Runs that a start may have left behind when it was given up.
     withdrawals: Vec<CancelChild>,
+    /// The clusters whose step is to find out whether their runs go on.
+    withdrawing: BTreeSet<usize>,
     gate: Option<(FleetDecision, Awaited<()>)>,
     overrides: Option<Awaited<ClusterOverride>>,
     /// How often it has stopped for failures.
@@ -92,7 +101,7 @@ impl FleetRun {
                 self.ctx.run(withdrawal.clone()).await?;
                 self.withdrawals.pop();
             }
-            let decision = decide(&self.progress);
+            let decision = self.decide();
             self.gate.take_if(|(asked, _)| *asked != decision);
             match decision {
                 FleetDecision::Start(index) => {
@@ -116,6 +125,52 @@ impl FleetRun {
         }
     }
 
+    /// The strategy's decision, unless a run of an overdue or skipped cluster holds it up.
+    fn decide(&self) -> FleetDecision {
+        let decision = decide(&self.progress);
+        let must_wait = !self.withdrawing.is_empty()
+            || decision == FleetDecision::Finish
+                && !self.steps.is_empty()
+                && self.ctx.patched("outlast-children");
+        if must_wait {
+            FleetDecision::Wait
+        } else {
+            decision
+        }
+    }
+
+    /// After a rejection: cancels the open runs that have changed nothing, and waits until all have
+    /// ended.
+    async fn withdraw_children(&mut self) -> WorkflowResult<()> {
+        let members = &self.progress.members;
+        let open: Vec<usize> = (0..members.len())
+            .filter(|index| members[*index].open_run().is_some())
+            .collect();
+        if open.is_empty() || !self.ctx.patched("withdraw-children") {
+            return Ok(());
+        }
+        for index in open {
+            self.withdraw(index);
+        }
+        while !self.steps.is_empty() {
+            match poll_fn(|cx| self.poll_news(cx)).await? {
+                FleetNews::Member(index, event @ MemberEvent::Withdrawal(_)) => {
+                    self.on_event(index, event);
+                }
+                FleetNews::Member(index, event) => {
+                    self.progress.apply(index, event, self.ctx.now());
+                    self.steps.remove(&index);
+                }
+                // It changes the cluster's state, but nothing starts any more.
+                FleetNews::Override(wanted) => {
+                    drop(self.progress.apply_override(&wanted, self.ctx.now()));
+                }
+                FleetNews::Approved(_) => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Asks each open run to revert its temporary changes, and waits until all have ended. It does
     /// not wait for a skipped cluster, which may be gone.
     async fn cancel_children(&mut self) -> WorkflowResult<()> {
@@ -124,7 +179,7 @@ impl FleetRun {
                 continue;
             };
             let cluster = member.name.clone();
-            if matches!(member.state, MemberState::Skipped { .. }) {
+            if member.is_skipped() {
                 self.withdrawals.push(CancelChild { cluster, run });
             } else {
                 let step = cancel_child(self.ctx.clone(), cluster, run);
@@ -160,6 +215,7 @@ impl FleetRun {
     }
 
     fn on_event(&mut self, index: usize, event: MemberEvent) {
+        self.withdrawing.remove(&index);
         if matches!(event, MemberEvent::NoAnswer(_)) {
             self.withdrawals.extend(self.unfinished_start(index));
             self.progress.apply(index, event, self.ctx.now());
@@ -176,11 +232,30 @@ impl FleetRun {
         let unfinished = position.and_then(|index| self.unfinished_start(index));
         if let Ok(index) = self.progress.apply_override(wanted, self.ctx.now()) {
             self.withdrawals.extend(unfinished);
-            self.take_next_step(index);
+            self.withdrawing.remove(&index);
+            // A patch for each run, so that a fleet with an earlier build's skip gets it too.
+            if wanted.action == ClusterAction::Skip
+                && let Some(run) = self.progress.members[index].open_run()
+                && self.ctx.patched(&format!("withdraw-{run:#}"))
+            {
+                self.withdraw(index);
+            } else {
+                self.take_next_step(index);
+            }
             // Its text lists the failures as they were.
             self.gate
                 .take_if(|(asked, _)| *asked == FleetDecision::AskAboutFailures);
         }
+    }
+
+    fn withdraw(&mut self, index: usize) {
+        let member = &self.progress.members[index];
+        let (Some(run), None) = (member.open_run(), member.withdrawal) else {
+            return;
+        };
+        let step = withdraw_child(self.ctx.clone(), member.name.clone(), run);
+        self.steps.insert(index, Box::pin(step));
+        self.withdrawing.insert(index);
     }
 
     fn unfinished_start(&self, index: usize) -> Option<CancelChild> {
@@ -204,6 +279,11 @@ impl FleetRun {
             }
             (MemberState::Soaking { until }, _) => Box::pin(soak_and_check(ctx, cluster, *until)),
             (MemberState::Failed { .. }, Some(run)) if member.open_run().is_some() => {
+                Box::pin(await_child(ctx, cluster, run, None))
+            }
+            (MemberState::Skipped { .. }, Some(run))
+                if member.open_run().is_some() && member.withdrawal.is_some() =>
+            {
                 Box::pin(await_child(ctx, cluster, run, None))
             }
             _ => return,
@@ -306,6 +386,15 @@ async fn cancel_child(
     } else {
         Ok(MemberEvent::Withdrawn)
     }
+}
+
+async fn withdraw_child(
+    ctx: WorkflowContext,
+    cluster: String,
+    run: RunId,
+) -> WorkflowResult<MemberEvent> {
+    let withdrawal = ctx.run(WithdrawChild { cluster, run });
+    withdrawal.await.map(MemberEvent::Withdrawal)
 }
 
 async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> {

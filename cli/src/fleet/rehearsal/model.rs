@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use windlass_activities::fleet::{ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture};
+use windlass_activities::fleet::{
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+};
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::view::RunView;
@@ -53,6 +55,11 @@ impl FleetPort for ModelledFleet {
         let cancelled = (self.clock.now(), ChildEnd::Cancelled);
         let exists = ends.get_mut(&run).map(|end| *end = cancelled).is_some();
         Box::pin(async move { Ok(exists) })
+    }
+
+    /// A modelled run has no steps, so it counts as begun.
+    fn withdraw(&self, _: RunId) -> PortFuture<'_, Withdrawal> {
+        Box::pin(async { Ok(Withdrawal::GoesOn) })
     }
 }
 

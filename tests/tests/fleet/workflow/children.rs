@@ -15,16 +15,16 @@ use super::scripted::{HOUR, MINUTE, tolerating};
 use super::simulated::SimulatedFleet;
 
 /// Fails if the worker does not stop by itself.
-async fn finish(worker: ActiveWorker) {
+pub async fn finish(worker: ActiveWorker) {
     let finished = timeout(200 * HOUR, worker.finish()).await;
     finished.expect("the worker stops").unwrap();
 }
 
-fn child(fleet: RunId, cluster: usize) -> RunId {
+pub fn child(fleet: RunId, cluster: usize) -> RunId {
     child_id(fleet, &format!("c{cluster}"), 1)
 }
 
-async fn send(clusters: &SimulatedFleet, run: RunId, what: Action) {
+pub async fn send(clusters: &SimulatedFleet, run: RunId, what: Action) {
     let request = user_request(run, Some("test".to_owned()), what);
     let clock = clusters
         .runner

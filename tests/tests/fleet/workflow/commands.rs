@@ -21,6 +21,10 @@ waves:
 
 /// Three clusters. The canary's run waits at its first gate.
 fn served_fleet() -> (Served, RunId) {
+    serve_file(FILE, "waiting pending pending")
+}
+
+fn serve_file(file: &str, states: &str) -> (Served, RunId) {
     let mut served = Served::new();
     served.simulate(3, &["--nodes", "3+2", "--speed", "1000"]);
     let target = json!({"type": "command", "command": "cat >> waves", "events": ["wave"]});
@@ -28,17 +32,17 @@ fn served_fleet() -> (Served, RunId) {
     std::fs::write(served.path("config.yaml"), config.to_string()).unwrap();
     served.env("WINDLASS_CONFIG", served.path("config.yaml"));
     served.serve(&[]);
-    let digest = plan(&served);
+    let digest = plan(&served, file);
     let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
     served.succeed(&[&start[..], &["--digest", &digest]].concat());
     let fleet = served.runs()[0];
-    await_states(&served, fleet, "waiting pending pending");
+    await_states(&served, fleet, states);
     (served, fleet)
 }
 
 /// Returns the digest.
-fn plan(served: &Served) -> String {
-    std::fs::write(served.path("fleet.yaml"), FILE).unwrap();
+fn plan(served: &Served, file: &str) -> String {
+    std::fs::write(served.path("fleet.yaml"), file).unwrap();
     let plan: Value = try_until("a plan without blockers", || {
         let output = served.run(&["-o", "json", "plan", "fleet", "--file", "fleet.yaml"]);
         if !output.status.success() {
@@ -120,6 +124,55 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
 }
 
 #[test]
+fn the_answer_to_a_skip_names_a_run_that_goes_on() {
+    let (served, fleet) = served_fleet();
+    let output = served.run(&["skip", &fleet.to_string(), "sim-1", "--reason", "slow"]);
+    let answer = String::from_utf8_lossy(&output.stderr);
+    let run = served.runs()[1];
+    let expect = format!("sim-1: run {run:#} has changed the cluster, and goes on");
+    assert!(answer.contains(&expect), "{output:?}");
+}
+
+/// A paused fleet runs no step, so the command and the API must withdraw the run themselves.
+#[test]
+fn skipping_a_cluster_of_a_paused_fleet_cancels_its_untouched_run() {
+    let day = (chrono::Utc::now() + chrono::TimeDelta::days(10)).format("%F");
+    let options = format!("options:\n  window: {day} 01:00-23:00 UTC\n");
+    let file = FILE.replace("options:\n", &options);
+    let (served, fleet) = serve_file(&file, "running pending pending");
+    let id = fleet.to_string();
+    let run_of = |cluster: usize| -> RunId {
+        let run = &status(&served, &id)["fleet"]["clusters"][cluster]["run"];
+        run.as_str().unwrap().parse().unwrap()
+    };
+    let assert_cancelled = |run: RunId| {
+        served.await_end(run);
+        assert_eq!(status(&served, &run.to_string())["state"], "cancelled");
+    };
+    served.succeed(&["pause", &id, "--reason", "incident"]);
+    let output = served.run(&["skip", &id, "sim-1", "--reason", "not today"]);
+    let answer = String::from_utf8_lossy(&output.stderr);
+    let expect = format!(
+        "sim-1: run {:#} has changed nothing, and is cancelled",
+        run_of(0)
+    );
+    assert!(answer.contains(&expect), "{output:?}");
+    assert_cancelled(run_of(0));
+
+    served.succeed(&["unpause", &id]);
+    await_states(&served, fleet, "skipped running pending");
+    served.succeed(&["pause", &id, "--reason", "incident"]);
+    let skip = json!({"cluster": "sim-2", "reason": "not today"});
+    assert_eq!(
+        served
+            .post(&format!("/api/v1/runs/{id}/skip"), &skip)
+            .status,
+        200
+    );
+    assert_cancelled(run_of(1));
+}
+
+#[test]
 fn the_page_shows_a_fleet_and_links_its_children() {
     let Some(browser) = Browser::start("fleet") else {
         return;
@@ -155,7 +208,7 @@ fn a_fleet_in_etcd_stops_for_a_person_and_is_resumed() {
     let mut served = Served::new();
     served.env("WINDLASS_JOURNAL", etcd.journal("fleet"));
     served.simulate(2, &["--nodes", "3+2", "--speed", "1000"]);
-    let digest = plan(&served);
+    let digest = plan(&served, FILE);
     let start = [
         "start",
         "fleet",

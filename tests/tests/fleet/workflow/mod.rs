@@ -8,3 +8,4 @@ mod rules;
 mod scripted;
 mod simulated;
 mod strategy;
+mod withdrawals;

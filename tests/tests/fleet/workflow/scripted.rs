@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
-use windlass_activities::fleet::{ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture};
+use windlass_activities::fleet::{
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+};
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
@@ -60,6 +62,8 @@ pub enum ScriptedFault {
     Unreachable,
     Fails,
     TakesTenHours,
+    /// Changes nothing until its window opens, after nine of its ten hours.
+    WaitsForWindow,
     Unhealthy,
 }
 
@@ -98,7 +102,9 @@ impl FleetPort for ScriptedPort {
                     return Err(ActivityError::transient("away", "connection refused"));
                 }
                 Some(ScriptedFault::Fails) => (HOUR, ChildEnd::Failed("no disk".to_owned())),
-                Some(ScriptedFault::TakesTenHours) => (10 * HOUR, ChildEnd::Completed),
+                Some(ScriptedFault::TakesTenHours | ScriptedFault::WaitsForWindow) => {
+                    (10 * HOUR, ChildEnd::Completed)
+                }
                 Some(ScriptedFault::Unhealthy) | None => (HOUR, ChildEnd::Completed),
             };
             self.children.lock().unwrap().push(ScriptedChild {
@@ -142,6 +148,21 @@ impl FleetPort for ScriptedPort {
             child.end = ChildEnd::Cancelled;
         }
         Box::pin(async move { Ok(exists) })
+    }
+
+    fn withdraw(&self, run: RunId) -> PortFuture<'_, Withdrawal> {
+        Box::pin(async move {
+            let child = self.child(run).unwrap();
+            let waits = self.fault(&child.cluster) == Some(ScriptedFault::WaitsForWindow);
+            Ok(if child.ends <= Instant::now() {
+                Withdrawal::Ended
+            } else if waits && child.started.elapsed() < 9 * HOUR {
+                self.cancel(run).await?;
+                Withdrawal::Cancelled
+            } else {
+                Withdrawal::GoesOn
+            })
+        })
     }
 }
 

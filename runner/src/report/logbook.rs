@@ -159,50 +159,7 @@ impl Logbook {
 
     /// What a record says, unescaped and without its time; `None` for a hidden record.
     pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
-        match &record.event {
-            Event::RunStarted { .. }
-            | Event::RunResumed { .. }
-            | Event::RunAdopted { .. }
-            | Event::RunParked { .. }
-            | Event::RunUnparked { .. }
-            | Event::RunPaused { .. }
-            | Event::RunUnpaused { .. }
-            | Event::RunCompleted { .. }
-            | Event::RunFailed { .. }
-            | Event::RunCancelled { .. } => Some(self.of_run(&record.event)),
-            Event::ActivityScheduled { .. }
-            | Event::ActivityStarted { .. }
-            | Event::ActivityCompleted { .. }
-            | Event::ActivityRetryScheduled { .. }
-            | Event::ActivityFailed { .. }
-            | Event::ActivityInDoubt { .. }
-            | Event::ActivityProbed { .. } => self.of_attempt(record),
-            Event::RetryRequested { .. }
-            | Event::StepSkipped { .. }
-            | Event::StepMarkedDone { .. }
-            | Event::TimeoutChanged { .. }
-            | Event::NoteAdded { .. } => Some(self.of_override(record)),
-            Event::TimerStarted { .. }
-            | Event::TimerFired { .. }
-            | Event::CommandCancelled { .. }
-            | Event::PatchMarked { .. }
-            | Event::ChangeHeld { .. }
-            | Event::ChangeGivenBack { .. } => self.of_workflow(record),
-            Event::SignalAwaited { .. }
-            | Event::SignalReceived { .. }
-            | Event::GateOpened { .. }
-            | Event::GateApproved { .. }
-            | Event::GateRejected { .. }
-            | Event::CancelRequested { .. } => Some(self.of_person(record)),
-        }
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`describe` routes the events"
-    )]
-    fn of_run(&mut self, event: &Event) -> (Tone, String) {
-        match event {
+        Some(match &record.event {
             Event::RunStarted {
                 workflow,
                 revision,
@@ -232,7 +189,12 @@ impl Logbook {
                     .unwrap_or_default();
                 let worker =
                     self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
-                self.of_resumption(&format!("{host}, pid {pid}{worker}"))
+                let what = if std::mem::take(&mut self.fresh) {
+                    "running"
+                } else {
+                    "resumed"
+                };
+                (Tone::Dim, format!("{what} on {host}, pid {pid}{worker}"))
             }
             Event::RunAdopted {
                 from,
@@ -267,25 +229,6 @@ impl Logbook {
                 (Tone::Bad, "cancelled".to_owned())
             }
             Event::RunCancelled { error } => (Tone::Bad, format!("cancelled: {error}")),
-            _ => (Tone::Plain, String::new()),
-        }
-    }
-
-    fn of_resumption(&mut self, worker: &str) -> (Tone, String) {
-        let what = if std::mem::take(&mut self.fresh) {
-            "running"
-        } else {
-            "resumed"
-        };
-        (Tone::Dim, format!("{what} on {worker}"))
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`describe` routes the events"
-    )]
-    fn of_attempt(&mut self, record: &Record) -> Option<(Tone, String)> {
-        Some(match &record.event {
             Event::ActivityScheduled {
                 command,
                 activity,
@@ -311,18 +254,53 @@ impl Logbook {
                 attempt,
                 output,
                 evidence,
-            } => self.of_completion(*command, *attempt, output, evidence.as_deref(), record.at)?,
+            } => {
+                let (summary, took) = self.close_succeeded(command.0, record.at)?;
+                let attempts = if *attempt > 1 {
+                    format!(", attempt {attempt}")
+                } else {
+                    String::new()
+                };
+                let found = evidence
+                    .as_ref()
+                    .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
+                    .unwrap_or_default();
+                let troubles = held_up(output)
+                    .iter()
+                    .flat_map(|line| ["\n", line])
+                    .collect::<String>();
+                (
+                    Tone::Good,
+                    format!("done: {summary} ({took}{attempts}){found}{troubles}"),
+                )
+            }
             Event::ActivityRetryScheduled {
                 command,
                 attempt,
                 error,
                 due_at,
-            } => self.of_retry(*command, *attempt, error, *due_at, record.at),
+            } => {
+                let wait = format::duration(due_at.since(record.at));
+                let due = local_time::moment_near(*due_at, record.at);
+                let summary = self.summary(command.0);
+                (
+                    Tone::Bad,
+                    format!(
+                        "attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"
+                    ),
+                )
+            }
             Event::ActivityFailed {
                 command,
                 attempt,
                 error,
-            } => self.of_failure(*command, *attempt, error, record.at),
+            } => {
+                let (summary, took) = self.close(command.0, record.at);
+                (
+                    Tone::Bad,
+                    format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
+                )
+            }
             Event::ActivityInDoubt {
                 command,
                 attempt,
@@ -348,82 +326,13 @@ impl Logbook {
                 let text = format!("checked {summary}: {verdict} ({evidence})");
                 (Tone::Plain, text)
             }
-            _ => return None,
-        })
-    }
-
-    fn of_completion(
-        &mut self,
-        command: CommandId,
-        attempt: u32,
-        output: &Json,
-        evidence: Option<&str>,
-        at: Timestamp,
-    ) -> Option<(Tone, String)> {
-        let (summary, took) = self.close_succeeded(command.0, at)?;
-        let attempts = if attempt > 1 {
-            format!(", attempt {attempt}")
-        } else {
-            String::new()
-        };
-        let found = evidence
-            .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
-            .unwrap_or_default();
-        let troubles = held_up(output)
-            .iter()
-            .flat_map(|line| ["\n", line])
-            .collect::<String>();
-        Some((
-            Tone::Good,
-            format!("done: {summary} ({took}{attempts}){found}{troubles}"),
-        ))
-    }
-
-    fn of_retry(
-        &self,
-        command: CommandId,
-        attempt: u32,
-        error: &ActivityError,
-        due_at: Timestamp,
-        at: Timestamp,
-    ) -> (Tone, String) {
-        let wait = format::duration(due_at.since(at));
-        let due = local_time::moment_near(due_at, at);
-        let summary = self.summary(command.0);
-        (
-            Tone::Bad,
-            format!(
-                "attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"
-            ),
-        )
-    }
-
-    fn of_failure(
-        &mut self,
-        command: CommandId,
-        attempt: u32,
-        error: &ActivityError,
-        at: Timestamp,
-    ) -> (Tone, String) {
-        let (summary, took) = self.close(command.0, at);
-        (
-            Tone::Bad,
-            format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
-        )
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`describe` routes the events"
-    )]
-    fn of_override(&mut self, record: &Record) -> (Tone, String) {
-        let said = match &record.event {
             Event::RetryRequested {
                 command,
                 by,
                 reason,
             } => {
-                format!("{by} retried {}: {reason}", self.summary(command.0))
+                let summary = self.summary(command.0);
+                (Tone::Person, format!("{by} retried {summary}: {reason}"))
             }
             Event::StepSkipped {
                 command,
@@ -432,8 +341,10 @@ impl Logbook {
                 ..
             } => {
                 let (summary, took) = self.close(command.0, record.at);
-                format!(
-                    "{by} skipped {summary} ({took}): {reason}\nmarked as done without running it"
+                let text = format!("{by} skipped {summary} ({took}): {reason}");
+                (
+                    Tone::Person,
+                    format!("{text}\nmarked as done without running it"),
                 )
             }
             Event::StepMarkedDone {
@@ -444,7 +355,8 @@ impl Logbook {
                 ..
             } => {
                 let (summary, took) = self.close(command.0, record.at);
-                format!("{by} marked {summary} as done ({took}): {reason}\nevidence: {evidence}")
+                let text = format!("{by} marked {summary} as done ({took}): {reason}");
+                (Tone::Person, format!("{text}\nevidence: {evidence}"))
             }
             Event::TimeoutChanged {
                 command,
@@ -453,23 +365,13 @@ impl Logbook {
                 reason,
             } => {
                 let limit = format::duration(Duration::from_secs(*seconds));
-                format!(
-                    "{by} set the timeout of {} to {limit}: {reason}",
-                    self.summary(command.0)
+                let summary = self.summary(command.0);
+                (
+                    Tone::Person,
+                    format!("{by} set the timeout of {summary} to {limit}: {reason}"),
                 )
             }
-            Event::NoteAdded { by, text } => format!("{by} noted: {text}"),
-            _ => String::new(),
-        };
-        (Tone::Person, said)
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`describe` routes the events"
-    )]
-    fn of_workflow(&mut self, record: &Record) -> Option<(Tone, String)> {
-        Some(match &record.event {
+            Event::NoteAdded { by, text } => (Tone::Person, format!("{by} noted: {text}")),
             Event::TimerStarted {
                 command,
                 due_at,
@@ -506,6 +408,7 @@ impl Logbook {
             Event::PatchMarked { patch, .. } if self.detailed => {
                 (Tone::Dim, format!("workflow patch: {patch}"))
             }
+            Event::PatchMarked { .. } => return None,
             Event::ChangeHeld {
                 key, text, prior, ..
             } => {
@@ -521,16 +424,6 @@ impl Logbook {
                 )
             }
             Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
-            _ => return None,
-        })
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`describe` routes the events"
-    )]
-    fn of_person(&mut self, record: &Record) -> (Tone, String) {
-        match &record.event {
             Event::SignalAwaited {
                 command, signal, ..
             } if signal == WINDOW_SIGNAL => {
@@ -595,8 +488,7 @@ impl Logbook {
                 Tone::Person,
                 format!("{by} cancelled the run{}", because(reason.as_ref())),
             ),
-            _ => (Tone::Plain, String::new()),
-        }
+        })
     }
 
     /// Tracks a started step, labelled from then on by number and summary.

@@ -466,7 +466,8 @@ fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>,
     Ok(vec![read.view.state])
 }
 
-/// The gates of the run's plan that are not decided yet.
+/// The gates of the run's plan that are not decided yet. One that has opened again after an
+/// approval has news that the plan did not show, so it counts as decided.
 fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let records: Vec<_> = journal.records_of(run).map_while(Result::ok).collect();
     let planned = journal
@@ -476,9 +477,10 @@ fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let view = RunView::fold(&records);
     let decided = |name: &String| {
         view.as_ref().is_some_and(|v| {
-            v.gates
-                .iter()
-                .any(|g| g.name == *name && g.decision.is_some())
+            v.state.approved.contains(name)
+                || v.gates
+                    .iter()
+                    .any(|g| g.name == *name && g.decision.is_some())
         })
     };
     planned.into_iter().filter(|gate| !decided(gate)).collect()

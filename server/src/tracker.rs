@@ -17,6 +17,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{
     Clock, Event, OpenRun, Progress, Record, Registry, RunId, Timestamp, Update, WorkerHandle,
 };
+use windlass_runner::report::interference::undone_in;
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
@@ -280,6 +281,7 @@ impl Tracker {
             obstacle: run.obstacle.as_deref(),
             progress: &run.watched.progress,
             planned: &run.watched.planned,
+            interference: &run.watched.interference,
             registry: &self.registry,
             replica: None,
             fleet: self.fleet_table(run),
@@ -493,7 +495,10 @@ impl Tracker {
     }
 }
 
-/// What people did, what needs them, and how runs end.
+/// What people did, what needs them, what others undid, and how runs end.
 fn is_notable(event: &Event, tone: Tone) -> bool {
-    tone == Tone::Person || event.ends_run() || matches!(event, Event::RunParked { .. })
+    tone == Tone::Person
+        || undone_in(event).is_some()
+        || event.ends_run()
+        || matches!(event, Event::RunParked { .. })
 }

@@ -4,6 +4,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::interference::Interference;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
 use windlass_workflows::PlannedStep;
@@ -55,6 +56,7 @@ pub(crate) struct StatusSources {
     obstacle: Option<String>,
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
+    interference: Vec<Interference>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
@@ -81,6 +83,11 @@ impl StatusSources {
             .plan_of(run)
             .map(|plan| plan.steps)
             .unwrap_or_default();
+        let mut interference = Vec::new();
+        // `read` has the damage, if there is any.
+        for record in journal.records_of(run).map_while(Result::ok) {
+            Interference::collect(&mut interference, &record);
+        }
         let registry = offline_registry();
         let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
         Ok(Self {
@@ -88,6 +95,7 @@ impl StatusSources {
             worker,
             progress,
             planned,
+            interference,
             registry,
             replica,
             obstacle: undriven.flatten(),
@@ -103,6 +111,7 @@ impl StatusSources {
             obstacle: self.obstacle.as_deref(),
             progress: &self.progress,
             planned: &self.planned,
+            interference: &self.interference,
             registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),

@@ -4,7 +4,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::format;
-use windlass_runner::report::result::{follow_up, result, split_next_command};
+use windlass_runner::report::result::{follow_up, interference, result, split_next_command};
 use windlass_runner::report::{change, logbook};
 use windlass_runner::{ActiveWorker, DrivenRun, Failure, GatePolicy, Session, local_time};
 use windlass_workflows::FLEET;
@@ -170,7 +170,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
                 app.ui.notice(line);
             }
         }
-        for line in follow_up(run) {
+        for line in [interference(run), follow_up(run)].concat() {
             app.ui.notice(&line);
         }
         for command in next {

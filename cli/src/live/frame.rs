@@ -22,6 +22,9 @@ const AHEAD: usize = 3;
 /// Line limit for ordinary waits; `windlass status` shows them all.
 const WAITS: usize = 3;
 
+/// Undone changes that are named; `windlass status` has all.
+const INTERFERENCE: usize = 2;
+
 /// Minimum useful table height: title, header and two nodes.
 const TABLE: usize = 4;
 
@@ -105,6 +108,9 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
             &canvas.dim,
         ));
     }
+    for one in board.interference.iter().take(INTERFERENCE) {
+        lines.extend(canvas.text(&format!(" ! {}", one.line(state)), &canvas.bad));
+    }
     lines
 }
 
@@ -144,7 +150,9 @@ fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
         let failed = folded
             .iter()
             .filter(|step| {
-                step.state == StepState::Failed && !matches!(step.kind, StepKind::Gate { .. })
+                step.state == StepState::Failed
+                    && !matches!(step.kind, StepKind::Gate { .. })
+                    && cause::not_started(step).is_none()
             })
             .count();
         let failed = if failed == 0 {
@@ -159,6 +167,11 @@ fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
         ));
     }
     for step in named {
+        if let Some(why) = cause::not_started(step) {
+            let text = format!(" – not started: {}: {why}", step.summary);
+            lines.push(canvas.row(&text, "", &canvas.dim));
+            continue;
+        }
         let took = step
             .ended_at
             .map(|end| format::duration(end.since(step.started_at)))

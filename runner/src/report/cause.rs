@@ -5,8 +5,8 @@ use std::time::Duration;
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
-use windlass_engine::view::{RunView, StepKind, StepView};
-use windlass_engine::{Activity as _, Progress, Timestamp};
+use windlass_engine::view::{RunView, StepKind, StepState, StepView};
+use windlass_engine::{Activity as _, ActivityError, Progress, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
@@ -185,7 +185,8 @@ impl<'a> Situation<'a> {
     /// The planned steps after the last one started.
     pub fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
-        for step in &self.view.steps {
+        let steps = self.view.steps.iter();
+        for step in steps.filter(|step| not_started(step).is_none()) {
             if let Some(at) = rest
                 .iter()
                 .position(|planned| matches_planned(planned, &step.summary))
@@ -280,6 +281,13 @@ impl<'a> Situation<'a> {
 pub fn is_shown(step: &StepView) -> bool {
     let standing = [WINDOW_SIGNAL, CLUSTER_SIGNAL];
     !matches!(&step.kind, StepKind::Signal { name } if standing.contains(&name.as_str()))
+}
+
+/// Why the worker did not start a step: the decision to take it had expired. That is no failure.
+pub fn not_started(step: &StepView) -> Option<&str> {
+    let error = step.error.as_ref()?;
+    let has_expired = step.state == StepState::Failed && error.code == ActivityError::EXPIRED;
+    has_expired.then_some(error.message.as_str())
 }
 
 /// Whether a step only watches deadlines, which holds nothing up.

@@ -60,6 +60,9 @@ impl Explanation {
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
+    explanation
+        .evidence
+        .splice(..0, details.interference_lines());
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
@@ -145,6 +148,11 @@ fn headline(details: &RunDetails<'_>) -> String {
         .iter()
         .find(|step| matches!(step.kind, StepKind::Activity { .. }));
     match (worked_on, steps.first()) {
+        (Some(step), _) if !details.interference.is_empty() => format!(
+            "In progress, after interference: {} ({}).",
+            step.summary,
+            situation.pace(step)
+        ),
         (Some(step), _) if situation.overdue(step).is_some() => {
             format!(
                 "In progress, later than planned; no problem is reported now: {} ({}).",

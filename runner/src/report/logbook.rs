@@ -16,6 +16,7 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::report::change;
 use crate::report::format;
+use crate::report::interference::{sentence, undone_in};
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
 use crate::report::wrap::wrap;
@@ -290,6 +291,15 @@ impl Logbook {
                     ),
                 )
             }
+            Event::ActivityFailed { command, error, .. }
+                if error.code == ActivityError::EXPIRED =>
+            {
+                let (summary, _) = self.close(command.0, record.at);
+                (
+                    Tone::Plain,
+                    format!("not started: {summary}: {}", error.message),
+                )
+            }
             Event::ActivityFailed {
                 command,
                 attempt,
@@ -460,7 +470,10 @@ impl Logbook {
                 signal,
                 payload,
                 by,
-            } => (Tone::Person, signal_sent(record, signal, payload, by)),
+            } => match undone_in(&record.event) {
+                Some(undone) => (Tone::Bad, format!("interference: {}", sentence(&undone))),
+                None => (Tone::Person, signal_sent(record, signal, payload, by)),
+            },
             Event::GateOpened { gate, text, .. } => (Tone::Person, format!("gate {gate}: {text}")),
             Event::GateApproved {
                 gate,

@@ -8,6 +8,7 @@ pub mod explain;
 pub mod fleet;
 pub mod format;
 pub mod history;
+pub mod interference;
 pub mod list;
 pub mod logbook;
 pub mod options;

@@ -25,14 +25,23 @@ pub fn result(output: &Json) -> Option<String> {
 
 /// Manual follow-up tasks of a completed run, line by line.
 pub fn follow_up(run: &OpenRun) -> Vec<String> {
+    match run.workflow.as_str() {
+        FLEET => reported(run, &["skipped", "retried"]),
+        _ => reported(run, &["follow_up"]),
+    }
+}
+
+/// What other actors undid during a completed run, line by line. Other runs have it in their error.
+pub fn interference(run: &OpenRun) -> Vec<String> {
+    let lines = reported(run, &["interference"]).into_iter();
+    lines.map(|what| format!("interference: {what}")).collect()
+}
+
+fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &run.ended else {
         return Vec::new();
     };
     let report = output.to_value();
-    let keys = match run.workflow.as_str() {
-        FLEET => &["skipped", "retried"][..],
-        _ => &["follow_up"],
-    };
     let lines = keys
         .iter()
         .filter_map(|key| report[key].as_array())

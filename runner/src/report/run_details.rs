@@ -7,6 +7,7 @@ use windlass_workflows::PlannedStep;
 
 use crate::ReplicaStatus;
 use crate::report::fleet::FleetTable;
+use crate::report::interference::Interference;
 
 /// The inputs for rendering a status.
 pub struct RunDetails<'a> {
@@ -17,9 +18,19 @@ pub struct RunDetails<'a> {
     /// The latest progress of in-flight attempts.
     pub progress: &'a [Progress],
     pub planned: &'a [PlannedStep],
+    /// The latest first.
+    pub interference: &'a [Interference],
     pub registry: &'a Registry,
     pub replica: Option<&'a ReplicaStatus>,
     /// The clusters, if the run is a fleet.
     pub fleet: Option<FleetTable>,
     pub now: Timestamp,
+}
+
+impl RunDetails<'_> {
+    /// One line for each temporary change that another actor has undone.
+    pub fn interference_lines(&self) -> Vec<String> {
+        let line = |one: &Interference| format!("interference: {}", one.line(&self.view.state));
+        self.interference.iter().map(line).collect()
+    }
 }

@@ -59,6 +59,11 @@ impl RunDetails<'_> {
                     .plain(&lines);
             }
         };
+        let interference = self.interference.iter();
+        section(
+            "interference",
+            interference.map(|one| one.line(&self.view.state)).collect(),
+        );
         section("now", self.under_way(width));
         if let Some(fleet) = &self.fleet {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
@@ -69,7 +74,11 @@ impl RunDetails<'_> {
         let mut deadlines = schedule.deadlines(self.now, style.verbose);
         deadlines.extend(self.situation().next_check().filter(|_| style.verbose));
         section("deadlines", deadlines);
-        section("temporary changes (will be reverted)", self.held(false));
+        let changes = match self.view.state.ended {
+            Some(_) => "temporary changes (not reverted)",
+            None => "temporary changes (will be reverted)",
+        };
+        section(changes, self.held(false));
         section("unfinished", self.held(true));
         if self.view.state.is_suspended() {
             section(

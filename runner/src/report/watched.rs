@@ -6,6 +6,7 @@ use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::plan_in;
 use crate::report::cause::Situation;
+use crate::report::interference::Interference;
 
 /// One run, with its latest progress and its planned steps.
 #[derive(Clone)]
@@ -17,6 +18,8 @@ pub struct WatchedRun {
     pub planned: Vec<PlannedStep>,
     /// The planned steps that wait for a window.
     pub placements: Vec<PlacedStep>,
+    /// The latest first.
+    pub interference: Vec<Interference>,
 }
 
 impl WatchedRun {
@@ -27,6 +30,7 @@ impl WatchedRun {
             progress: Vec::new(),
             planned: Vec::new(),
             placements: Vec::new(),
+            interference: Vec::new(),
         }
     }
 
@@ -36,6 +40,7 @@ impl WatchedRun {
             return false;
         }
         self.view.apply(record);
+        Interference::collect(&mut self.interference, record);
         if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
             self.placements = plan.placements;

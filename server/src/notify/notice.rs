@@ -7,7 +7,7 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, Timestamp};
 use windlass_runner::report::printable::visible;
 use windlass_runner::report::watched::WatchedRun;
-use windlass_runner::report::{format, logbook};
+use windlass_runner::report::{format, logbook, result};
 
 /// Messages are read on a phone.
 const LONGEST_TEXT: usize = 300;
@@ -26,10 +26,12 @@ pub enum NotifyEvent {
     TakenOver,
     /// A fleet has started a wave.
     Wave,
+    /// Another actor has undone a temporary change.
+    Interference,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -38,6 +40,7 @@ impl NotifyEvent {
         Self::Ended,
         Self::TakenOver,
         Self::Wave,
+        Self::Interference,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -50,6 +53,7 @@ impl NotifyEvent {
             Self::Ended => "ended",
             Self::TakenOver => "taken-over",
             Self::Wave => "wave",
+            Self::Interference => "interference",
         }
     }
 }
@@ -147,6 +151,18 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
             },
         });
     }
+    for one in &watched.interference {
+        let text = format!("interference: {}", one.line(state));
+        needs.push(Need {
+            key: format!("{run}/interference/{}", one.last_seq),
+            notice: Notice::new(
+                NotifyEvent::Interference,
+                state,
+                &text,
+                explain_command(state),
+            ),
+        });
+    }
     if let Some((step, why)) = watched.at(now).trouble() {
         let subject = stuck_subject(&why);
         needs.push(Need {
@@ -168,7 +184,11 @@ pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
 fn ended(state: &OpenRun, end: &RunEnd) -> Need {
     let took = format::duration(state.last_at.since(state.started_at));
     let (why, next) = match end {
-        RunEnd::Completed(_) => (String::new(), String::new()),
+        // The run may have ended before the message about it was sent.
+        RunEnd::Completed(_) => match result::interference(state).as_slice() {
+            [] => (String::new(), String::new()),
+            lines => (format!("; {}", lines.join("; ")), explain_command(state)),
+        },
         RunEnd::Failed(error) | RunEnd::Cancelled(error) => (
             format!(": {error}"),
             format!("windlass history {:#}", state.run),

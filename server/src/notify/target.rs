@@ -100,6 +100,7 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::Ended => ("windlass.run.ended", "Run ended"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
+        NotifyEvent::Interference => ("windlass.run.interference", "Temporary change undone"),
     }
 }
 

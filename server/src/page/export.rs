@@ -5,7 +5,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Record, RunEnd};
 use windlass_runner::report::format;
 use windlass_runner::report::list::subject;
-use windlass_runner::report::result::{follow_up, result};
+use windlass_runner::report::result::{follow_up, interference, result};
 use windlass_runner::report::status::decided;
 use windlass_runner::report::watched::WatchedRun;
 
@@ -84,6 +84,7 @@ fn summary(view: &RunView, events: usize) -> Markup {
                 " and " (format::count(events, "event"))
             }
             @if let Some((name, text)) = outcome { dt { (name) } dd { (text::shown(&text)) } }
+            @for line in interference(state) { dt { "Warning" } dd { (text::shown(&line)) } }
             @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }
             @for gate in &view.gates {
                 @if let Some(decision) = &gate.decision {

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use windlass_engine::{Effect, RunEnd};
 use windlass_runner::report::cause::rough;
 use windlass_runner::report::explain::Explanation;
+use windlass_runner::report::parked;
 use windlass_runner::report::result::{follow_up, result};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::schedule::RunSchedule;
@@ -39,6 +40,9 @@ pub(super) fn tab(
             div #primary {
                 article #situation class={ "card need " (colour) } {
                     p.headline { (text::shown(&explanation.headline)) }
+                    @for line in details.interference_lines().iter().take(LISTED) {
+                        p.obstacle { (text::shown(line)) }
+                    }
                     @if is_open {
                         (evidence(run, details, explanation))
                         @for gate in details.view.open_gates() { (forms.gate(gate)) }
@@ -66,9 +70,9 @@ pub(super) fn tab(
 }
 
 fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
-    // At a gate `explain` repeats its text, and otherwise ends with the decisions so far.
+    // The evidence of `explain` would repeat gates, decisions and interference.
     let lines = if run.state().is_suspended() && details.fleet.is_none() {
-        explanation.evidence.clone()
+        parked::explain(run.state())
     } else {
         details.evidence(usize::MAX)
     };

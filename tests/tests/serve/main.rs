@@ -6,6 +6,7 @@ mod export;
 mod guards;
 mod hand_over;
 mod html;
+mod interference;
 mod lifecycle;
 mod metrics;
 mod notifications;

@@ -43,7 +43,7 @@ fn with_hooks(receiver: &HookReceiver, names: &[&str]) -> Served {
 
 /// Returns once all that was queued is delivered and remembered.
 #[track_caller]
-fn await_idle(served: &Served, target: &str) {
+pub fn await_idle(served: &Served, target: &str) {
     await_sample(
         served,
         &format!("windlass_notifications_pending{{target=\"{target}\"}} 0"),
@@ -64,7 +64,7 @@ fn await_log(served: &Served, text: &str) {
     poll(text, || served.log().contains(text).then_some(()));
 }
 
-fn types(posts: &[ReceivedPost]) -> Vec<Value> {
+pub fn types(posts: &[ReceivedPost]) -> Vec<Value> {
     posts
         .iter()
         .map(|post| post.json()["type"].clone())
@@ -81,7 +81,7 @@ fn completed_run(served: &Served) -> RunId {
     synthetic::write(&served.journal(), [events])[0]
 }
 
-fn await_lines(served: &Served, file: &str, count: usize) -> Vec<String> {
+pub fn await_lines(served: &Served, file: &str, count: usize) -> Vec<String> {
     poll(&format!("{count} lines in {file}"), || {
         let text = fs::read_to_string(served.path(file)).ok()?;
         (text.matches('\n').count() >= count).then(|| text.lines().map(str::to_owned).collect())
@@ -437,7 +437,7 @@ fn targets_choose_events_and_clusters() {
     assert_eq!(types(&receiver.posts("late")), ["windlass.window.ending"]);
 }
 
-/// Also covers `notify.command`, which keeps its four events under `serve`.
+/// Also covers `notify.command`, which keeps its own events under `serve`.
 #[test]
 fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     let receiver = HookReceiver::start();

@@ -439,3 +439,25 @@ fn hostile_text_is_escaped_throughout_a_frame() {
         );
     }
 }
+
+#[test]
+fn interference_stands_out_and_an_expired_step_does_not() {
+    let expired = Event::ActivityFailed {
+        command: CommandId(1),
+        attempt: 1,
+        error: ActivityError::permanent(ActivityError::EXPIRED, "too late"),
+    };
+    let undone = serde_json::json!({"key": "k", "what": "pool worker was unpaused by argocd"});
+    let undone = Event::SignalReceived {
+        signal: windlass_engine::UNDONE_SIGNAL.to_owned(),
+        payload: Json::of(&undone).expect("it is JSON"),
+        by: "windlass".to_owned(),
+    };
+    let board = board(vec![begin(1, "unpause pool infra"), expired, undone]);
+    let lines = frame(&board, seconds(60), &plain(100, 24));
+    assert!(
+        lines[1].starts_with(" ! pool worker was unpaused by argocd"),
+        "{lines:?}"
+    );
+    assert_eq!(lines[2], " – not started: unpause pool infra: too late");
+}

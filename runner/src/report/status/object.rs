@@ -6,6 +6,7 @@ use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{RunEnd, RunId};
 
 use crate::report::fleet::FleetTable;
+use crate::report::interference::Interference;
 use crate::report::list::ListedRun;
 use crate::report::parent::fleet_of;
 use crate::report::run_details::RunDetails;
@@ -27,6 +28,8 @@ pub struct Object {
     windows: Vec<Value>,
     deadlines: Vec<Value>,
     held: Vec<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    interference: Vec<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mirror: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,6 +84,7 @@ impl RunDetails<'_> {
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
+            interference: self.interference.iter().map(interference_object).collect(),
             mirror: self.replica.map(replica::object),
             fleet: self.fleet.clone(),
             parent: fleet_of(&view.by),
@@ -125,6 +129,15 @@ impl RunDetails<'_> {
         }
         object
     }
+}
+
+fn interference_object(interference: &Interference) -> Value {
+    json!({
+        "key": interference.undone.key,
+        "what": interference.undone.what,
+        "times": interference.times,
+        "last_at": format::rfc3339(interference.last_at),
+    })
 }
 
 fn gate_object(gate: &GateView) -> Value {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
-use windlass_runner::report::cause::{is_shown, is_watch};
+use windlass_runner::report::cause::{is_shown, is_watch, not_started};
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::watched::WatchedRun;
 
@@ -141,6 +141,7 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
         StepState::RetryDue { .. } if is_parked => ("out of retries", "red"),
         StepState::RetryDue { .. } => ("retry due", "red"),
         StepState::InDoubt => ("outcome unknown", "red"),
+        StepState::Failed if not_started(step).is_some() => ("not started", "grey"),
         StepState::Failed => ("failed", "red"),
         StepState::Skipped => ("skipped", "grey"),
         StepState::GivenUp => ("stopped", "grey"),

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, RunEnd, RunId, Update};
 use windlass_runner::report::parent::fleet_of;
-use windlass_runner::{ActiveWorker, ServeOptions, plan_in, user_request};
+use windlass_runner::{ActiveWorker, ResumeOptions, ServeOptions, plan_in, user_request};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};
 
@@ -198,6 +198,29 @@ async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
     send(&clusters, child(fleet, 0), approval).await;
     finish(clusters.resume(Some(fleet)).await).await;
     assert_eq!(clusters.rows(fleet), ["done"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
+    let clusters = SimulatedFleet::of(1);
+    let input = clusters.plan(&[1], tolerating(0)).await;
+    let gate = "release-pool-worker".to_owned();
+    assert!(input.waves[0].clusters[0].approvals.contains(&gate));
+    let fleet = clusters.start(input).await;
+    let worker = clusters.resume(None).await;
+    sleep(20 * MINUTE).await;
+    let late_budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 9000});
+    clusters.sims[0].disturb(serde_json::from_value(late_budget).unwrap());
+    finish(worker).await;
+    let waiting = [format!("waiting approval at gate {gate}")];
+    assert_eq!(clusters.rows(fleet), waiting);
+
+    let yes = ResumeOptions {
+        approve_all: true,
+        ..ResumeOptions::default()
+    };
+    finish(clusters.resume_with(&yes).await).await;
+    assert_eq!(clusters.rows(fleet), waiting);
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,8 +118,12 @@ impl SimulatedFleet {
             run: run.map(|run| run.to_string()),
             ..ResumeOptions::default()
         };
+        self.resume_with(&options).await
+    }
+
+    pub async fn resume_with(&self, options: &ResumeOptions) -> ActiveWorker {
         let access = access_to(&self.sims[0]);
-        let Resumed::Ready(session) = self.runner.resume(&access, &options).await.unwrap() else {
+        let Resumed::Ready(session) = self.runner.resume(&access, options).await.unwrap() else {
             panic!("nothing can continue");
         };
         session.drive(GatePolicy::Stop).unwrap()

@@ -1,0 +1,63 @@
+//! Temporary changes that another actor has undone.
+
+use windlass_engine::{Event, OpenRun, Record, Timestamp, UNDONE_SIGNAL, Undone};
+
+use crate::local_time;
+
+/// All recorded undoings of one temporary change that read the same.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Interference {
+    pub undone: Undone,
+    /// A change that is undone again and again is not recorded each time.
+    pub times: u32,
+    pub last_at: Timestamp,
+    /// The number of the last one's event.
+    pub last_seq: u64,
+}
+
+impl Interference {
+    /// Adds a record to a list that has the latest first.
+    pub fn collect(list: &mut Vec<Self>, record: &Record) {
+        let Some(undone) = undone_in(&record.event) else {
+            return;
+        };
+        let earlier = list.iter().position(|one| one.undone == undone);
+        let latest = Self {
+            undone,
+            times: earlier.map_or(0, |at| list.remove(at).times) + 1,
+            last_at: record.at,
+            last_seq: record.seq,
+        };
+        list.insert(0, latest);
+    }
+
+    /// `pool worker was unpaused by argocd; the run restores it (2 times, last at …)`
+    pub fn line(&self, run: &OpenRun) -> String {
+        let what = if run.ended.is_none() && run.held.contains_key(&self.undone.key) {
+            sentence(&self.undone)
+        } else {
+            self.undone.what.clone()
+        };
+        let at = local_time::moment(self.last_at);
+        // Names come from the cluster, and must not start a line.
+        let what = what.replace('\n', " ");
+        match self.times {
+            1 => format!("{what} (at {at})"),
+            times => format!("{what} (seen {times} times, last at {at})"),
+        }
+    }
+}
+
+pub fn undone_in(event: &Event) -> Option<Undone> {
+    let Event::SignalReceived {
+        signal, payload, ..
+    } = event
+    else {
+        return None;
+    };
+    (signal == UNDONE_SIGNAL).then(|| payload.to().ok())?
+}
+
+pub(super) fn sentence(undone: &Undone) -> String {
+    format!("{}; the run restores it", undone.what)
+}

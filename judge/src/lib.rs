@@ -156,6 +156,3 @@ impl Judge<'_> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -26,6 +26,7 @@ mod hazards;
 mod histories;
 mod host_policies;
 mod hosted;
+mod judge;
 mod kill;
 mod kubectl;
 mod kuryr;

@@ -1,9 +1,15 @@
-//! Histories that keep the rule, and histories that break it.
+//! The judge, on histories that keep the rule and on those that break it.
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_engine::{CommandId, Event, Json, RunId};
-
-use super::*;
+use windlass_engine::control::Action;
+use windlass_engine::{CommandId, Event, Json, Record, RunId, Timestamp};
+use windlass_judge::{Verdict, judge, watch_and_judge};
+use windlass_sim::disruption::{Cause, Disruption, Kind};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::TestCluster;
+use windlass_tests::migration::pause_by_hand;
 
 /// Monday 2 March 2026, 00:00 UTC, and this many hours.
 fn hour(hours: u64) -> Timestamp {
@@ -12,6 +18,7 @@ fn hour(hours: u64) -> Timestamp {
 
 #[derive(Clone)]
 struct Case {
+    hosted: Option<String>,
     history: Vec<Record>,
     disruptions: Vec<Disruption>,
 }
@@ -20,6 +27,7 @@ impl Case {
     /// A run that starts at hour 1.
     fn new(workflow: &str, input: &Value) -> Self {
         let empty = Self {
+            hosted: workflow.starts_with("hosted-").then(|| "shop".to_owned()),
             history: vec![],
             disruptions: vec![],
         };
@@ -82,10 +90,9 @@ impl Case {
     }
 
     fn happens(mut self, at: u64, kind: Kind, pool: &str, cause: Cause) -> Self {
-        let input = Decisions::of(&self.history).unwrap();
         self.disruptions.push(Disruption {
             at: hour(at).to_datetime(),
-            hosted: input.hosted,
+            hosted: self.hosted.clone(),
             kind,
             node: format!("node-{}", self.disruptions.len() + 1),
             pool: pool.to_owned(),
@@ -238,4 +245,33 @@ fn a_client_needs_a_window_for_each_deletion_and_after_a_long_pause() {
     drain(begun(), 7).is_fine(1);
     drain(begun(), 31).breaks("outside the windows");
     drain(drain(begun(), 5), 5).breaks("node-3");
+}
+
+/// Catches: nobody looks at the cluster once the run has ended.
+#[tokio::test(start_paused = true)]
+async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
+    let cluster = TestCluster::new("cluster-update", ClusterShape::default(), Scenario::calm());
+    let input = json!({"wanted": "newest", "pause_days": 14});
+    cluster.start(&input, &[], None, None).await.unwrap();
+    cluster.send(Action::Cancel).unwrap().unwrap();
+    cluster.resume(None).await.unwrap();
+    let history = cluster.history();
+    assert_eq!(
+        judge(&history, &cluster.sim.disruptions()),
+        Verdict::default()
+    );
+    let later = async {
+        cluster
+            .sim
+            .clock()
+            .sleep(Duration::from_secs(20 * 3600))
+            .await;
+        pause_by_hand(&cluster, "worker", false).await;
+    };
+    let (verdict, ()) = tokio::join!(watch_and_judge(&cluster.sim, &history), later);
+    let found = verdict.violations.join("\n");
+    assert!(
+        found.contains("lacks the approval of release-pool-worker"),
+        "{found}"
+    );
 }

@@ -102,13 +102,13 @@ async fn every_recorded_history_replays() {
     }
 }
 
-/// The migration steps have changed; a run left open at any old step must still resume.
+/// These steps have changed; a run left open at any old step must still resume.
 #[tokio::test(start_paused = true)]
-async fn migrations_replay_wherever_they_were_left() {
+async fn migrations_and_hosted_runs_replay_wherever_they_were_left() {
     let registry = registry().await;
     let migrations = corpus().into_iter().filter(|dir| {
-        dir.file_name()
-            .is_some_and(|name| name.to_string_lossy().contains("ovn"))
+        let name = dir.file_name().unwrap().to_string_lossy();
+        name.contains("ovn") || name.starts_with("hosted-")
     });
     for dir in migrations {
         let reader = JournalReader::open(&dir).unwrap();

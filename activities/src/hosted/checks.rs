@@ -87,6 +87,18 @@ impl HostedCheck {
     )
     .firm("other hosted clusters could be overwritten");
 
+    pub const POOLS_STAY: Self = Self::new(
+        "P60",
+        "hosted-proxy",
+        "an update of the control plane rolls no node",
+    );
+    pub const DELETABLE: Self = Self::new(
+        "P61",
+        "hosted-deletable",
+        "the operator can delete the hosted cluster",
+    )
+    .firm("the deletion would hang, and could not be taken back");
+
     const ALL: &[Self] = &[
         Self::PERMISSIONS,
         Self::SUPPORTED,
@@ -113,6 +125,8 @@ impl HostedCheck {
         Self::AGENTS_SEPARATE,
         Self::SOURCE_FENCED,
         Self::NAMESPACE_SHARED,
+        Self::POOLS_STAY,
+        Self::DELETABLE,
     ];
 
     const fn new(number: &'static str, id: &'static str, title: &'static str) -> Self {

@@ -13,7 +13,7 @@ use windlass_engine::{
 
 use super::rbac::{GET_HOSTED, HOSTED_API};
 use super::target::HostedRef;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, not_ready, operator_troubles};
 use crate::rbac::Permission;
 use crate::update::admin_ack::AcknowledgeGate;
@@ -198,6 +198,14 @@ impl<A: HostedActivity> Activity for InHosted<A> {
             ..error
         })
     }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let api = connect(&self.cluster, cx.world()).await?;
+        self.step.check_undone(with_world(&cx, api)).await
+    }
 }
 
 impl<A: HostedActivity> ClusterActivity for InHosted<A> {
@@ -210,6 +218,10 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
 
     fn duration(&self, plan: &PlanState) -> Spread {
         self.step.duration(plan)
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        self.step.limits()
     }
 }
 

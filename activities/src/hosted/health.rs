@@ -9,7 +9,9 @@ use super::pools::observation::{paused_pool, pool_changes};
 use super::state::{HostedObservation, about_hosted, state_permissions};
 use super::target::HostedRef;
 use super::wait::poll;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
+};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::rbac::Permission;
 use crate::text::plural::count;
@@ -107,5 +109,9 @@ impl ClusterActivity for AwaitHostedHealthy {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::SETTLE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(HEALTH_LIMIT)
     }
 }

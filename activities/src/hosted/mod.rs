@@ -5,6 +5,7 @@ pub mod checks;
 pub mod etcd;
 pub mod guest;
 pub mod health;
+mod limits;
 pub mod pause;
 pub mod pools;
 pub mod rbac;

@@ -8,7 +8,9 @@ use windlass_cluster::views::{Conditions, Status, View};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::rbac::{
     CAPI, CONTROL_PLANE, GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, LIST_NODE_POOLS,
@@ -18,6 +20,7 @@ use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
+use crate::undone;
 
 /// Reads `spec.pausedUntil` of a hosted cluster and its pools.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -30,6 +33,16 @@ pub struct HostedPauses {
     pub cluster: Option<String>,
     /// Every pool, by name.
     pub pools: Vec<(String, Option<String>)>,
+    /// The release image that each pool, or the cluster itself, asks for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    releases: Vec<(Option<String>, String)>,
+}
+
+impl HostedPauses {
+    pub fn release(&self, pool: Option<&str>) -> Option<&str> {
+        let found = self.releases.iter().find(|(of, _)| of.as_deref() == pool);
+        found.map(|(_, image)| image.as_str())
+    }
 }
 
 impl Activity for ReadHostedPause {
@@ -47,7 +60,15 @@ impl Activity for ReadHostedPause {
         let hosted = self.cluster.read(&management).await?;
         let pools = self.cluster.pools(&management).await?;
         let of_pool = |pool: NodePool| (pool.name().to_owned(), pool.spec.paused_until);
+        let release = |pool: &NodePool| {
+            (
+                Some(pool.name().to_owned()),
+                pool.spec.release.image.clone(),
+            )
+        };
+        let own = (None, hosted.spec.release.image);
         Ok(HostedPauses {
+            releases: pools.iter().map(release).chain([own]).collect(),
             cluster: hosted.spec.paused_until,
             pools: pools.into_iter().map(of_pool).collect(),
         })
@@ -74,6 +95,13 @@ pub struct SetHostedPause {
 }
 
 impl SetHostedPause {
+    pub fn subject(&self) -> String {
+        match &self.pool {
+            Some(pool) => format!("node pool {pool} of {}", self.cluster),
+            None => format!("hosted cluster {}", self.cluster),
+        }
+    }
+
     fn patch(&self) -> Patch {
         Patch::Merge(json!({"spec": {"pausedUntil": self.until}}))
     }
@@ -108,10 +136,7 @@ impl Activity for SetHostedPause {
     type Output = String;
 
     fn summary(&self) -> String {
-        let subject = match &self.pool {
-            Some(pool) => format!("node pool {pool} of {}", self.cluster),
-            None => format!("hosted cluster {}", self.cluster),
-        };
+        let subject = self.subject();
         match self.until.as_deref() {
             Some("true") => format!("pause {subject}"),
             None => format!("unpause {subject}"),
@@ -140,6 +165,28 @@ impl Activity for SetHostedPause {
         }
         let until = |hosted: HostedCluster| hosted.spec.paused_until;
         self.set(&management, &self.cluster.name.name, until).await
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let name = &self.cluster.name;
+        let namespace = Some(name.namespace.as_str());
+        let found = match &self.pool {
+            Some(pool) => (management.get::<NodePool>(namespace, pool).await?)
+                .map(|pool| (pool.spec.paused_until, pool.metadata)),
+            None => (management
+                .get::<HostedCluster>(namespace, &name.name)
+                .await?)
+                .map(|hosted| (hosted.spec.paused_until, hosted.metadata)),
+        };
+        let changed = found.filter(|(until, _)| *until != self.until);
+        Ok(changed.map(|(_, metadata)| {
+            let by = undone::by(&metadata, "/f:spec/f:pausedUntil");
+            format!("{} was unpaused by {by}", self.subject())
+        }))
     }
 }
 
@@ -244,5 +291,10 @@ impl ClusterActivity for AwaitHostedPause {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    /// Operators see a pause within a minute.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(10))
     }
 }

@@ -27,6 +27,14 @@ pub(crate) const GET_CONTROL_PLANE: Permission =
 /// is an administrator's.
 pub const HOSTED_API: Permission = within(HOSTED, "get", "", "secrets").named(KUBECONFIG);
 
+/// The permissions in the control plane's namespace, for all namespaces. A Role there is deleted with
+/// it.
+pub fn beyond_control_plane(permissions: &BTreeSet<Permission>) -> BTreeSet<Permission> {
+    let own = permissions.iter().copied();
+    let own = own.filter(|one| one.namespace == Some(CONTROL_PLANE));
+    for_hosted(own.collect(), None)
+}
+
 /// Narrows permissions to one hosted cluster. Without one, they apply to all namespaces.
 pub fn for_hosted(
     permissions: BTreeSet<Permission>,

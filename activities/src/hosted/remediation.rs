@@ -14,7 +14,8 @@ use super::target::HostedRef;
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
-use crate::update::machine_health::owner_of;
+use crate::undone;
+use crate::update::machine_health::{is_ours, owner_of};
 
 /// Pauses a Cluster API object, whatever its value; ours names the run.
 pub(crate) const CAPI_PAUSED: &str = "cluster.x-k8s.io/paused";
@@ -26,7 +27,7 @@ pub(crate) async fn node_health_checks(api: &Cluster) -> Result<Vec<NodeHealthCh
     api.list_if_served(&Query::default()).await
 }
 
-/// Lists the active health checks that a disruptive step could trigger.
+/// Lists the health checks that a disruptive step could trigger, and those that a run left paused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListHostedHealthChecks {
     pub cluster: HostedRef,
@@ -63,7 +64,7 @@ impl Activity for ListHostedHealthChecks {
         let is_wanted = |check: &&CapiHealthCheck| {
             pools.iter().any(|pool| pool.name() == check.name())
                 && self.pool.as_ref().is_none_or(|pool| pool == check.name())
-                && check.annotation(CAPI_PAUSED).is_none()
+                && check.annotation(CAPI_PAUSED).is_none_or(is_ours)
         };
         let machines = checks.iter().filter(is_wanted);
         let mut found = HostedHealthChecks {
@@ -87,7 +88,8 @@ impl ClusterActivity for ListHostedHealthChecks {
     }
 }
 
-/// Pauses a pool's machine health check, or resumes it. Another owner's pause is left alone.
+/// Pauses a pool's machine health check, or resumes it. It takes over a pause that an ended run
+/// has left, and leaves anyone else's alone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetPoolHealthCheck {
     pub cluster: HostedRef,
@@ -138,8 +140,10 @@ impl Activity for SetPoolHealthCheck {
             return Ok("it no longer exists".to_owned());
         };
         match check.annotation(CAPI_PAUSED) {
-            Some(by) if by != owner => return Ok(format!("it stays paused by {by:?}")),
-            by if by.is_some() == self.paused => {}
+            Some(by) if by != owner && !(self.paused && is_ours(by)) => {
+                return Ok(format!("it stays paused by {by:?}"));
+            }
+            by if by == self.paused.then_some(owner.as_str()) => {}
             _ => {
                 let patch = self.patch(&owner, Some(check.meta_version()));
                 management
@@ -149,6 +153,21 @@ impl Activity for SetPoolHealthCheck {
             }
         }
         Ok(if self.paused { "paused" } else { "active" }.to_owned())
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let namespace = self.cluster.name.control_plane_namespace();
+        let name = self.name.as_str();
+        let found: Option<CapiHealthCheck> = management.get(Some(&namespace), name).await?;
+        let active = found.filter(|check| check.annotation(CAPI_PAUSED).is_none());
+        Ok(active.map(|check| {
+            let by = undone::by_last_writer(&check.metadata);
+            format!("machine health check {name} was resumed by {by}")
+        }))
     }
 }
 

@@ -16,8 +16,9 @@ use super::state::{
 };
 use super::target::HostedRef;
 use super::wait::poll;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
+use crate::hosted::limits;
 use crate::rbac::Permission;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::owner_of;
@@ -249,5 +250,9 @@ impl ClusterActivity for AwaitRestart {
 
     fn duration(&self, _: &PlanState) -> Spread {
         RESTART_TIME
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::waits_for(RESTART_TIME)
     }
 }

@@ -2,19 +2,23 @@
 
 use std::fmt;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{Deployment, LabelSelector, Pod, StatefulSet, View as _};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::rbac::CONTROL_PLANE;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
+use crate::undone;
 
 /// A workload in a control plane's namespace.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,19 +43,19 @@ impl PlaneWorkload {
         &self,
         management: &Cluster,
         cluster: &HostedRef,
-    ) -> Result<Option<(i32, LabelSelector)>, ActivityError> {
+    ) -> Result<Option<(i32, LabelSelector, ObjectMeta)>, ActivityError> {
         let namespace = cluster.name.control_plane_namespace();
         let found = match self {
             Self::Deployment(name) => management
                 .get::<Deployment>(Some(&namespace), name)
                 .await?
-                .map(|found| (found.spec.replicas, found.spec.selector)),
+                .map(|found| (found.spec.replicas, found.spec.selector, found.metadata)),
             Self::StatefulSet(name) => management
                 .get::<StatefulSet>(Some(&namespace), name)
                 .await?
-                .map(|found| (found.spec.replicas, found.spec.selector)),
+                .map(|found| (found.spec.replicas, found.spec.selector, found.metadata)),
         };
-        Ok(found.map(|(replicas, selector)| (replicas.unwrap_or(1), selector)))
+        Ok(found.map(|(replicas, selector, metadata)| (replicas.unwrap_or(1), selector, metadata)))
     }
 }
 
@@ -81,7 +85,7 @@ impl Activity for ReadPlaneReplicas {
         let management = self.cluster.management(cx.world()).await?;
         let mut found = Vec::new();
         for workload in self.workloads {
-            if let Some((replicas, _)) = workload.read(&management, &self.cluster).await? {
+            if let Some((replicas, ..)) = workload.read(&management, &self.cluster).await? {
                 found.push((workload, replicas));
             }
         }
@@ -143,7 +147,7 @@ impl Activity for ScalePlaneWorkload {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
-        let Some((replicas, _)) = self.workload.read(&management, &self.cluster).await? else {
+        let Some((replicas, ..)) = self.workload.read(&management, &self.cluster).await? else {
             return Ok(format!("{} no longer exists", self.workload));
         };
         let namespace = self.cluster.name.control_plane_namespace();
@@ -170,6 +174,19 @@ impl Activity for ScalePlaneWorkload {
             "{} wants {} replicas",
             self.workload, self.replicas
         ))
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let found = self.workload.read(&management, &self.cluster).await?;
+        let changed = found.filter(|(replicas, ..)| *replicas != self.replicas);
+        Ok(changed.map(|(replicas, _, metadata)| {
+            let by = undone::by(&metadata, "/f:spec/f:replicas");
+            format!("{} was scaled to {replicas} by {by}", self.workload)
+        }))
     }
 }
 
@@ -202,7 +219,7 @@ impl AwaitPlaneStopped {
             .await?;
         let mut reasons = Vec::new();
         for workload in &self.workloads {
-            let Some((replicas, selector)) = workload.read(&management, &self.cluster).await?
+            let Some((replicas, selector, _)) = workload.read(&management, &self.cluster).await?
             else {
                 continue;
             };
@@ -275,5 +292,10 @@ impl ClusterActivity for AwaitPlaneStopped {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    /// An API server takes 135 s to stop.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(10))
     }
 }

@@ -191,6 +191,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         app.ui
             .info(&format!("not included: --with {}", option.get_name()));
     }
+    if let Some(why) = roles::narrowed_too_far(workflow).filter(|_| args.cluster.is_some()) {
+        app.ui
+            .notice(&format!("these roles may not be enough: {why}"));
+    }
     if grantees.is_empty() {
         app.ui.info(
             "these roles are not bound yet; add the bindings with --to-user, --to-group or \

@@ -62,6 +62,20 @@ fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
 }
 
 #[test]
+fn roles_that_a_run_would_delete_say_so() {
+    for (words, warns) in [
+        ("rbac hosted-restore --cluster clusters/lab", true),
+        ("rbac hosted-move --cluster clusters/shop", true),
+        ("rbac hosted-restore", false),
+        ("rbac hosted-backup --cluster clusters/lab", false),
+    ] {
+        let printed = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
+        let has_warned = printed.err.contains("may not be enough");
+        assert_eq!(has_warned, warns, "{}", printed.transcript());
+    }
+}
+
+#[test]
 fn creating_and_scaling_name_the_vendors_command() {
     for (task, command) in [
         ("hosted-create", "hcp create cluster"),

@@ -24,7 +24,7 @@ use windlass_engine::dry_run::{
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
-use crate::hosted::{HostedInput, HostedTerms};
+use crate::hosted::HostedInput;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
 use crate::roles::check_hosted_steps;
@@ -103,7 +103,7 @@ pub async fn draft(
         .map(of_step)
         .collect();
     let reported = match input.to::<HostedInput>() {
-        Ok(input) => Some(oracle.hosted_report(cluster, workflow, &input.terms).await),
+        Ok(input) => Some(oracle.hosted_report(cluster, workflow, &input).await),
         Err(_) => None,
     };
     Ok(Draft {
@@ -185,16 +185,16 @@ impl PlanOracle<'_> {
         &mut self,
         cluster: &Cluster,
         workflow: &str,
-        terms: &HostedTerms,
+        input: &HostedInput,
     ) -> PreflightReport {
         let steps = std::mem::take(&mut self.asked).into_values().collect();
-        let access = check_hosted_steps(cluster, (workflow, &terms.cluster), steps).await;
+        let access = check_hosted_steps(cluster, workflow, input, steps).await;
         let findings = self.findings.get_or_insert_default();
         findings.merge(PlanFindings::of(vec![access]));
         let checks = findings.checks.iter().cloned();
         PreflightReport {
             checks: checks
-                .map(|check| check.accepted(&terms.accepted_checks))
+                .map(|check| check.accepted(&input.terms.accepted_checks))
                 .collect(),
             drains: Vec::new(),
         }

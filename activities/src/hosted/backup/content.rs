@@ -1,14 +1,17 @@
 //! Judges what a backup holds. Velero calls it `Completed` even if it left out etcd.
 
-use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::{
     DataUpload, TransferStatus, VeleroBackup, VeleroBackupSpec, VeleroStatus,
 };
-use windlass_cluster::{Cluster, HostedName};
+use windlass_cluster::views::{View as _, timestamp};
+use windlass_cluster::{Cluster, HostedName, UntypedObject};
 use windlass_engine::ActivityError;
 
+use super::kinds::{self, CLAIMS};
 use super::tool::in_oadp;
 use crate::card::Spread;
+use crate::hosted::target::HostedRef;
+use crate::text::list::and_more;
 use crate::text::plural::count;
 
 /// Snapshots of three volumes, copied to or from the object store.
@@ -16,6 +19,10 @@ pub(crate) const TRANSFER: Spread = Spread {
     p50_seconds: 8 * 60,
     p90_seconds: 25 * 60,
 };
+
+/// On the claims of KubeVirt's boot images and boot disks.
+pub(super) const BOOT_DISK: &str = "hypershift.openshift.io/is-kubevirt-rhcos";
+pub(crate) const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
 /// What a restore can't do without: the plural and the short name.
 const ESSENTIAL: [(&str, &str); 8] = [
@@ -106,6 +113,63 @@ pub(crate) fn progress(status: &VeleroStatus) -> String {
     match (status.progress.items_done, status.progress.total_items) {
         (_, 0) => format!("is {phase}"),
         (done, total) => format!("is {phase}, {done} of {total} items"),
+    }
+}
+
+/// The claims in the control plane's namespace that hold data, besides etcd's. They are deleted with
+/// the hosted cluster. Boot disks are made anew.
+pub(crate) async fn workload_claims(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Vec<UntypedObject>, ActivityError> {
+    let mut claims = kinds::owned(management, cluster, CLAIMS).await?;
+    claims.retain(|claim| {
+        claim.spec["volumeName"].is_string()
+            && !claim.is_terminating()
+            && !claim.name().starts_with("data-etcd-")
+            && claim.label(BOOT_DISK).is_none()
+    });
+    Ok(claims)
+}
+
+/// The claims without a complete copy in a backup, by name.
+#[derive(Default)]
+pub(crate) struct Uncopied {
+    /// Velero left them out, and says nothing.
+    pub(crate) skipped: Vec<String>,
+    pub(crate) newer: Vec<String>,
+}
+
+impl Uncopied {
+    pub(crate) fn of(
+        claims: &[UntypedObject],
+        backup: &VeleroBackup,
+        copies: &VolumeCopies,
+    ) -> Self {
+        let mut found = Self::default();
+        for claim in claims {
+            let mut copies = copies.0.iter();
+            if copies.any(|(name, copy)| name == claim.name() && copy.phase == "Completed") {
+                continue;
+            }
+            let created = claim.metadata.creation_timestamp.as_ref().map(timestamp);
+            let list = match created.zip(backup.status.start_timestamp) {
+                Some((created, taken)) if created > taken.into() => &mut found.newer,
+                Some(_) | None => &mut found.skipped,
+            };
+            list.push(claim.name().to_owned());
+        }
+        found
+    }
+
+    pub(crate) fn problem(&self) -> Option<String> {
+        (!self.skipped.is_empty()).then(|| {
+            format!(
+                "it has no copy of the workload claims {}, which a restore or a move deletes \
+                 (Velero skips a claim that has the label {EXCLUDED} or no CSI volume)",
+                and_more(&self.skipped, 10)
+            )
+        })
     }
 }
 

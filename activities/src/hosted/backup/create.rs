@@ -11,9 +11,10 @@ use super::check::BackupScope;
 use super::content::{self, VolumeCopies};
 use super::kinds::{self, HOSTED_CLUSTERS, grants};
 use super::tool::{OADP, RUN_LABEL, velero};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::condition::{Reason, Verdict};
-use crate::hosted::rbac::HOSTED;
+use crate::hosted::limits;
+use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::Permission;
@@ -91,7 +92,7 @@ impl CreateBackup {
         });
         if self.scope.platform == "KubeVirt" {
             // The boot images are large, and are imported again.
-            let key = "hypershift.openshift.io/is-kubevirt-rhcos";
+            let key = content::BOOT_DISK;
             spec["labelSelector"] =
                 json!({"matchExpressions": [{"key": key, "operator": "DoesNotExist"}]});
         }
@@ -184,6 +185,8 @@ impl AwaitBackup {
         let mut problems =
             content::object_problems(&backup, &self.cluster.name, kinds::platform(&hosted));
         problems.extend(copies.etcd_problems(kinds::etcd_volumes(&hosted)));
+        let claims = content::workload_claims(&management, &self.cluster).await?;
+        problems.extend(content::Uncopied::of(&claims, &backup, &copies).problem());
         if !problems.is_empty() {
             let message = format!(
                 "backup {name} can't restore {}: {}; see `{look}`",
@@ -231,11 +234,16 @@ impl ClusterActivity for AwaitBackup {
 
     fn permissions() -> Vec<Permission> {
         let mut permissions = grants(HOSTED, &["list"], &[HOSTED_CLUSTERS]);
+        permissions.extend(grants(CONTROL_PLANE, &["list"], &[kinds::CLAIMS]));
         permissions.extend([velero("get", "backups"), velero("list", "datauploads")]);
         permissions
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
         content::TRANSFER
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(limits::VELERO)
     }
 }

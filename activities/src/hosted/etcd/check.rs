@@ -9,8 +9,9 @@ use super::layout::bytes_text;
 use super::observe::read_settled;
 use super::rbac::READ_ETCD;
 use super::status::{EtcdMember, EtcdStatus, OperatorRepair};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::Permission;
@@ -58,6 +59,10 @@ impl ClusterActivity for CheckEtcd {
 
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }
 

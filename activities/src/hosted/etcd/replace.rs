@@ -16,8 +16,9 @@ use super::layout::{claim_name, peer_url};
 use super::observe::{read_members, read_settled};
 use super::rbac::{DELETE_CLAIM, DELETE_POD, GET_CLAIM, GET_POD, READ_ETCD};
 use super::status::{EtcdStatus, OperatorRepair};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{CheckFindings, PlanFindings};
 use crate::rbac::Permission;
@@ -171,6 +172,10 @@ impl ClusterActivity for CheckEtcdReplace {
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
+    }
 }
 
 /// Adds a member to the list. A pod with an empty volume joins only if it is listed.
@@ -275,6 +280,10 @@ impl ClusterActivity for AddEtcdMember {
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
+    }
 }
 
 /// Deletes a member's volume claim. The claim stays until its pod is gone, so this returns the uid
@@ -372,6 +381,10 @@ impl ClusterActivity for DeleteEtcdClaim {
     fn permissions() -> Vec<Permission> {
         [READ_ETCD, &[GET_CLAIM, DELETE_CLAIM, GET_POD]].concat()
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
+    }
 }
 
 /// Deletes the pod that holds a member's old volume. Without the uid, a repeat would delete the new
@@ -422,5 +435,9 @@ impl ClusterActivity for DeleteEtcdPod {
 
     fn permissions() -> Vec<Permission> {
         [READ_ETCD, &[GET_POD, DELETE_POD]].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

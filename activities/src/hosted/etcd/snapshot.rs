@@ -18,7 +18,8 @@ use super::layout::{SCRATCH, bytes_text};
 use super::observe::{read_members, read_settled};
 use super::rbac::READ_ETCD;
 use super::status::{Answering, EtcdStatus};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 
@@ -236,6 +237,10 @@ impl ClusterActivity for SaveEtcdSnapshot {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::minutes(1, 10)
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
     }
 }
 

@@ -10,7 +10,9 @@ use super::check::UNMANAGED;
 use super::observe::{add_hashes, member_pods, read_members, read_repair};
 use super::rbac::{GET_JOB, LIST_PODS, READ_ETCD};
 use super::status::OperatorRepair;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::rbac::GET_HOSTED;
 use crate::hosted::target::HostedRef;
@@ -108,6 +110,11 @@ impl ClusterActivity for AwaitEtcdWhole {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
     }
+
+    /// A new volume is provisioned, and the leader sends up to 8 GiB.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(20))
+    }
 }
 
 /// Waits until the operator's own repair has ended, or has not started in time.
@@ -174,5 +181,10 @@ impl ClusterActivity for AwaitEtcdRepair {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    /// The operator's Job waits five minutes for the new member.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
     }
 }

@@ -11,10 +11,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::observation::{LIST_MACHINES, read_machines};
 use super::summary::{NodePoolSummary, RolloutStyle};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::condition::{Concern, Reason};
 use crate::drain::{BlockCause, Blocker, PredictedDrain, blocked, predict_every_node};
 use crate::hosted::guest::{CONNECT, GuestObjects, connect};
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Facts, OptionalRead};
 use crate::rbac::Permission;
@@ -229,5 +230,9 @@ impl ClusterActivity for CheckPoolDrains {
 
     fn permissions() -> Vec<Permission> {
         [CONNECT, &[LIST_MACHINES]].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

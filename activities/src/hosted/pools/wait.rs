@@ -14,9 +14,10 @@ use super::observation::{
     in_place_failure, paused_pool, read_agents, selector_text,
 };
 use super::summary::NodePoolSummary;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::guest::{CONNECT, GuestObjects, GuestState, hosted_oc};
+use crate::hosted::limits;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -346,5 +347,9 @@ impl ClusterActivity for AwaitNodePool {
 
     fn duration(&self, _: &PlanState) -> Spread {
         self.expected
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::waits_for(self.expected)
     }
 }

@@ -6,7 +6,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::facts::PlaneFacts;
 use super::{cluster, management};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::PlanFindings;
 use crate::rbac::Permission;
@@ -59,5 +60,9 @@ impl ClusterActivity for CheckHostedRestart {
 
     fn permissions() -> Vec<Permission> {
         PlaneFacts::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

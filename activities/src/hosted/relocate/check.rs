@@ -12,6 +12,7 @@ use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, Planning, card};
+use crate::hosted::backup::content::{EXCLUDED, workload_claims};
 use crate::hosted::backup::kinds::{
     self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants,
 };
@@ -74,7 +75,7 @@ fn is_routed(hosted: &UntypedObject, name: &str) -> bool {
 }
 
 /// P55.
-fn judge_names(hosted: &UntypedObject) -> Check {
+fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) -> Check {
     let mut findings = CheckFindings::default();
     let services = published(hosted);
     let api = services.iter().find(|(service, _)| *service == "APIServer");
@@ -85,9 +86,12 @@ fn judge_names(hosted: &UntypedObject) -> Check {
                 .to_owned(),
         ]),
     }
-    if hosted.spec["platform"]["aws"]["endpointAccess"] == "Private" {
-        findings.block(["the API is only reachable over the source's private link".to_owned()]);
-    }
+    findings.block(private_access.map(|access| {
+        format!(
+            "its endpointAccess is {access}, not Public: the nodes use the source's private link, \
+             and the target's operator may refuse to start it"
+        )
+    }));
     let unnamed = services
         .iter()
         .filter(|(service, name)| name.is_none() && *service != "APIServer");
@@ -96,7 +100,45 @@ fn judge_names(hosted: &UntypedObject) -> Check {
             format!("service {service} has no host name, so its address changes")
         }),
     );
-    HostedCheck::FIXED_NAMES.judge(findings, "spec.services can't be changed after creation")
+    let remedy = if private_access.is_some() {
+        "create a new hosted cluster on the target with `hcp create cluster aws`"
+    } else {
+        "spec.services can't be changed after creation"
+    };
+    HostedCheck::FIXED_NAMES.judge(findings, remedy)
+}
+
+/// P54, if there are workload claims: those that Velero is known to skip. The backup itself is
+/// checked for all of them.
+async fn judge_claims(
+    source: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Option<Check>, ActivityError> {
+    let claims = workload_claims(source, cluster).await?;
+    if claims.is_empty() {
+        return Ok(None);
+    }
+    let skipped = |claim: &UntypedObject| {
+        let provisioner = claim.annotation("volume.kubernetes.io/storage-provisioner");
+        let why = if claim.label(EXCLUDED) == Some("true") {
+            format!("has the label {EXCLUDED}")
+        } else {
+            let in_tree = provisioner.filter(|name| name.starts_with("kubernetes.io/"))?;
+            format!("is on a volume of {in_tree}, which is no CSI driver")
+        };
+        Some(format!(
+            "claim {} {why}, so the backup would lack it, and the move would delete it",
+            claim.name()
+        ))
+    };
+    let mut findings = CheckFindings::default();
+    findings.block(claims.iter().filter_map(skipped));
+    findings.fine("no workload claim is excluded from backups");
+    let oc = cluster.oc();
+    let remedy = format!(
+        "`{oc} label pvc NAME {EXCLUDED}-` includes it; or save its data, then `{oc} delete pvc NAME`"
+    );
+    Ok(Some(HostedCheck::BACKUP_CONTENT.judge(findings, &remedy)))
 }
 
 /// P39 and P40. The target resumes everything, so it can't keep a pause.
@@ -299,11 +341,12 @@ impl Activity for CheckMove {
             .checks
             .extend(hosts.as_ref().map(BoundHosts::judge));
         findings.checks.extend([
-            judge_names(&hosted),
+            judge_names(&hosted, typed.private_access()),
             self.judge_target((source, &target), &typed, tool.default_location())
                 .await?,
             self.judge_collisions(&target, &pools).await?,
         ]);
+        findings.checks.extend(judge_claims(source, cluster).await?);
         let pin = format!("the cluster behind context {}", self.to_context);
         findings.pins.insert(pin, target.id().to_string());
         let pin = format!("the uid of {cluster}");

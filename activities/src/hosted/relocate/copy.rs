@@ -6,10 +6,13 @@ use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::{VeleroBackup, VeleroRestore};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
 use crate::hosted::backup::{content, kinds};
+use crate::hosted::limits;
 use crate::hosted::rbac::HOSTED;
 use crate::hosted::restore::{TearDownHosted, writers};
 use crate::hosted::scale::AwaitPlaneStopped;
@@ -70,6 +73,11 @@ impl ClusterActivity for AwaitBackupSynced {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
     }
+
+    /// Velero looks at the bucket once a minute by default.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
+    }
 }
 
 /// Whether the copy is absent, or paused with no API server or controller running.
@@ -107,6 +115,10 @@ impl ClusterActivity for CheckCopyStopped {
     fn permissions() -> Vec<Permission> {
         let hosted = kinds::grants(HOSTED, &["list"], &[kinds::HOSTED_CLUSTERS]);
         [hosted, AwaitPlaneStopped::permissions()].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2))
     }
 }
 
@@ -195,5 +207,9 @@ impl ClusterActivity for DiscardCopy {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(limits::VELERO)
     }
 }

@@ -5,7 +5,9 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{self, ROUTES, grants};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED_API};
@@ -125,6 +127,10 @@ impl ClusterActivity for ListNetworkPods {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
     }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2))
+    }
 }
 
 /// Deletes one OVN pod, and waits for its successor.
@@ -194,5 +200,9 @@ impl ClusterActivity for RestartNetworkPod {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(10))
     }
 }

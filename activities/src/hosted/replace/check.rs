@@ -8,7 +8,8 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::design::{PoolChanges, REPLACES};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
+use crate::hosted::limits;
 use crate::hosted::pools::NodePoolSummary;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
 use crate::hosted::pools::observation::{GET_POOL, read_pool};
@@ -231,5 +232,9 @@ impl ClusterActivity for CheckPoolReplacement {
             &[GET_POOL],
         ]
         .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

@@ -5,9 +5,10 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::Verdict;
 use crate::hosted::guest::{CONNECT, GuestState};
+use crate::hosted::limits;
 use crate::hosted::pools::drains::{explain_drain, pods_on};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -44,12 +45,9 @@ impl DrainHostedNodes {
         {
             let name = node.name();
             if !node.spec.unschedulable {
-                return Ok(Verdict::Failed {
-                    code: "not-cordoned",
-                    message: format!(
-                        "node {name} was uncordoned, so its pods would come back; cordon it again"
-                    ),
-                });
+                // Its pods would come back. The run keeps the cordon, and restores it.
+                reasons.push(guest.about_node(name, "was uncordoned, and is cordoned again first"));
+                continue;
             }
             let pods = pods_on(&guest.api, name).await?;
             let (movable, fixed): (Vec<Pod>, Vec<Pod>) =
@@ -123,5 +121,9 @@ impl ClusterActivity for DrainHostedNodes {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Self::TIME
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::waits_for(Self::TIME)
     }
 }

@@ -12,9 +12,10 @@ use windlass_engine::{
 };
 
 use super::design::{PoolChanges, REPLACES};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::guest::{connect, hosted_oc};
+use crate::hosted::limits;
 use crate::hosted::pools::drains::pods_on;
 use crate::hosted::pools::machines::{deletion_of, deletion_outcome};
 use crate::hosted::pools::observation::{GET_POOL, LIST_MACHINES, about_pool, read_machines};
@@ -200,6 +201,10 @@ impl ClusterActivity for DeleteNodePool {
         all.push(within(HOSTED, "delete", HYPERSHIFT, "nodepools"));
         all
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
+    }
 }
 
 /// Waits until a deleted pool is gone. Its finalizer waits for all its machines.
@@ -265,5 +270,9 @@ impl ClusterActivity for AwaitNodePoolGone {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Self::TIME
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::waits_for(Self::TIME)
     }
 }

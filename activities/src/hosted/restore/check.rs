@@ -13,14 +13,18 @@ use super::hosts::BoundHosts;
 use super::removal::{self, remains};
 use super::teardown::KEEP_NAMESPACE;
 use crate::card::{ClusterActivity, Planning, card};
-use crate::hosted::backup::content::{self, VolumeCopies, utc};
-use crate::hosted::backup::kinds::{self, DEPLOYMENTS, MACHINES, NODE_POOLS, grants};
+use crate::hosted::backup::content::{self, Uncopied, VolumeCopies, utc};
+use crate::hosted::backup::kinds::{
+    self, CAPI_CLUSTERS, CAPI_PAUSED, DEPLOYMENTS, MACHINES, NODE_POOLS, grants,
+};
 use crate::hosted::backup::tool::{BackupTool, OADP, READ_TOOL, RESTORE_LABEL, judge_tool, velero};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED};
+use crate::hosted::state::{is_paused, unpause_command};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::Permission;
+use crate::text::list::and_more;
 use crate::text::plural::count;
 
 /// Velero must not delete the backup between the hosted cluster's removal and the restore.
@@ -62,7 +66,9 @@ struct RestoreFacts {
     /// The releases that the hosted cluster has had, each with its start.
     updates: Vec<(String, DateTime<Utc>)>,
     backup: Option<(VeleroBackup, VolumeCopies)>,
+    uncopied: Uncopied,
     hosts: Option<BoundHosts>,
+    capi_clusters: Vec<UntypedObject>,
     pools: Vec<UntypedObject>,
     machines: usize,
     neighbours: Vec<String>,
@@ -89,7 +95,11 @@ impl CheckRestore {
             None => None,
         };
         let neighbours = kinds::neighbours(management, cluster).await?;
+        let claims = content::workload_claims(management, cluster).await?;
+        let uncopied = |(backup, copies): &(_, _)| Uncopied::of(&claims, backup, copies);
         Ok(RestoreFacts {
+            uncopied: backup.as_ref().map(uncopied).unwrap_or_default(),
+            capi_clusters: kinds::owned(management, cluster, CAPI_CLUSTERS).await?,
             removal: self.removal(management, hosted.as_ref()).await?,
             hosted,
             updates: history
@@ -154,6 +164,12 @@ impl CheckRestore {
             let volumes = hosted.map_or(1, kinds::etcd_volumes);
             findings.block(copies.etcd_problems(volumes).into_iter().map(about));
         }
+        findings.block(facts.uncopied.problem().map(|problem| {
+            let oc = self.cluster.oc();
+            about(format!(
+                "{problem}; save their data, then `{oc} delete pvc NAME`"
+            ))
+        }));
         let expiry = backup.status.expiration;
         let too_soon = expiry.filter(|at| Timestamp::from(*at) < now.plus(SHORTEST_LIFE));
         findings.block(too_soon.map(|at| about(format!("Velero deletes it at {}", utc(at)))));
@@ -184,24 +200,54 @@ impl CheckRestore {
                 .iter()
                 .filter(|(key, _)| is_by_operator && hosted.annotation(key) == Some("true"));
             findings.block(set.map(|(key, harm)| format!("the annotation {key} {harm}")));
-            // Cluster API does not finalize a paused MachineDeployment.
-            let paused = facts
-                .pools
-                .iter()
-                .filter(|pool| is_by_operator && kinds::is_paused(pool));
-            findings.block(paused.map(|pool| {
-                format!(
-                    "node pool {} is paused, so its deletion would hang",
-                    pool.name()
-                )
-            }));
         }
         findings.fine("nothing is in the way of the restore");
         let remedy = format!(
-            "remove a pause or an annotation with `{} edit`",
+            "remove an annotation with `{} edit`",
             self.cluster.oc_in(&self.cluster.name.namespace)
         );
         HostedCheck::LEFTOVERS.judge(findings, &remedy)
+    }
+
+    /// P61. Cluster API finalizes nothing that is paused, and no unpause reaches it once the
+    /// deletion has begun.
+    fn judge_pauses(&self, facts: &RestoreFacts, now: Timestamp) -> Option<Check> {
+        let (HostedRemoval::ByOperator { .. }, Some(hosted)) = (&facts.removal, &facts.hosted)
+        else {
+            return None;
+        };
+        let cluster = &self.cluster;
+        let paused = |label: &str, kind: &str, object: &UntypedObject| {
+            let name = object.name();
+            is_paused(object.spec["pausedUntil"].as_str(), now).then(|| {
+                format!(
+                    "{label} {name} is paused: {}",
+                    unpause_command(cluster, kind, name)
+                )
+            })
+        };
+        let mut own = Vec::from_iter(paused("hosted cluster", "hostedcluster", hosted));
+        for capi in &facts.capi_clusters {
+            let (oc, name) = (cluster.oc(), capi.name());
+            if capi.annotation(CAPI_PAUSED).is_some() {
+                own.push(format!(
+                    "Cluster API's cluster {name} is paused: {oc} annotate \
+                     clusters.cluster.x-k8s.io {name} {CAPI_PAUSED}-"
+                ));
+            } else if capi.spec["paused"] == true && own.is_empty() {
+                own.push(format!(
+                    "Cluster API's cluster {name} is still paused: wait for the HyperShift \
+                     operator, and see {oc} describe clusters.cluster.x-k8s.io {name}"
+                ));
+            }
+        }
+        let mut findings = CheckFindings::default();
+        findings.block(own);
+        let pools = facts.pools.iter();
+        findings.block(pools.filter_map(|pool| paused("node pool", "nodepool", pool)));
+        findings.fine("nothing is paused");
+        let remedy = "the deletion would hang; end every one of these pauses first";
+        Some(HostedCheck::DELETABLE.judge(findings, remedy))
     }
 }
 
@@ -234,9 +280,22 @@ impl RestoreFacts {
         updated.into_iter().chain(added).collect()
     }
 
+    fn lost_claims(&self) -> Option<String> {
+        let newer = &self.uncopied.newer;
+        (!newer.is_empty()).then(|| {
+            format!(
+                "the workload claims {} are newer than the backup, and are deleted for good",
+                and_more(newer, 10)
+            )
+        })
+    }
+
     /// P43.
     fn judge_age(&self, now: Timestamp) -> Check {
         let mut findings = CheckFindings::default();
+        findings.block(self.lost_claims().map(|lost| {
+            format!("{lost}; to give them up, add --accept-check hosted-copy --reason TEXT")
+        }));
         findings.warn(self.changes());
         if let Some(taken) = self.taken() {
             let days = now.since(taken.into()).as_secs() / DAY.as_secs();
@@ -290,8 +349,7 @@ impl RestoreFacts {
             );
         }
         lines.extend(
-            self.changes()
-                .iter()
+            (self.changes().into_iter().chain(self.lost_claims()))
                 .map(|change| format!("Note: {change}.")),
         );
         if !self.neighbours.is_empty() {
@@ -330,6 +388,7 @@ impl Activity for CheckRestore {
         ];
         checks.extend(facts.hosts.as_ref().map(BoundHosts::judge));
         checks.push(facts.judge_neighbours());
+        checks.extend(self.judge_pauses(&facts, cx.now()));
         let state = match &facts.hosted {
             Some(hosted) => format!("{} on {}", self.cluster, kinds::platform(hosted)),
             None => format!("{}, which no longer exists", self.cluster),

@@ -8,7 +8,9 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{
     self, CAPI_CLUSTERS, CLAIMS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINES, NODE_POOLS, ObjectKind,
@@ -195,6 +197,10 @@ impl ClusterActivity for AwaitOperatorPause {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
     }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(10))
+    }
 }
 
 /// Waits until nothing is left that a restore would have to replace.
@@ -268,5 +274,10 @@ impl ClusterActivity for AwaitHostedRemoved {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    /// Machines are destroyed in parallel.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(60))
     }
 }

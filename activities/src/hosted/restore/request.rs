@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::selection::{HostObjects, RestorePart, RestoredDefinition, references};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::content::{self, VolumeCopies};
 use crate::hosted::backup::kinds::{
@@ -16,6 +16,7 @@ use crate::hosted::backup::kinds::{
     grants,
 };
 use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
+use crate::hosted::limits;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -343,5 +344,9 @@ impl ClusterActivity for AwaitRestore {
         } else {
             Spread::RECONCILE
         }
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(limits::VELERO)
     }
 }

@@ -7,7 +7,9 @@ use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::teardown::writer_names;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::target::HostedRef;
@@ -138,5 +140,10 @@ impl ClusterActivity for AwaitHostedServing {
             p50_seconds: 10 * 60,
             p90_seconds: 30 * 60,
         }
+    }
+
+    /// New machines boot in parallel.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(60))
     }
 }

@@ -13,7 +13,9 @@ use windlass_engine::{
 };
 
 use super::removal::{deletion_outcome, doomed};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{
     self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, CLAIMS, CLUSTER_DEPLOYMENTS,
@@ -358,5 +360,10 @@ impl ClusterActivity for TearDownHosted {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// Two requests for each machine object, of a few hundred machines.
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(20))
     }
 }

@@ -10,9 +10,10 @@ use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::path::{HostedPath, HostedPathQuery};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::health::not_upgradeable;
+use crate::hosted::limits;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
 use crate::hosted::pools::{NodePoolSummary, RolloutStyle};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
@@ -24,6 +25,7 @@ use crate::hosted::target::HostedRef;
 use crate::parse;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
+use crate::text::plural::count;
 use crate::update::release::{Minor, Release};
 
 /// The API documents two minor releases. Newer operators tolerate a third, without support.
@@ -125,6 +127,10 @@ impl ClusterActivity for CheckHostedUpdate {
         .concat();
         all.retain(|permission| *permission != READ_VERSION);
         all
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }
 
@@ -232,6 +238,7 @@ impl<'a> UpdateScope<'a> {
             let text = format!("{} at {}: {}", pool.name, pool.version, pool.describe());
             findings = findings.fact("node pool", text);
         }
+        findings.nodes = findings.nodes.max(self.nodes_rolled_by_hops());
         let images: Vec<String> = path
             .hops
             .iter()
@@ -260,7 +267,7 @@ impl<'a> UpdateScope<'a> {
             && state.guest.objects().is_some();
         let refusal = not_upgradeable(state)
             .filter(|_| !is_asked && path.is_some_and(HostedPath::leaves_minor));
-        vec![
+        let mut checks = vec![
             management::supported(self.plane, hops),
             cluster::access(
                 state,
@@ -280,7 +287,38 @@ impl<'a> UpdateScope<'a> {
             management::operator(self.plane),
             management::images(state, hops),
             cluster::certificates(self.plane, false),
-        ]
+        ];
+        checks.extend(self.proxy());
+        checks
+    }
+
+    /// How many nodes roll with each update of the control plane.
+    fn nodes_rolled_by_hops(&self) -> usize {
+        let has_hops = self.path.as_ref().is_ok_and(|path| !path.hops.is_empty());
+        if !has_hops || !self.state.hosted.has_proxied_nodes() {
+            return 0;
+        }
+        let pools = self.state.pools.iter();
+        let pools = pools.filter(|pool| pool.spec.platform.kind != "None");
+        pools
+            .map(|pool| NodePoolSummary::of(pool).nodes as usize)
+            .sum()
+    }
+
+    /// P60. Behind a proxy, each node's configuration names an image of the control plane's release.
+    fn proxy(&self) -> Option<Check> {
+        let nodes = self.nodes_rolled_by_hops();
+        (nodes > 0).then(|| {
+            let mut found = CheckFindings::default();
+            found.block([format!(
+                "the nodes reach the API through spec.configuration.proxy, so each update of the \
+                 control plane rolls all node pools at once ({}), without a gate or a check of \
+                 their drains",
+                count(nodes, "node")
+            )]);
+            let remedy = "to allow that, add --accept-check hosted-proxy --reason TEXT";
+            HostedCheck::POOLS_STAY.judge(found, remedy)
+        })
     }
 
     fn path_check(&self, query: &HostedPathQuery) -> Check {

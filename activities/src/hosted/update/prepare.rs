@@ -9,7 +9,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::choose::{ReleaseChooser, risk_text};
 use super::path::as_cluster_version;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Concern, Verdict};
 use crate::hosted::guest::{CONNECT, connect};
 use crate::hosted::rbac::{GET_HOSTED, PATCH_HOSTED};
@@ -268,5 +270,10 @@ impl ClusterActivity for AwaitHostedOffer {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// The version operator reads the graph every few minutes.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }

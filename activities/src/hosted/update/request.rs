@@ -11,7 +11,9 @@ use windlass_engine::{
 
 use super::path::as_cluster_version;
 use super::release::{OperatorAnswer, ReleaseChange};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
+};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::pools::observation::{GET_POOL, NodePoolObservation, READ_POOL};
 use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, PATCH_HOSTED};
@@ -229,6 +231,11 @@ impl ClusterActivity for AwaitReleaseAccepted {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
     }
+
+    /// It ends by itself within minutes, unless the API server is down.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(45))
+    }
 }
 
 /// Puts the old image back, unless the operator has accepted the new one.
@@ -331,5 +338,9 @@ impl ClusterActivity for WithdrawHostedRelease {
 
     fn permissions() -> Vec<Permission> {
         [READ_ANSWER, READ_POOL, &[PATCH_HOSTED, PATCH_POOL]].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(45))
     }
 }

@@ -6,8 +6,9 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{Conditions as _, HistoryState, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
+use crate::hosted::limits;
 use crate::hosted::state::{
     API_SERVER, HostedObservation, RELEASE_IMAGE, about_hosted, add_new_subjects, state_permissions,
 };
@@ -137,5 +138,9 @@ impl ClusterActivity for AwaitHostedControlPlane {
 
     fn duration(&self, _: &PlanState) -> Spread {
         self.expected
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::waits_for(self.expected)
     }
 }

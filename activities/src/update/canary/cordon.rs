@@ -7,6 +7,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::wave::{OWNER, owner_of};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{EDIT_NODE, Permission};
+use crate::undone;
 
 /// Cordons a node and marks the run as the owner.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -68,6 +69,17 @@ impl Activity for CordonNode {
             ours: true,
             node: self.node,
         })
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let node: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
+        Ok(node.filter(|node| !node.spec.unschedulable).map(|node| {
+            let by = undone::by(&node.metadata, "/f:spec/f:unschedulable");
+            format!("node {} was uncordoned by {by}", self.node)
+        }))
     }
 }
 

@@ -49,12 +49,40 @@ pub struct HostedClusterSpec {
     #[serde(deserialize_with = "nullable")]
     pub image_content_sources: Vec<MirrorRule>,
     pub networking: HostedNetworking,
+    #[serde(deserialize_with = "nullable")]
+    pub configuration: HostedConfiguration,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedConfiguration {
+    #[serde(deserialize_with = "nullable")]
+    pub proxy: HostedProxy,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedProxy {
+    /// May hold a password.
+    pub https_proxy: String,
+    /// Separated by commas.
+    pub no_proxy: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostedNetworking {
     pub network_type: String,
+    #[serde(deserialize_with = "nullable")]
+    pub service_network: Vec<HostedNetwork>,
+    #[serde(deserialize_with = "nullable")]
+    pub cluster_network: Vec<HostedNetwork>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedNetwork {
+    pub cidr: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -70,6 +98,14 @@ pub struct HostedPlatform {
     #[serde(rename = "type")]
     pub kind: String,
     pub agent: Option<AgentPlatform>,
+    pub aws: Option<AwsPlatform>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AwsPlatform {
+    /// `Public` if absent; `PublicAndPrivate`, `Private`.
+    pub endpoint_access: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -89,7 +125,15 @@ pub struct HostedClusterStatus {
     /// `AMD64`, `ARM64`, `Multi`, and others; empty with older operators.
     pub payload_arch: String,
     #[serde(deserialize_with = "nullable")]
+    pub control_plane_endpoint: HostedEndpoint,
+    #[serde(deserialize_with = "nullable")]
     pub conditions: Vec<Condition>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedEndpoint {
+    pub host: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -101,6 +145,28 @@ pub struct LocalReference {
 impl HostedCluster {
     pub fn hosted_name(&self) -> HostedName {
         HostedName::new(self.namespace_name(), self.name())
+    }
+
+    /// The `endpointAccess` of an AWS cluster whose nodes use a private link.
+    pub fn private_access(&self) -> Option<&str> {
+        let access = self.spec.platform.aws.as_ref()?.endpoint_access.as_deref();
+        access.filter(|access| *access != "Public")
+    }
+
+    /// Whether the nodes reach the API through the cluster-wide proxy.
+    pub fn has_proxied_nodes(&self) -> bool {
+        let (proxy, networking) = (&self.spec.configuration.proxy, &self.spec.networking);
+        let networks = [&networking.service_network, &networking.cluster_network];
+        let mut exceptions = proxy.no_proxy.split(',').map(str::trim);
+        let exempts_api = |entry: &str| {
+            let mut first = networks.iter().filter_map(|all| all.first());
+            entry.contains("kubernetes")
+                || first.any(|network| network.cidr == entry)
+                || !entry.is_empty() && entry == self.status.control_plane_endpoint.host
+        };
+        !proxy.https_proxy.is_empty()
+            && self.private_access().is_none()
+            && !exceptions.any(exempts_api)
     }
 
     pub fn is_single_replica(&self) -> bool {

@@ -4,6 +4,7 @@ mod backup;
 mod etcd;
 mod management;
 mod pool_replace;
+mod refusals;
 mod relocate;
 mod restart;
 mod restore;

@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::data::VOLUME_RESERVE;
 use super::pod::VolumePodTemplate;
 use super::volumes::EtcdVolumes;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::etcd::check::UNMANAGED;
 use crate::hosted::etcd::file::{EtcdFile, SnapshotOrigin};
@@ -17,6 +17,7 @@ use crate::hosted::etcd::observe::{is_paused, read_etcd};
 use crate::hosted::etcd::rbac::READ_ETCD;
 use crate::hosted::etcd::snapshot::encryption_key;
 use crate::hosted::etcd::status::{EtcdMember, EtcdStatus};
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::Permission;
@@ -303,5 +304,9 @@ impl ClusterActivity for CheckEtcdRestore {
 
     fn permissions() -> Vec<Permission> {
         READ_ETCD.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

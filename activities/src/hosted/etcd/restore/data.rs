@@ -9,10 +9,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::pod::VolumePod;
 use super::volumes::EtcdVolumes;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::etcd::container::{EtcdContainer, TRANSFER_LIMIT};
 use crate::hosted::etcd::file::{EtcdFile, upload};
 use crate::hosted::etcd::layout::{VOLUME, bytes_text, claim_name, peer_url};
+use crate::hosted::limits;
 use crate::rbac::Permission;
 
 const DATA: &str = "/var/lib/data";
@@ -222,6 +223,10 @@ impl ClusterActivity for StageEtcdData {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::minutes(1, 10)
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
+    }
 }
 
 /// Moves a member's data aside, and the restored data into its place.
@@ -285,6 +290,10 @@ impl ClusterActivity for SwapEtcdData {
     fn permissions() -> Vec<Permission> {
         EtcdVolumes::permissions()
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
+    }
 }
 
 /// Undoes [`StageEtcdData`] and [`SwapEtcdData`], however far they got.
@@ -347,5 +356,9 @@ impl ClusterActivity for RevertEtcdData {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
     }
 }

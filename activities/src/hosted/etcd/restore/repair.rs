@@ -7,11 +7,12 @@ use windlass_cluster::views::hosted::BatchJob;
 use windlass_cluster::views::{Pod, View};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::etcd::layout::RECOVERY_JOB;
 use crate::hosted::etcd::observe::read_members;
 use crate::hosted::etcd::rbac::{DELETE_POD, GET_JOB, READ_ETCD};
 use crate::hosted::etcd::status::OperatorRepair;
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
@@ -89,5 +90,9 @@ impl ClusterActivity for StopEtcdRepair {
             ..GET_JOB
         };
         [READ_ETCD, &[delete_job, DELETE_POD]].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
     }
 }

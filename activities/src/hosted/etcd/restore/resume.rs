@@ -6,8 +6,9 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::etcd::wait::AwaitEtcdWhole;
+use crate::hosted::limits;
 use crate::hosted::scale::{ReadPlaneReplicas, ScalePlaneWorkload};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
@@ -91,5 +92,9 @@ impl ClusterActivity for ResumeEtcdWriter {
             ScalePlaneWorkload::permissions(),
         ]
         .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::checks()
     }
 }

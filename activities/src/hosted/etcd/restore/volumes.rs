@@ -6,13 +6,14 @@ use windlass_cluster::{Cluster, HostedName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::pod::{VolumePod, VolumePodTemplate, volume_pod_name};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::hosted::etcd::container::COMMAND_FAILED;
 use crate::hosted::etcd::file::{EtcdFile, download};
 use crate::hosted::etcd::layout::POD_SELECTOR;
 use crate::hosted::etcd::rbac::{
     CREATE_CLAIM, CREATE_POD, DELETE_POD, EXEC, GET_CLAIM, GET_POD, LIST_PODS,
 };
+use crate::hosted::limits;
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 
@@ -155,6 +156,10 @@ impl ClusterActivity for InspectEtcdVolumes {
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
     }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
+    }
 }
 
 /// Copies a stopped member's database into the run's folder beside the journal.
@@ -202,6 +207,10 @@ impl ClusterActivity for CopyEtcdDatabase {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::minutes(1, 10)
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
     }
 }
 
@@ -254,5 +263,9 @@ impl ClusterActivity for RemoveEtcdVolumePods {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::COPY
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits::on_disk()
     }
 }

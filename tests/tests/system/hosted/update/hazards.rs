@@ -228,7 +228,7 @@ async fn f79_a_changed_configuration_is_named_and_awaited() {
     let proxy =
         |port: u16| json!({"proxy": {"httpsProxy": format!("http://proxy.example.com:{port}")}});
     let change = async || trial.edit_shop(|shop| shop["spec"]["configuration"] = proxy(8080));
-    let later = input("shop", "4.17.11");
+    let later = accepting(input("shop", "4.17.11"), "hosted-proxy");
     trial
         .start_until((&later, &SHOP_GATES), "is being drained", change)
         .await;

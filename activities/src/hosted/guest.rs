@@ -169,6 +169,13 @@ pub struct InHosted<A> {
     pub step: A,
 }
 
+impl<A> InHosted<A> {
+    pub fn new(cluster: &HostedRef, step: A) -> Self {
+        let cluster = cluster.clone();
+        Self { cluster, step }
+    }
+}
+
 impl<A: HostedActivity> Activity for InHosted<A> {
     const NAME: ActivityName = A::HOSTED_NAME;
     const EFFECT: Effect = A::EFFECT;

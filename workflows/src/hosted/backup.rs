@@ -4,18 +4,19 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
-    CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope, object_name,
+    BackupScope, CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope,
+    object_name,
 };
 use windlass_activities::hosted::etcd::CheckEtcd;
-use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
-use super::etcd_steps::CHECK_LIMIT;
+use super::steps::{HostedRun, Latest};
 use super::terms::HostedTerms;
-use super::velero::{BACKUP_ACTIVITIES, take_backup, with_notes};
+use super::velero::{BACKUP_ACTIVITIES, take_backup};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::run::Run;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedBackup {
@@ -58,57 +59,31 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
 
 const BACKUP_P90: Duration = Duration::from_secs(30 * 60);
 
-async fn hosted_backup(
-    ctx: WorkflowContext,
-    input: HostedBackup,
-) -> WorkflowResult<HostedBackedUp> {
-    let ctx = &ctx;
-    let terms = &input.terms;
-    let cluster = terms.target();
-    let step = ("backup", "back up the hosted cluster");
+async fn hosted_backup(run: Run, input: HostedBackup) -> WorkflowResult<HostedBackedUp> {
+    let run = HostedRun::new(run, &input.terms);
+    let cluster = &run.cluster;
+    let scope = Latest::default();
+    let window = run.disruption("backup", "back up the hosted cluster", BACKUP_P90);
     if input.etcd_only {
-        terms
-            .in_window(ctx, step, BACKUP_P90, || async { Ok(()) })
-            .await?;
-        let snapshot = take_snapshot(ctx, &cluster).await?;
-        return Ok(HostedBackedUp {
-            evidence: vec![snapshot.summary()],
-            follow_up: vec![format!(
-                "Keep the snapshot in a safe place: {}",
-                snapshot.summary()
-            )],
-            backup: snapshot.path,
-        });
+        window.ready().await?;
+        return save_etcd(&run).await;
     }
-    let check = || async {
-        ctx.status("checking OADP and etcd");
-        let mut survey = ctx
-            .run(CheckBackup {
-                cluster: cluster.clone(),
-            })
-            .await?;
-        let etcd = ctx
-            .run(CheckEtcd {
-                cluster: cluster.clone(),
-            })
-            .timeout(CHECK_LIMIT)
-            .await?;
-        survey.findings.merge(etcd.findings);
-        terms.require(&survey.findings).map(|()| survey.scope)
-    };
-    let scope = terms.in_window(ctx, step, BACKUP_P90, check).await?;
-    let before = ctx
-        .run(ListPausedObjects {
-            cluster: cluster.clone(),
-        })
-        .await?;
-    let taken = take_backup(ctx, &cluster, scope, input.keep_seconds).await;
+    let window = window.checking(|_| async { check(&run).await.map(|found| scope.set(found)) });
+
+    window.ready().await?;
+    let before = list_paused(&run).await?;
+    let keep = input.keep_seconds;
+    let taken = take_backup(&run, cluster, scope.get(), keep, Some(&window)).await;
     if matches!(taken, Err(WorkflowError::Cancelled)) {
         return Err(WorkflowError::Cancelled);
     }
-    let mut follow_up = clear_plugin_pause(ctx, &cluster, &before).await?;
-    let evidence = taken.map_err(|error| with_notes(error, &follow_up))?;
-    let backup = object_name(&cluster.name, ctx.run_id());
+    let mut follow_up = clear_plugin_pause(&run, &before).await?;
+    for task in &follow_up {
+        run.note(task);
+    }
+    let evidence = taken?;
+
+    let backup = object_name(&cluster.name, run.run_id());
     follow_up.push(format!(
         "The {evidence}. To restore it: windlass start hosted-restore --cluster {cluster} --from \
          {backup}"
@@ -120,18 +95,37 @@ async fn hosted_backup(
     })
 }
 
+async fn save_etcd(run: &HostedRun) -> WorkflowResult<HostedBackedUp> {
+    let snapshot = take_snapshot(run).await?;
+    let summary = snapshot.summary();
+    Ok(HostedBackedUp {
+        follow_up: vec![format!("Keep the snapshot in a safe place: {summary}")],
+        evidence: vec![summary],
+        backup: snapshot.path,
+    })
+}
+
+async fn check(run: &HostedRun) -> WorkflowResult<BackupScope> {
+    run.status("checking OADP and etcd");
+    let cluster = run.target();
+    let mut survey = run.step(CheckBackup { cluster }).await?;
+    run.require_with_etcd(&mut survey.findings).await?;
+    Ok(survey.scope)
+}
+
+async fn list_paused(run: &HostedRun) -> WorkflowResult<PausedObjects> {
+    let cluster = run.target();
+    run.step(ListPausedObjects { cluster }).await
+}
+
 /// Older plugins pause every hosted cluster in the namespace, and forget that if a backup fails.
 /// Returns what is left for the user to do.
 async fn clear_plugin_pause(
-    ctx: &WorkflowContext,
-    cluster: &HostedRef,
+    run: &HostedRun,
     before: &PausedObjects,
 ) -> WorkflowResult<Vec<String>> {
-    let now = ctx
-        .run(ListPausedObjects {
-            cluster: cluster.clone(),
-        })
-        .await?;
+    let cluster = &run.cluster;
+    let now = list_paused(run).await?;
     if !now.running_backups.is_empty() {
         // The pause may be theirs.
         return Ok(Vec::new());
@@ -156,19 +150,14 @@ async fn clear_plugin_pause(
          updates or repairs the hosted cluster. An update that was requested in the meantime \
          starts at once. Rejecting leaves them paused."
     );
-    match ctx
-        .gate(Gate::new(
-            format!("unpause-{}", cluster.name.name),
-            question,
-        ))
-        .await
-    {
+    let gate = format!("unpause-{}", cluster.name.name);
+    match run.ask(gate, question).await {
         Ok(_) => {
             let unpause = UnpauseObjects {
                 cluster: cluster.clone(),
                 scope: UnpauseScope::Only(left),
             };
-            ctx.run(unpause).await?;
+            run.step(unpause).await?;
         }
         Err(WorkflowError::Rejected { .. }) => follow_up.push(format!("Still paused: {listed}.")),
         Err(other) => return Err(other),

@@ -11,17 +11,15 @@ use windlass_activities::hosted::etcd::{
     AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, OperatorRepair, claim_name,
 };
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
-use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowResult};
+use windlass_engine::{Approval, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
-use super::etcd_steps::{
-    self, CHECK_LIMIT, await_repair, await_whole, failed_repair_task, local_copy_task, revert,
-};
-use super::suspension::{self, Suspension};
+use super::etcd_steps::{self, await_repair, await_whole, failed_repair_task, local_copy_task};
+use super::steps::HostedRun;
+use super::suspension;
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Disruption, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedEtcdReplace {
@@ -65,69 +63,69 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
 /// P90 of the snapshot and the new member's start.
 const REPLACE_P90: Duration = Duration::from_secs(20 * 60);
 
-struct MemberReplacement<'a> {
-    ctx: &'a WorkflowContext,
-    terms: &'a HostedTerms,
-    member: MemberRef,
-}
-
 async fn hosted_etcd_replace(
-    ctx: WorkflowContext,
+    run: Run,
     input: HostedEtcdReplace,
 ) -> WorkflowResult<EtcdMemberReplaced> {
-    let cluster = input.terms.target();
+    let run = HostedRun::new(run, &input.terms);
     let name = &input.member;
-    let run = MemberReplacement {
-        ctx: &ctx,
-        terms: &input.terms,
-        member: MemberRef {
-            cluster: cluster.clone(),
-            name: name.clone(),
-        },
+    let member = Member::new(&run, name);
+    let disruption = run
+        .disruption("etcd-replace", &format!("replace {name}"), REPLACE_P90)
+        .checking(|_| async { member.check().await.map(drop) })
+        .relying_on(Rank::HostedPause, || member.pause_operator());
+
+    let first = member.check().await?;
+    await_repair(&run).await?;
+    let shown = member.check().await?;
+    if member.is_repaired(&first, &shown) {
+        return member.leave_alone(None).await;
+    }
+    let approval = member.approve(&shown).await?;
+    let latest_start = match run.terms.windows {
+        Some(_) => disruption.ready().await?,
+        None => None,
     };
-    let first = run.check().await?;
-    await_repair(&ctx, &cluster).await?;
-    let found = run.check().await?;
-    if run.is_repaired(&first, &found) {
-        return run.leave_alone(None).await;
-    }
-    let gate = Gate::new(format!("delete-member-{name}"), run.question(&found));
-    let approval = ctx.gate(gate).await?;
-    if input.terms.windows.is_some() {
-        let step = ("etcd-replace", &*format!("replace {name}"));
-        input
-            .terms
-            .in_window(&ctx, step, REPLACE_P90, || run.check())
-            .await?;
-    }
-    let snapshot = take_snapshot(&ctx, &cluster).await?;
-    let mut suspension = Suspension::new(&ctx, cluster);
-    let outcome = run
-        .replace(&mut suspension, &found, &approval, snapshot)
-        .await;
-    let reverted = revert(&mut suspension).await;
-    let mut replaced = outcome?;
-    reverted?;
-    run.await_unpaused().await?;
-    let copy = replaced.snapshot.as_ref();
-    replaced
-        .follow_up
-        .extend(copy.map(|copy| local_copy_task(&copy.path)));
-    Ok(replaced)
+    let snapshot = take_snapshot(&run).await?;
+    let copy = local_copy_task(&snapshot.path);
+    member.pause_operator().await?;
+    let found = member.check().await?;
+    disruption.was_checked(latest_start);
+    // The approval is for the volume that the gate showed.
+    let is_other = member.claim_uid(&shown) != member.claim_uid(&found);
+    let mut result = if is_other || member.is_repaired(&shown, &found) {
+        member.leave_alone(Some(snapshot)).await?
+    } else {
+        member
+            .replace(&found, &approval, &disruption, snapshot)
+            .await?
+    };
+    result.follow_up.extend(member.resume_operator().await?);
+    result.follow_up.push(copy);
+    Ok(result)
 }
 
-impl MemberReplacement<'_> {
+struct Member<'a> {
+    run: &'a HostedRun,
+    id: MemberRef,
+}
+
+impl<'a> Member<'a> {
+    fn new(run: &'a HostedRun, name: &str) -> Self {
+        let (cluster, name) = (run.target(), name.to_owned());
+        let id = MemberRef { cluster, name };
+        Self { run, id }
+    }
+
     async fn check(&self) -> WorkflowResult<EtcdStatus> {
-        let check = CheckEtcdReplace {
-            member: self.member.clone(),
-        };
-        let report = self.ctx.run(check).timeout(CHECK_LIMIT).await?;
-        self.terms.require(&report.findings)?;
+        let member = self.id.clone();
+        let report = self.run.step(CheckEtcdReplace { member }).await?;
+        self.run.terms.require(&report.findings)?;
         Ok(report.status)
     }
 
     fn claim_uid<'s>(&self, status: &'s EtcdStatus) -> Option<&'s str> {
-        let claim = status.member(&self.member.name)?.claim.as_ref();
+        let claim = status.member(&self.id.name)?.claim.as_ref();
         claim.map(|claim| claim.uid.as_str())
     }
 
@@ -144,10 +142,10 @@ impl MemberReplacement<'_> {
         &self,
         snapshot: Option<EtcdSnapshot>,
     ) -> WorkflowResult<EtcdMemberReplaced> {
-        let whole = await_whole(self.ctx, &AwaitEtcdWhole::of(&self.member.cluster)).await?;
+        let whole = await_whole(self.run, AwaitEtcdWhole::of(&self.id.cluster)).await?;
         let note = format!(
             "{} was repaired by the operator or recovered; this run deleted nothing",
-            self.member.name
+            self.id.name
         );
         Ok(EtcdMemberReplaced {
             replaced: false,
@@ -158,91 +156,78 @@ impl MemberReplacement<'_> {
     }
 
     /// The pause keeps the operator from starting a repair beside ours.
+    async fn pause_operator(&self) -> WorkflowResult<()> {
+        self.run.status(format!("replacing {}", self.id.name));
+        self.run.pause(false).await?;
+        await_repair(self.run).await.map(drop)
+    }
+
+    /// Only the first write starts the disruption: after it, etcd has no redundancy.
     async fn replace(
         &self,
-        suspension: &mut Suspension<'_>,
-        approved: &EtcdStatus,
+        found: &EtcdStatus,
         approval: &Approval,
+        disruption: &Disruption<'_>,
         snapshot: EtcdSnapshot,
     ) -> WorkflowResult<EtcdMemberReplaced> {
-        let Self { ctx, member, .. } = self;
-        ctx.status(format!("replacing {}", member.name));
-        suspension.pause(false).await?;
-        await_repair(ctx, &member.cluster).await?;
-        let found = self.check().await?;
-        // The approval is for the volume that the gate showed.
-        if self.is_repaired(approved, &found) || self.claim_uid(approved) != self.claim_uid(&found)
-        {
-            return self.leave_alone(Some(snapshot)).await;
+        let (run, member) = (self.run, || self.id.clone());
+        let MemberRef { cluster, name } = &self.id;
+        let key = format!("unfinished/etcd-member/{cluster}/{name}");
+        run.hold(&key, self.unfinished(), &None::<String>)?;
+        let mut disruption = Some(disruption);
+        if !found.lists(name) {
+            let add = run.step(AddEtcdMember { member: member() });
+            add.starts_if(disruption.take())
+                .or_ask("add-member")
+                .await?;
         }
-        let key = format!("unfinished/etcd-member/{}/{}", member.cluster, member.name);
-        ctx.hold(&key, self.unfinished(), &None::<String>)?;
-        if !found.lists(&member.name) {
-            let add = AddEtcdMember {
-                member: member.clone(),
-            };
-            let step = |_| ctx.run(add.clone()).timeout(CHECK_LIMIT);
-            retry_or_ask(ctx, "add-member", step).await?;
+        let uid = self.claim_uid(found).unwrap_or_default().to_owned();
+        let member = self.id.clone();
+        let claim = run.step(DeleteEtcdClaim { member, uid }).approved(approval);
+        if let Some(uid) = claim.starts_if(disruption).or_ask("delete-claim").await? {
+            let member = self.id.clone();
+            let pod = DeleteEtcdPod { member, uid };
+            run.step(pod).or_ask("delete-pod").await?;
         }
-        let claim = DeleteEtcdClaim {
-            member: member.clone(),
-            uid: self.claim_uid(&found).unwrap_or_default().to_owned(),
-        };
-        let step = |_| {
-            ctx.run(claim.clone())
-                .approved(approval)
-                .timeout(CHECK_LIMIT)
-        };
-        if let Some(uid) = retry_or_ask(ctx, "delete-claim", step).await? {
-            let pod = DeleteEtcdPod {
-                member: member.clone(),
-                uid,
-            };
-            let step = |_| ctx.run(pod.clone()).timeout(CHECK_LIMIT);
-            retry_or_ask(ctx, "delete-pod", step).await?;
-        }
-        let whole = await_whole(ctx, &AwaitEtcdWhole::of(&member.cluster)).await?;
-        ctx.mark_reverted(key);
+        let whole = await_whole(run, AwaitEtcdWhole::of(cluster)).await?;
+        run.mark_reverted(key);
         Ok(EtcdMemberReplaced {
             replaced: true,
             evidence: vec![whole, snapshot.summary()],
             snapshot: Some(snapshot),
-            follow_up: Vec::from_iter(failed_repair_task(&member.cluster, &found)),
+            follow_up: Vec::from_iter(failed_repair_task(cluster, found)),
         })
     }
 
-    /// Until the operators have resumed, they would not repair the next member.
-    async fn await_unpaused(&self) -> WorkflowResult<()> {
-        let cluster = || self.member.cluster.clone();
-        let pauses = self.ctx.run(ReadHostedPause { cluster: cluster() }).await?;
-        if pauses.cluster.is_some() {
-            return Ok(());
+    /// Until the operators have resumed, they would not repair the next member. Returns a task if
+    /// the pause stays.
+    async fn resume_operator(&self) -> WorkflowResult<Option<String>> {
+        let (run, cluster) = (self.run, self.run.target());
+        run.revert(Rank::HostedPause).await?;
+        let task = format!("end the pause of {cluster} when the requested update may start");
+        let found = run.step(ReadHostedPause { cluster }).await?;
+        if found.cluster.is_none() {
+            let (cluster, paused) = (run.target(), false);
+            run.step(AwaitHostedPause { cluster, paused }).await?;
         }
-        let wait = AwaitHostedPause {
-            cluster: cluster(),
-            paused: false,
-        };
-        self.ctx
-            .run(wait)
-            .timeout(CHECK_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await
-            .map(drop)
+        Ok(run.has_left(Rank::HostedPause).then_some(task))
     }
 
-    fn question(&self, status: &EtcdStatus) -> String {
-        let MemberRef { cluster, name } = &self.member;
-        format!(
+    async fn approve(&self, status: &EtcdStatus) -> WorkflowResult<Approval> {
+        let MemberRef { cluster, name } = &self.id;
+        let question = format!(
             "Delete {name} of {cluster} and its volume {}?\n{}\nThe new member gets its data from \
              the leader. Until then, etcd can't lose another member.\nRejecting ends the run; \
              nothing was changed yet.",
             claim_name(name),
             status.describe().join("\n")
-        )
+        );
+        let gate = format!("delete-member-{name}");
+        self.run.ask(gate, question).await
     }
 
     fn unfinished(&self) -> String {
-        let MemberRef { cluster, name } = &self.member;
+        let MemberRef { cluster, name } = &self.id;
         format!(
             "the replacement of {name} is not finished, so etcd may have no redundancy. If claim \
              {} is terminating, and the other members are healthy: {} delete pod {name}",

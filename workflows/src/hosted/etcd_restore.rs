@@ -8,22 +8,21 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
-    CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, EtcdVolumes, InspectEtcdVolumes,
-    MemberVolume, RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData,
-    StagedData, StopEtcdRepair, SwapEtcdData, volume_pod_name,
+    CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, InspectEtcdVolumes, MemberVolume,
+    RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData, StagedData,
+    StopEtcdRepair, SwapEtcdData,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
-use windlass_engine::{Activity, Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::etcd_steps::{
-    self, CHECK_LIMIT, DISK_LIMIT, await_repair, await_whole, local_copy_task,
-};
+use super::etcd_steps::{self, await_repair, await_whole};
 use super::restart::RESTART_ACTIVITIES;
-use super::suspension::{self, Suspension};
+use super::steps::{HostedRun, Latest};
+use super::suspension;
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedEtcdRestore {
@@ -71,61 +70,54 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
 /// P90 from the pause to the restarted control plane.
 const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
 
-/// A restore before its point of no return, and what it has to undo.
-struct EtcdRestoration<'a> {
-    ctx: &'a WorkflowContext,
-    cluster: HostedRef,
-    volumes: EtcdVolumes,
-    suspension: Suspension<'a>,
-    has_pods: bool,
-    /// The members whose volumes may have changed.
-    touched: Vec<String>,
-    /// Whether etcd may run on the restored data.
-    is_started: bool,
-}
-
-async fn hosted_etcd_restore(
-    ctx: WorkflowContext,
-    input: HostedEtcdRestore,
-) -> WorkflowResult<EtcdRestored> {
-    let cluster = input.terms.target();
-    let first = check(&ctx, &input).await?;
-    ctx.gate(Gate::new("restore-etcd", question(&cluster, &first)))
-        .await?;
+async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResult<EtcdRestored> {
+    let mut run = HostedRun::new(run, &input.terms);
+    let from = input.from.as_deref();
+    let first = check(&run, from).await?;
+    let question = question(&run.cluster, &first);
+    run.ask("restore-etcd", question).await?;
     // The approval is for this file, even in a run without a plan.
-    let mut approved = input.clone();
-    approved.terms.planned.extend(first.findings.pins);
-    let step = ("etcd-restore", "restore etcd");
-    let again = || check(&ctx, &approved);
-    let report = input
-        .terms
-        .in_window(&ctx, step, RESTORE_P90, again)
+    run.terms.planned.extend(first.findings.pins.clone());
+    let report = Latest::new(first);
+    let outage = run
+        .disruption("etcd-restore", "restore etcd", RESTORE_P90)
+        .checking(|_| async { check(&run, from).await.map(|found| report.set(found)) })
+        .relying_on(Rank::HostedPause, || pause_operator(&run));
+
+    outage.ready().await?;
+    pause_operator(&run).await?;
+    let stopped = run.stop(&writers(), Some(&outage)).await?;
+    run.stop(&[etcd()], None).await?;
+
+    let (run, report) = (run.clone(), report.get());
+    let restore = Restore { run, report };
+    let old = restore.inspect_volumes().await?;
+    let (source, from) = restore.choose_source(&old).await?;
+    let staged = restore.replace_data(&source, &old).await?;
+    let mut evidence = vec![format!("restored revision {} from {from}", staged.revision)];
+    evidence.extend(old.iter().map(MemberVolume::describe));
+    evidence.push(restore.start_etcd(&staged).await?);
+
+    // The point of no return.
+    restore
+        .resume_writers(&staged, &stopped, &old, &evidence)
         .await?;
-    let mut run = EtcdRestoration {
-        ctx: &ctx,
-        cluster: cluster.clone(),
-        volumes: report.volumes.clone(),
-        suspension: Suspension::new(&ctx, cluster),
-        has_pods: false,
-        touched: Vec::new(),
-        is_started: false,
-    };
-    match run.restore(&report).await {
-        Ok(restored) => run.finish(restored, report.paused).await,
-        Err(error) => Err(run.give_up(error).await),
-    }
+    let follow_up = restore.restart_on_restored_data(&staged, &source).await?;
+    Ok(EtcdRestored {
+        source,
+        revision: staged.revision,
+        evidence,
+        follow_up,
+    })
 }
 
-async fn check(
-    ctx: &WorkflowContext,
-    input: &HostedEtcdRestore,
-) -> WorkflowResult<EtcdRestoreReport> {
+async fn check(run: &HostedRun, from: Option<&str>) -> WorkflowResult<EtcdRestoreReport> {
     let check = CheckEtcdRestore {
-        cluster: input.terms.cluster.clone(),
-        from: input.from.clone(),
+        cluster: run.terms.cluster.clone(),
+        from: from.map(str::to_owned),
     };
-    let report = ctx.run(check).timeout(CHECK_LIMIT).await?;
-    input.terms.require(&report.findings)?;
+    let report = run.step(check).await?;
+    run.terms.require(&report.findings)?;
     Ok(report)
 }
 
@@ -152,75 +144,51 @@ fn question(cluster: &HostedRef, report: &EtcdRestoreReport) -> String {
     )
 }
 
-fn etcd() -> [PlaneWorkload; 1] {
-    [PlaneWorkload::StatefulSet(STATEFUL_SET.to_owned())]
+/// Without a quorum the operator's own repair can't succeed, so it is stopped.
+async fn pause_operator(run: &HostedRun) -> WorkflowResult<()> {
+    run.status("stopping the API servers and etcd");
+    run.pause(false).await?;
+    let cluster = run.target();
+    let stop = StopEtcdRepair { cluster };
+    run.step(stop).or_ask("stop-repair").await?;
+    await_repair(run).await.map(drop)
+}
+
+fn etcd() -> PlaneWorkload {
+    PlaneWorkload::StatefulSet(STATEFUL_SET.to_owned())
 }
 
 fn writers() -> [PlaneWorkload; 3] {
     WRITERS.map(|name| PlaneWorkload::Deployment(name.to_owned()))
 }
 
-impl EtcdRestoration<'_> {
-    /// Everything up to and including the point of no return.
-    async fn restore(&mut self, report: &EtcdRestoreReport) -> WorkflowResult<EtcdRestored> {
-        let ctx = self.ctx;
-        ctx.status("stopping the API servers and etcd");
-        self.suspension.pause(false).await?;
-        let stop = StopEtcdRepair {
-            cluster: self.cluster.clone(),
-        };
-        self.step("stop-repair", stop).await?;
-        await_repair(ctx, &self.cluster).await?;
-        let stopped = self.suspension.stop(&writers()).await?;
-        self.suspension.stop(&etcd()).await?;
-        ctx.status("restoring the members' data");
-        self.record_pods()?;
-        let inspect = InspectEtcdVolumes {
-            volumes: self.volumes.clone(),
-            reported: report.status.revision(),
-        };
-        let old = self.step("volumes", inspect).await?;
-        let (file, from) = self.source(report, &old).await?;
+/// The steps on a stopped etcd.
+#[derive(Clone)]
+struct Restore {
+    run: HostedRun,
+    report: EtcdRestoreReport,
+}
+
+impl Restore {
+    fn highest_revision(&self, old: &[MemberVolume]) -> u64 {
         let revisions = old.iter().filter_map(|volume| volume.revision.clone().ok());
-        let old_revision = revisions.chain(report.status.revision()).max();
-        let staged = self.replace_data(&file, old_revision.unwrap_or(0)).await?;
-        self.remove_pods().await?;
-        ctx.status("starting etcd on the restored data");
-        self.is_started = true;
-        self.suspension.restart(&etcd()).await?;
-        let whole = AwaitEtcdWhole {
-            cluster: self.cluster.clone(),
-            min_revision: staged.revision + staged.bump,
-        };
-        let mut evidence = vec![format!("restored revision {} from {from}", staged.revision)];
-        evidence.extend(old.iter().map(MemberVolume::describe));
-        evidence.push(await_whole(ctx, &whole).await?);
-        let ahead = old_revision.unwrap_or(0).saturating_sub(staged.revision);
-        self.resume_writers(whole, &stopped, &evidence, ahead)
-            .await?;
-        let mut follow_up = self.follow_up(&staged, &report.status);
-        follow_up.extend(report.file.is_none().then(|| local_copy_task(&file.path)));
-        Ok(EtcdRestored {
-            source: file,
-            revision: staged.revision,
-            evidence,
-            follow_up,
-        })
+        let reported = self.report.status.revision();
+        revisions.chain(reported).max().unwrap_or(0)
     }
 
-    /// A failure opens the gate `retry-NAME`.
-    async fn step<A: Activity>(&self, name: &str, activity: A) -> WorkflowResult<A::Output> {
-        let step = |_| self.ctx.run(activity.clone()).timeout(DISK_LIMIT);
-        retry_or_ask(self.ctx, name, step).await
+    async fn inspect_volumes(&self) -> WorkflowResult<Vec<MemberVolume>> {
+        self.run.status("restoring the members' data");
+        self.record_pods()?;
+        let inspect = InspectEtcdVolumes {
+            volumes: self.report.volumes.clone(),
+            reported: self.report.status.revision(),
+        };
+        self.run.step(inspect).or_ask("volumes").await
     }
 
     /// The file to restore, and where it is from.
-    async fn source(
-        &self,
-        report: &EtcdRestoreReport,
-        old: &[MemberVolume],
-    ) -> WorkflowResult<(EtcdFile, String)> {
-        if let Some(file) = &report.file {
+    async fn choose_source(&self, old: &[MemberVolume]) -> WorkflowResult<(EtcdFile, String)> {
+        if let Some(file) = &self.report.file {
             return Ok((file.clone(), file.path.clone()));
         }
         let usable = old.iter().rev().filter(|volume| volume.revision.is_ok());
@@ -231,27 +199,21 @@ impl EtcdRestoration<'_> {
                 found.join("; ")
             )));
         };
-        self.approve_gap(best, report.status.revision(), old)
-            .await?;
+        self.approve_gap(best, old).await?;
         let copy = CopyEtcdDatabase {
-            volumes: self.volumes.clone(),
+            volumes: self.report.volumes.clone(),
             member: best.member.clone(),
         };
-        let file = self.step("copy", copy).await?;
+        let file = self.run.step(copy).or_ask("copy").await?;
         let from = format!("the volume of {} (copied to {})", best.member, file.path);
         Ok((file, from))
     }
 
     /// Asks if a running member had reported more than the best volume holds. No plan has this gate,
     /// so it can't be approved along with one.
-    async fn approve_gap(
-        &self,
-        best: &MemberVolume,
-        reported: Option<u64>,
-        old: &[MemberVolume],
-    ) -> WorkflowResult<()> {
+    async fn approve_gap(&self, best: &MemberVolume, old: &[MemberVolume]) -> WorkflowResult<()> {
         let is_behind = |reported: &u64| best.revision.as_ref().is_ok_and(|best| best < reported);
-        let Some(reported) = reported.filter(is_behind) else {
+        let Some(reported) = self.report.status.revision().filter(is_behind) else {
             return Ok(());
         };
         let found: Vec<String> = old.iter().map(MemberVolume::describe).collect();
@@ -261,52 +223,66 @@ impl EtcdRestoration<'_> {
             best.member,
             found.join("\n")
         );
-        self.ctx
-            .gate(Gate::new("lose-writes", question))
-            .await
-            .map(drop)
+        self.run.ask("lose-writes", question).await.map(drop)
     }
 
     /// No data is moved before all members have their restored data.
     async fn replace_data(
-        &mut self,
+        &self,
         file: &EtcdFile,
-        old_revision: u64,
+        old: &[MemberVolume],
     ) -> WorkflowResult<StagedData> {
+        let (run, volumes) = (&self.run, || self.report.volumes.clone());
         let mut staged = StagedData::default();
-        for member in self.volumes.members.clone() {
-            let text = format!(
-                "the old data of {member} is moved to /var/lib/data.RUN on its volume. To put it \
-                 back, see \"Directories on a volume\" in docs/hosted-etcd.md"
-            );
-            self.ctx
-                .hold(self.data_key(&member), text, &None::<String>)?;
-            self.touched.push(member.clone());
+        for member in &self.report.volumes.members {
+            self.record_data(member)?;
             let stage = StageEtcdData {
-                volumes: self.volumes.clone(),
+                volumes: volumes(),
                 member: member.clone(),
                 file: file.clone(),
-                old_revision,
+                old_revision: self.highest_revision(old),
             };
-            staged = self.step(&format!("stage-{member}"), stage).await?;
+            staged = run.step(stage).or_ask(format!("stage-{member}")).await?;
         }
-        for member in &self.volumes.members {
+        for member in &self.report.volumes.members {
             let swap = SwapEtcdData {
-                volumes: self.volumes.clone(),
+                volumes: volumes(),
                 member: member.clone(),
             };
-            self.step(&format!("swap-{member}"), swap).await?;
+            run.step(swap).or_ask(format!("swap-{member}")).await?;
         }
+        self.remove_pods().await?;
         Ok(staged)
     }
 
+    async fn start_etcd(&self, staged: &StagedData) -> WorkflowResult<String> {
+        let run = &self.run;
+        run.status("starting etcd on the restored data");
+        self.record_start();
+        // From here on, an API server that runs is the sign that the restored data is in use.
+        for writer in writers() {
+            run.stop_keeping(&run.replicas_key(&writer));
+        }
+        run.revert_one(&run.replicas_key(&etcd())).await?;
+        await_whole(run, self.whole(staged)).await
+    }
+
+    fn whole(&self, staged: &StagedData) -> AwaitEtcdWhole {
+        AwaitEtcdWhole {
+            cluster: self.run.target(),
+            min_revision: staged.revision + staged.bump,
+        }
+    }
+
+    /// It waits for no window: the API is down.
     async fn resume_writers(
         &self,
-        whole: AwaitEtcdWhole,
+        staged: &StagedData,
         stopped: &[(PlaneWorkload, i32)],
+        old: &[MemberVolume],
         evidence: &[String],
-        ahead: u64,
     ) -> WorkflowResult<()> {
+        let ahead = self.highest_revision(old).saturating_sub(staged.revision);
         let loss = match ahead {
             0 => "No readable volume had a higher revision.".to_owned(),
             _ => format!("The old data is {ahead} revisions ahead, and those writes are lost."),
@@ -314,64 +290,23 @@ impl EtcdRestoration<'_> {
         let question = format!(
             "Start the API servers of {} on the restored data?\n{}\n{loss} After the first write \
              there is no way back.\nRejecting puts the old data back.",
-            self.cluster,
+            self.run.cluster,
             evidence.join("\n")
         );
-        let approval = self.ctx.gate(Gate::new("resume-writers", question)).await?;
+        let approval = self.run.ask("resume-writers", question).await?;
         let Some((workload, replicas)) = stopped.iter().find(|(_, prior)| *prior > 0) else {
             return Ok(());
         };
         let resume = ResumeEtcdWriter {
-            whole,
+            whole: self.whole(staged),
             scale: ScalePlaneWorkload {
-                cluster: self.cluster.clone(),
+                cluster: self.run.target(),
                 workload: workload.clone(),
                 replicas: *replicas,
             },
         };
-        let step = |_| {
-            let call = self.ctx.run(resume.clone()).approved(&approval);
-            call.timeout(CHECK_LIMIT).fail_when_exhausted()
-        };
-        retry_or_ask(self.ctx, "resume-writers", step)
-            .await
-            .map(drop)
-    }
-
-    fn record_pods(&mut self) -> WorkflowResult<()> {
-        if self.has_pods {
-            return Ok(());
-        }
-        let members = self.volumes.members.iter();
-        let pods: Vec<String> = members.map(|member| volume_pod_name(member)).collect();
-        let text = format!(
-            "pods of this run mount the etcd volumes. To delete them by hand: {} delete pod {}",
-            self.cluster.oc(),
-            pods.join(" ")
-        );
-        self.ctx.hold(self.pods_key(), text, &None::<String>)?;
-        self.has_pods = true;
-        Ok(())
-    }
-
-    async fn remove_pods(&mut self) -> WorkflowResult<()> {
-        if self.has_pods {
-            let remove = RemoveEtcdVolumePods {
-                cluster: self.volumes.cluster.clone(),
-                members: self.volumes.members.clone(),
-            };
-            self.step("volume-pods", remove).await?;
-            self.ctx.mark_reverted(self.pods_key());
-            self.has_pods = false;
-        }
-        Ok(())
-    }
-
-    fn pods_key(&self) -> String {
-        format!("etcd-volume-pods/{}", self.cluster)
-    }
-
-    fn data_key(&self, member: &str) -> String {
-        format!("unfinished/etcd-data/{}/{member}", self.cluster)
+        let step = self.run.step(resume).approved(&approval);
+        let step = step.fail_when_exhausted();
+        step.or_ask("resume-writers").await.map(drop)
     }
 }

@@ -1,7 +1,6 @@
 //! Workflows on a hosted cluster (HyperShift). They run against its management cluster.
 
 pub mod backup;
-mod changes;
 pub mod etcd_replace;
 pub mod etcd_restore;
 mod etcd_snapshot;

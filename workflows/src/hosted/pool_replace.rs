@@ -4,8 +4,8 @@
 use std::num::NonZeroUsize;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::HostedRef;
-use windlass_activities::hosted::guest::InHosted;
+use windlass_activities::card::WAIT_RETRIES;
+use windlass_activities::hosted::guest::{InHosted, hosted_oc};
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{AwaitNodePool, ListPoolMachines, NodePoolGoal};
 use windlass_activities::hosted::replace::{
@@ -14,14 +14,12 @@ use windlass_activities::hosted::replace::{
 };
 use windlass_activities::update::canary::{CordonNode, UncordonNode};
 use windlass_cluster::{HostedName, NodeName};
-use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
-use super::changes::HostedReverts;
-use super::steps::{CHECKS_LIMIT, await_healthy, await_pool, p90, wait_limit};
+use super::steps::{HostedRun, Latest, p90, was_shown};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Change, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedPoolReplace {
@@ -65,48 +63,30 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };
 
-struct PoolReplacement<'a> {
-    ctx: &'a WorkflowContext,
-    input: &'a HostedPoolReplace,
-    cluster: HostedRef,
-    found: ReplacementFindings,
-    changes: HostedReverts<'a>,
-    /// Whether both pools may exist.
-    is_unfinished: bool,
-}
-
 async fn hosted_pool_replace(
-    ctx: WorkflowContext,
+    run: Run,
     input: HostedPoolReplace,
 ) -> WorkflowResult<PoolReplaceReport> {
-    ctx.status("checking the hosted cluster before anything is changed");
-    let cluster = input.terms.target();
-    let check = CheckPoolReplacement {
-        cluster: cluster.clone(),
-        pool: input.pool.clone(),
-        new_name: input.name.clone(),
-        changes: input.changes.clone(),
-    };
-    let found = ctx.run(check).timeout(CHECKS_LIMIT).await?;
-    input.terms.require(&found.findings)?;
-    if !found.with_api {
-        let message = "nodes can't be drained without the hosted API; make it reachable";
-        return Err(WorkflowError::Failed(message.to_owned()));
+    let run = HostedRun::new(run, &input.terms);
+    let replacement = preflight(&run, &input).await?;
+    let unfinished = replacement.record_unfinished()?;
+    let mut evidence = vec![replacement.create_new_pool().await?];
+
+    let nodes = replacement.old_nodes().await?;
+    let mut drained = Vec::new();
+    for (number, wave) in (1..).zip(nodes.chunks(input.wave_size.get())) {
+        // All at once, so that no pod moves twice.
+        let to_cordon = if number == 1 { &nodes[..] } else { &[] };
+        drained.push(replacement.drain_wave(number, wave, to_cordon).await?);
     }
-    let mut run = PoolReplacement {
-        ctx: &ctx,
-        input: &input,
-        changes: HostedReverts::new(&ctx, cluster.clone()),
-        cluster,
-        found,
-        is_unfinished: false,
-    };
-    let outcome = Box::pin(run.replace()).await;
-    let note = run.is_unfinished.then(|| run.unfinished_text());
-    let evidence = run
-        .changes
-        .end(outcome, |_| note.into_iter().collect())
-        .await?;
+
+    let approval = replacement.approve_deletion(&drained).await?;
+    replacement.delete_old_pool(&approval).await?;
+    run.forget(Rank::HostedNode);
+    run.settle(&unfinished);
+    evidence.extend(drained);
+    evidence.push(replacement.await_old_pool_gone().await?);
+    evidence.push(replacement.healthy("final-verification").await?);
     Ok(PoolReplaceReport {
         cluster: input.terms.cluster,
         old_pool: input.pool,
@@ -115,110 +95,141 @@ async fn hosted_pool_replace(
     })
 }
 
+struct PoolReplacement<'a> {
+    run: &'a HostedRun,
+    input: &'a HostedPoolReplace,
+    found: ReplacementFindings,
+}
+
+async fn preflight<'a>(
+    run: &'a HostedRun,
+    input: &'a HostedPoolReplace,
+) -> WorkflowResult<PoolReplacement<'a>> {
+    run.status("checking the hosted cluster before anything is changed");
+    let check = CheckPoolReplacement {
+        cluster: run.target(),
+        pool: input.pool.clone(),
+        new_name: input.name.clone(),
+        changes: input.changes.clone(),
+    };
+    let found = run.step(check).await?;
+    input.terms.require(&found.findings)?;
+    if !found.with_api {
+        let message = "nodes can't be drained without the hosted API; make it reachable";
+        return Err(WorkflowError::Failed(message.to_owned()));
+    }
+    Ok(PoolReplacement { run, input, found })
+}
+
 impl PoolReplacement<'_> {
-    fn unfinished_text(&self) -> String {
+    /// Returns the record's key.
+    fn record_unfinished(&self) -> WorkflowResult<String> {
         let HostedPoolReplace { pool, name, .. } = self.input;
-        format!(
+        let key = format!("unfinished/hosted/{}/node-pool/{pool}", self.run.cluster);
+        let text = format!(
             "the replacement of node pool {pool} of {} by {name} is unfinished, and both may \
              exist. To continue, start the same command again. To go back, delete {name}, but only \
              if this run created it and `{} get nodepool {pool} -o yaml` has no deletionTimestamp",
-            self.cluster,
-            self.cluster.oc_in(&self.cluster.name.namespace)
-        )
-    }
-
-    async fn replace(&mut self) -> WorkflowResult<Vec<String>> {
-        let ctx = self.ctx;
-        let key = format!(
-            "unfinished/hosted/{}/node-pool/{}",
-            self.cluster, self.input.pool
+            self.run.cluster,
+            self.run.cluster.oc_in(&self.run.cluster.name.namespace)
         );
-        ctx.hold(&key, self.unfinished_text(), &None::<String>)?;
-        self.is_unfinished = true;
-        let mut evidence = vec![self.create().await?];
-        let drained = self.drain().await?;
-        self.delete(&drained).await?;
-        self.is_unfinished = false;
-        self.changes.forget();
-        ctx.mark_reverted(key);
-        evidence.extend(drained);
-        let gone = AwaitNodePoolGone {
-            cluster: self.cluster.clone(),
-            pool: self.input.pool.clone(),
-            uid: self.found.old_uid.clone(),
-        };
-        let limit = wait_limit(AwaitNodePoolGone::TIME);
-        let step = |_| ctx.run(gone.clone()).timeout(limit).retry(WAIT_RETRIES);
-        evidence.push(retry_or_ask(ctx, "pool-gone", step).await?);
-        evidence.push(self.healthy("final-verification").await?);
-        Ok(evidence)
+        let change = Change::new(&key, text.clone(), Rank::Advice);
+        self.run.change(change, |run| async move {
+            run.note(text);
+            Ok(Reverted::Left)
+        })?;
+        Ok(key)
     }
 
     async fn healthy(&self, name: &str) -> WorkflowResult<String> {
         let wait = AwaitHostedHealthy {
-            cluster: self.cluster.clone(),
+            cluster: self.run.target(),
             with_api: true,
             before_minor: false,
             steady_pool: Some(self.input.name.clone()),
         };
-        await_healthy(self.ctx, name, wait).await
+        self.run.step(wait).or_ask(name).await
     }
 
-    async fn create(&self) -> WorkflowResult<String> {
-        let ctx = self.ctx;
-        ctx.status(format!("creating node pool {}", self.input.name));
+    async fn create_new_pool(&self) -> WorkflowResult<String> {
+        let (run, name) = (self.run, &self.input.name);
+        run.status(format!("creating node pool {name}"));
         let create = CreateNodePool {
-            cluster: self.cluster.clone(),
+            cluster: self.run.target(),
             manifest: self.found.manifest.clone(),
             changes: self.input.changes.clone(),
         };
-        retry_or_ask(ctx, "create-pool", |_| ctx.run(create.clone())).await?;
+        run.step(create).or_ask("create-pool").await?;
         let wait = AwaitNodePool {
-            cluster: self.cluster.clone(),
+            cluster: self.run.target(),
             pool: self.input.name.clone(),
             goal: NodePoolGoal::Ready,
             with_api: true,
             expected: self.found.new.machine_time(),
         };
-        await_pool(ctx, wait).await
+        run.step(wait).or_ask(format!("rollout-{name}")).await
     }
 
-    /// Returns each wave's result.
-    async fn drain(&mut self) -> WorkflowResult<Vec<String>> {
-        let ctx = self.ctx;
+    async fn old_nodes(&self) -> WorkflowResult<Vec<NodeName>> {
         let list = ListPoolMachines {
-            cluster: self.cluster.clone(),
+            cluster: self.run.target(),
             pool: self.input.pool.clone(),
         };
-        let machines = ctx.run(list).await?.into_iter();
-        let nodes: Vec<NodeName> = machines.filter_map(|machine| machine.node).collect();
-        let mut drained = Vec::new();
-        for (number, wave) in (1..).zip(nodes.chunks(self.input.wave_size.get())) {
-            let name = format!("drain-wave-{number}");
-            let names: Vec<&str> = wave.iter().map(NodeName::as_str).collect();
-            let what = format!("drain {}", names.join(", "));
-            ctx.status(format!("wave {number}: {what}"));
-            ctx.gate(Gate::new(&name, self.wave_question(number, &names)))
-                .await?;
-            let health = format!("health-before-{name}");
-            let needs = p90(DrainHostedNodes::TIME);
-            self.input
-                .terms
-                .in_window(ctx, (&name, &what), needs, || self.healthy(&health))
-                .await?;
-            // All at once, so that no pod moves twice.
-            for node in nodes.iter().filter(|_| number == 1) {
-                self.changes.cordon(node).await?;
+        let machines = self.run.step(list).await?.into_iter();
+        Ok(machines.filter_map(|machine| machine.node).collect())
+    }
+
+    async fn drain_wave(
+        &self,
+        number: u32,
+        wave: &[NodeName],
+        to_cordon: &[NodeName],
+    ) -> WorkflowResult<String> {
+        let run = self.run;
+        let name = format!("drain-wave-{number}");
+        let names: Vec<&str> = wave.iter().map(NodeName::as_str).collect();
+        let what = format!("drain {}", names.join(", "));
+        run.status(format!("wave {number}: {what}"));
+        run.ask(&name, self.wave_question(number, &names)).await?;
+        let health = format!("health-before-{name}");
+        let rounds = Latest::new(0);
+        // A drain that hangs times out, and by then its decision has expired.
+        let check = |_| async {
+            if rounds.get() == WAIT_RETRIES.attempts {
+                let question = format!(
+                    "Try again to {what}? It has not ended so far.\nSee which pods are left \
+                     there, and their PDBs. Fix the cause, then approve. Rejecting ends the run."
+                );
+                run.ask(format!("retry-{name}"), question).await?;
+                rounds.set(0);
             }
-            let drain = DrainHostedNodes {
-                cluster: self.cluster.clone(),
-                nodes: wave.to_vec(),
-            };
-            let limit = wait_limit(DrainHostedNodes::TIME);
-            let step = |_| ctx.run(drain.clone()).timeout(limit).retry(WAIT_RETRIES);
-            drained.push(retry_or_ask(ctx, &name, step).await?);
+            rounds.set(rounds.get() + 1);
+            self.healthy(&health).await.map(drop)
+        };
+        let needs = p90(DrainHostedNodes::TIME);
+        let disruption = run.disruption(&name, &what, needs).checking(check);
+        disruption.ready().await?;
+        for node in to_cordon {
+            self.cordon(node).await?;
         }
-        Ok(drained)
+        let drain = DrainHostedNodes {
+            cluster: self.run.target(),
+            nodes: wave.to_vec(),
+        };
+        run.step(drain).starts(&disruption).or_ask(&name).await
+    }
+
+    async fn cordon(&self, node: &NodeName) -> WorkflowResult<()> {
+        let (run, cluster) = (self.run, &self.run.cluster);
+        let key = format!("hosted/{cluster}/node/{node}/cordoned");
+        let text = format!(
+            "node {node} of {cluster} is cordoned. To uncordon it by hand: {} adm uncordon {node}",
+            hosted_oc(&cluster.name)
+        );
+        let uncordon = InHosted::new(cluster, UncordonNode { node: node.clone() });
+        run.change_undone_by(Change::new(&key, text, Rank::HostedNode), uncordon)?;
+        let cordon = InHosted::new(cluster, CordonNode { node: node.clone() });
+        run.make_and_keep(key, cordon).await
     }
 
     fn wave_question(&self, number: u32, nodes: &[&str]) -> String {
@@ -236,33 +247,54 @@ impl PoolReplacement<'_> {
         )
     }
 
-    async fn delete(&self, drained: &[String]) -> WorkflowResult<()> {
-        let ctx = self.ctx;
+    async fn approve_deletion(&self, drained: &[String]) -> WorkflowResult<Approval> {
         let HostedPoolReplace { pool, name, .. } = self.input;
-        ctx.status(format!("deleting node pool {pool}"));
+        self.run.status(format!("deleting node pool {pool}"));
         let fate = if self.found.old.platform == "Agent" {
             "Its hosts leave the cluster, and must boot the discovery image to be used again."
         } else {
             "Its machines and their disks are deleted."
         };
-        let mut lines = vec![format!("Delete node pool {pool} of {}?", self.cluster)];
+        let mut lines = vec![format!("Delete node pool {pool} of {}?", self.run.cluster)];
         lines.extend(drained.iter().map(|line| format!("- {line}")));
         lines.push(format!(
             "{fate} Pods that are still there are lost.\nApprove once the workloads run well on \
              {name}. Rejecting ends the run: the nodes are uncordoned, and both pools stay."
         ));
-        let approval = ctx.gate(Gate::new("delete-pool", lines.join("\n"))).await?;
+        let results = drained.iter().map(String::as_str);
+        let left = results.flat_map(DrainHostedNodes::pods_left);
+        let news = left.filter(|pod| !was_shown(&self.found.findings, pod));
+        let news: Vec<String> = news.map(str::to_owned).collect();
+        let question = lines.join("\n");
+        self.run.ask_with_news("delete-pool", question, &news).await
+    }
+
+    async fn delete_old_pool(&self, approval: &Approval) -> WorkflowResult<()> {
+        let Self { run, input, .. } = self;
+        let what = format!("delete node pool {}", input.pool);
+        // The step itself checks both pools.
+        let deletion = run.disruption("delete-pool", &what, p90(AwaitNodePoolGone::TIME));
+        if run.patched_onward("pool-deletion-in-window") {
+            deletion.ready().await?;
+        } else {
+            deletion.was_checked(None);
+        }
         let delete = DeleteNodePool {
-            cluster: self.cluster.clone(),
-            pool: pool.clone(),
+            cluster: self.run.target(),
+            pool: input.pool.clone(),
             uid: self.found.old_uid.clone(),
-            successor: name.clone(),
+            successor: input.name.clone(),
         };
-        let step = |_| {
-            ctx.run(delete.clone())
-                .approved(&approval)
-                .timeout(CHECKS_LIMIT)
+        let step = run.step(delete).approved(approval).starts(&deletion);
+        step.or_ask("delete-pool").await.map(drop)
+    }
+
+    async fn await_old_pool_gone(&self) -> WorkflowResult<String> {
+        let gone = AwaitNodePoolGone {
+            cluster: self.run.target(),
+            pool: self.input.pool.clone(),
+            uid: self.found.old_uid.clone(),
         };
-        retry_or_ask(ctx, "delete-pool", step).await.map(drop)
+        self.run.step(gone).or_ask("pool-gone").await
     }
 }

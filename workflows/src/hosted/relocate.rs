@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{UnpauseScope, object_name};
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::relocate::{
@@ -15,15 +14,14 @@ use windlass_activities::hosted::relocate::{
 };
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{TearDownHosted, writers};
-use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
-use super::etcd_steps::{CHECK_LIMIT, revert};
-use super::suspension::{self, Suspension};
+use super::steps::{HostedRun, Latest};
+use super::suspension;
 use super::terms::HostedTerms;
-use super::velero::{self, BACKUP_ACTIVITIES, RESTORE_ACTIVITIES, VELERO_LIMIT, with_notes};
+use super::velero::{self, BACKUP_ACTIVITIES, RESTORE_ACTIVITIES};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Change, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedMove {
@@ -70,124 +68,127 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
 const COPY: &str = "unfinished/hosted-move-copy";
 /// The stopped source, once the target may have started.
 const SOURCE: &str = "unfinished/hosted-move-source";
+const COPY_MAY_RUN: &str = "copy-may-run";
+const WENT_BACK: &str = "went-back";
 
 /// From stopping the source until the nodes have followed.
 const MOVE_P90: Duration = Duration::from_secs(90 * 60);
-/// Velero looks at the bucket once a minute by default.
-const SYNC_LIMIT: Duration = Duration::from_secs(15 * 60);
-const POD_LIMIT: Duration = Duration::from_secs(10 * 60);
 const KEEP_BACKUP: Duration = Duration::from_secs(7 * 24 * 3600);
 
-async fn hosted_move(ctx: WorkflowContext, input: HostedMove) -> WorkflowResult<HostedMoved> {
-    let ctx = &ctx;
-    let source = input.terms.target();
-    check(ctx, &input).await?;
+async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved> {
+    let mut run = HostedRun::new(run, &input.terms);
+    run.caveat = " (reverted only if the run ends before the target starts)";
+    let survey = Latest::new(check(&run, &input).await?);
+    approve_outage(&run, &input).await?;
+    let outage = run
+        .disruption("move", "move the hosted cluster", MOVE_P90)
+        .checking(|_| async { check(&run, &input).await.map(|found| survey.set(found)) })
+        .relying_on(Rank::HostedPause, || run.pause(true));
+
+    outage.ready().await?;
+    run.status("stopping the source");
+    say_on_going_back(&run, None);
+    run.pause(true).await?;
+    run.stop(&writers(), Some(&outage)).await?;
+
+    // The API is down, so nothing below waits for a window.
+    let (run, survey) = (run.clone(), survey.get());
+    let moving = Move { run, survey };
+    let (fence, backup) = moving.back_up_behind_fence().await?;
+    let mut evidence = vec![backup];
+    evidence.extend(moving.restore_on_target().await?);
+    let approval = moving.switch_names().await?;
+
+    // The point of no return.
+    moving.start_target(fence, &approval).await?;
+    let (run, target) = (&moving.run, &moving.survey.target);
+    // A pool's health check would delete machines whose nodes still call the source.
+    velero::resume(run, target, UnpauseScope::ExceptPools).await?;
+    evidence.push(velero::resume(run, target, UnpauseScope::All).await?);
+    let mut follow_up = Vec::from_iter(moving.restart_network().await?);
+    follow_up.extend(moving.hosts_task());
+    moving.forget_source().await?;
+    Ok(HostedMoved {
+        evidence,
+        follow_up,
+    })
+}
+
+async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey> {
+    run.status("checking both management clusters");
+    let check = CheckMove {
+        cluster: input.terms.target(),
+        to_context: input.to_context.clone(),
+    };
+    let mut survey = run.step(check).await?;
+    run.require_with_etcd(&mut survey.findings).await?;
+    Ok(survey)
+}
+
+async fn approve_outage(run: &Run, input: &HostedMove) -> WorkflowResult<Approval> {
+    let source = &input.terms.cluster;
     let question = format!(
         "Stop the control plane of {source}, to move it to {}? Its API is down until the target \
          runs, usually for 30 to 60 minutes. Pods on its nodes keep running.\nUntil you approve \
          switch-names, any ending starts the source again.",
         input.to_context
     );
-    ctx.gate(Gate::new("outage", question)).await?;
-    let step = ("move", "move the hosted cluster");
-    let survey = input
-        .terms
-        .in_window(ctx, step, MOVE_P90, || check(ctx, &input))
-        .await?;
-    let mut relocation = Relocation {
-        ctx,
-        suspension: Suspension::new(ctx, source.clone()).reverted_only_before("the target starts"),
-        source,
-        survey,
-        has_copy: false,
-        names_may_lead_to_target: false,
-        evidence: Vec::new(),
-    };
-    let (resume, approval) = match relocation.prepare().await {
-        Ok(prepared) => prepared,
-        Err(error) => return relocation.go_back(error).await,
-    };
-    match ctx.run(resume).approved(&approval).await {
-        // Only a permanent failure proves that the request had no effect.
-        Err(error @ WorkflowError::Activity { .. }) => relocation.go_back(error).await,
-        resumed => {
-            relocation.retire_source()?;
-            resumed?;
-            relocation.finish().await
+    run.ask("outage", question).await
+}
+
+/// `names` may lead to the target by now.
+fn say_on_going_back(run: &HostedRun, names: Option<String>) {
+    let started = format!("{} was started again on the source.", run.cluster);
+    run.on_end(WENT_BACK, Rank::Advice, |run| async move {
+        if !run.has_left(Rank::Replicas) {
+            run.note(started);
         }
-    }
+        if let Some(names) = names {
+            run.note(format!(
+                "If you moved these DNS names, move them back: {names}."
+            ));
+        }
+        Ok(Reverted::Done)
+    });
 }
 
-async fn check(ctx: &WorkflowContext, input: &HostedMove) -> WorkflowResult<MoveSurvey> {
-    ctx.status("checking both management clusters");
-    let cluster = input.terms.target();
-    let check = CheckMove {
-        cluster: cluster.clone(),
-        to_context: input.to_context.clone(),
-    };
-    let mut survey = ctx.run(check).await?;
-    let etcd = ctx.run(CheckEtcd { cluster }).timeout(CHECK_LIMIT).await?;
-    survey.findings.merge(etcd.findings);
-    input.terms.require(&survey.findings)?;
-    Ok(survey)
-}
-
-struct Relocation<'a> {
-    ctx: &'a WorkflowContext,
-    source: HostedRef,
+/// The steps after the source has stopped.
+#[derive(Clone)]
+struct Move {
+    run: HostedRun,
     survey: MoveSurvey,
-    suspension: Suspension<'a>,
-    has_copy: bool,
-    names_may_lead_to_target: bool,
-    evidence: Vec<String>,
 }
 
-impl Relocation<'_> {
-    /// Everything that can still be taken back. Returns the step that can't.
-    async fn prepare(&mut self) -> WorkflowResult<(ResumeTarget, Approval)> {
-        let ctx = self.ctx;
-        ctx.status("stopping the source");
-        self.suspension.pause(true).await?;
-        self.suspension.stop(&writers()).await?;
+impl Move {
+    async fn back_up_behind_fence(&self) -> WorkflowResult<(CheckSourceFence, String)> {
+        let (run, source) = (&self.run, &self.run.cluster);
         let mut fence = CheckSourceFence {
-            source: self.source.clone(),
+            source: source.clone(),
             since: None,
         };
-        fence.since = Some(ctx.run(fence.clone()).await?);
+        fence.since = Some(run.step(fence.clone()).await?);
         let scope = self.survey.scope.clone();
-        let backup = velero::take_backup(ctx, &self.source, scope, KEEP_BACKUP.as_secs()).await?;
-        self.evidence.push(backup);
+        let backup = velero::take_backup(run, source, scope, KEEP_BACKUP.as_secs(), None).await?;
         // Older plugins unpause a hosted cluster after its backup.
-        ctx.run(fence.clone()).await?;
-        self.copy().await?;
-        self.names_may_lead_to_target = true;
-        let approval = ctx.gate(self.switch_gate()).await?;
-        if self.is_on_aws() {
-            let source = self.source.clone();
-            ctx.run(WithdrawRoutes { source }).await?;
-        }
-        let target = self.survey.target.clone();
-        Ok((ResumeTarget { target, fence }, approval))
+        run.step(fence.clone()).await?;
+        Ok((fence, backup))
     }
 
-    async fn copy(&mut self) -> WorkflowResult<()> {
-        let ctx = self.ctx;
-        let target = &self.survey.target;
-        let backup = object_name(&target.name, ctx.run_id());
+    async fn restore_on_target(&self) -> WorkflowResult<Vec<String>> {
+        let (run, target) = (&self.run, &self.survey.target);
+        let backup = object_name(&target.name, run.run_id());
         let synced = AwaitBackupSynced {
             target: target.clone(),
             backup: backup.clone(),
         };
-        ctx.run(synced)
-            .timeout(SYNC_LIMIT)
-            .retry(WAIT_RETRIES)
-            .await?;
+        run.step(synced).await?;
         let text = format!(
             "{target} is a paused copy that shares its machines with the source. Do not unpause \
              it, and delete it only as docs/hosted-move.md describes"
         );
-        ctx.hold(COPY, text, &None::<String>)?;
-        self.has_copy = true;
+        let (first, last) = (self.clone(), self.clone());
+        run.on_end(COPY_MAY_RUN, Rank::Fence, |_| first.fence_copy());
+        run.change(Change::new(COPY, text, Rank::Copy), |_| last.discard_copy())?;
         let mut parts = vec![
             RestorePart::Cluster,
             RestorePart::References,
@@ -197,16 +198,25 @@ impl Relocation<'_> {
         ];
         // An agent whose ClusterDeployment is missing would be unbound.
         parts.extend(self.survey.hosts.clone().map(RestorePart::Hosts));
-        let evidence = velero::restore_paused(ctx, target, &backup, parts).await?;
-        self.evidence.extend(evidence);
-        Ok(())
+        velero::restore_paused(run, target, &backup, parts).await
     }
 
     fn is_on_aws(&self) -> bool {
         self.survey.scope.platform == "AWS"
     }
 
-    fn switch_gate(&self) -> Gate {
+    async fn switch_names(&self) -> WorkflowResult<Approval> {
+        let run = &self.run;
+        say_on_going_back(run, Some(self.survey.names.join(", ")));
+        let approval = run.ask("switch-names", self.switch_question()).await?;
+        if self.is_on_aws() {
+            let source = run.target();
+            run.step(WithdrawRoutes { source }).await?;
+        }
+        Ok(approval)
+    }
+
+    fn switch_question(&self) -> String {
         let target = &self.survey.target;
         let names = self.survey.names.iter().map(String::as_str);
         let is_routed = |name: &&str| self.survey.routed_names.iter().any(|one| one == name);
@@ -230,143 +240,133 @@ impl Relocation<'_> {
             .chain(automatic)
             .collect::<Vec<_>>()
             .join("\n");
-        let text = format!(
+        format!(
             "Start {target}? Its etcd is restored and whole, and the source is stopped. After \
              this, the source must never run again.\n{how}\nThe target's addresses: {} get \
              services,routes\nRejecting starts the source again.",
             target.oc()
-        );
-        Gate::new("switch-names", text)
+        )
     }
 
-    /// Starts the source again, then deletes the copy.
-    async fn go_back<T>(mut self, error: WorkflowError) -> WorkflowResult<T> {
-        let ctx = self.ctx;
-        if self.has_copy && !self.is_copy_stopped().await {
+    async fn start_target(
+        &self,
+        fence: CheckSourceFence,
+        approval: &Approval,
+    ) -> WorkflowResult<()> {
+        let (run, target) = (&self.run, self.survey.target.clone());
+        let resume = ResumeTarget { target, fence };
+        let resumed = run.step(resume).approved(approval).await;
+        // Only a permanent failure proves that the request had no effect.
+        if !matches!(resumed, Err(WorkflowError::Activity { .. })) {
             self.retire_source()?;
-            let note = format!(
-                "The source stays stopped, because {} may have started.",
-                self.survey.target
-            );
-            return Err(with_notes(error, &[note]));
         }
-        ctx.status("starting the source again");
-        match revert(&mut self.suspension).await {
-            Ok(()) | Err(WorkflowError::Cancelled) => {}
-            Err(stuck) => return Err(with_notes(error, &[stuck.to_string()])),
-        }
-        let mut notes = vec![format!("{} was started again on the source.", self.source)];
-        if self.names_may_lead_to_target {
-            let names = self.survey.names.join(", ");
-            notes.push(format!(
-                "If you moved these DNS names, move them back: {names}."
+        resumed.map(|_| run.mark_reverted(COPY))
+    }
+
+    /// The source starts again only if the copy has not. Asks if the target does not answer: that may
+    /// be why the move is given up.
+    async fn fence_copy(self) -> WorkflowResult<Reverted> {
+        let (run, target) = (&self.run, &self.survey.target);
+        let check = run.step(CheckCopyStopped {
+            target: target.clone(),
+        });
+        let is_stopped = match check.fail_when_exhausted().await {
+            Ok(is_stopped) => is_stopped,
+            Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
+            Err(why) => {
+                let question = format!(
+                    "Start the source again? The run never started {target}, but can't confirm \
+                     that it is still paused: {why}\nApprove only if it is. Rejecting leaves the \
+                     source stopped."
+                );
+                run.ask("start-source", question).await.is_ok()
+            }
+        };
+        if !is_stopped {
+            self.retire_source()?;
+            run.note(format!(
+                "The source stays stopped, because {target} may have started."
             ));
         }
-        if self.has_copy {
-            ctx.status("deleting the copy on the target");
-            let target = self.survey.target.clone();
-            let discard = ctx.run(DiscardCopy { target }).timeout(VELERO_LIMIT);
-            match discard.fail_when_exhausted().await {
-                Ok(_) => ctx.mark_reverted(COPY),
-                Err(why) => notes.push(format!("The copy on the target is left: {why}.")),
-            }
-        }
-        Err(with_notes(error, &notes))
+        Ok(Reverted::Done)
     }
 
-    /// Asks if the target does not answer: that may be why the move is given up.
-    async fn is_copy_stopped(&self) -> bool {
-        let target = &self.survey.target;
-        let check = || {
-            let target = target.clone();
-            let call = self.ctx.run(CheckCopyStopped { target });
-            call.retry(WAIT_RETRIES).fail_when_exhausted()
-        };
-        let mut checked = check().await;
-        if checked == Err(WorkflowError::Cancelled) {
-            checked = check().await;
+    /// After the source has started again.
+    async fn discard_copy(self) -> WorkflowResult<Reverted> {
+        let Self { run, survey } = self;
+        if run.has_left(Rank::Replicas) {
+            return Ok(Reverted::Left);
         }
-        let why = match checked {
-            Ok(is_stopped) => return is_stopped,
-            Err(why) => why,
-        };
-        let question = format!(
-            "Start the source again? The run never started {target}, but can't confirm that it \
-             is still paused: {why}\nApprove only if it is. Rejecting leaves the source stopped."
-        );
-        self.ctx
-            .gate(Gate::new("start-source", question))
-            .await
-            .is_ok()
+        run.status("deleting the copy on the target");
+        let discard = run.step(DiscardCopy {
+            target: survey.target,
+        });
+        match discard.fail_when_exhausted().await {
+            Ok(_) => Ok(Reverted::Done),
+            Err(WorkflowError::Cancelled) => Err(WorkflowError::Cancelled),
+            Err(why) => {
+                run.note(format!("The copy on the target is left: {why}."));
+                Ok(Reverted::Left)
+            }
+        }
     }
 
     /// Replaces the record of how to start the source with the warning not to.
-    fn retire_source(&mut self) -> WorkflowResult<()> {
+    fn retire_source(&self) -> WorkflowResult<()> {
         let text = format!(
             "the stopped control plane of {} is still on the source, and shares its machines with \
              the one on the target. Do not unpause it, and delete it only as docs/hosted-move.md \
              describes",
-            self.source
+            self.run.cluster
         );
-        self.ctx.hold(SOURCE, text, &None::<String>)?;
-        self.suspension.forget();
+        let run = &self.run;
+        run.hold(SOURCE, text, &None::<String>)?;
+        run.forget_suspension();
+        run.leave(Rank::Copy);
+        run.settle(COPY_MAY_RUN);
+        run.settle(WENT_BACK);
         Ok(())
     }
 
-    async fn finish(mut self) -> WorkflowResult<HostedMoved> {
-        let ctx = self.ctx;
-        let target = &self.survey.target;
-        ctx.mark_reverted(COPY);
-        // A pool's health check would delete machines whose nodes still call the source.
-        velero::resume(ctx, target, UnpauseScope::ExceptPools).await?;
-        let serving = velero::resume(ctx, target, UnpauseScope::All).await?;
-        let mut follow_up = Vec::new();
-        if self.is_on_aws() {
-            follow_up.extend(self.restart_network().await?);
-        }
-        if let Some(hosts) = &self.survey.hosts {
-            follow_up.push(format!(
-                "The BareMetalHosts of its agents are still on the source, in namespace {}.",
-                hosts.namespace
-            ));
-        }
+    fn hosts_task(&self) -> Option<String> {
+        let namespace = &self.survey.hosts.as_ref()?.namespace;
+        Some(format!(
+            "The BareMetalHosts of its agents are still on the source, in namespace {namespace}."
+        ))
+    }
+
+    /// It disrupts nothing, so it needs no window.
+    async fn forget_source(&self) -> WorkflowResult<()> {
+        let (run, target) = (&self.run, &self.survey.target);
         let question = format!(
             "Delete the stopped control plane of {} from the source, with its etcd volumes? Its \
              machines and OIDC documents stay.\nIt now runs as {target}. This gate can wait for \
              days.",
-            self.source
+            self.run.cluster
         );
-        let approval = ctx.gate(Gate::new("forget-source", question)).await?;
-        ctx.status("deleting the source");
+        let approval = run.ask("forget-source", question).await?;
+        run.status("deleting the source");
         let teardown = TearDownHosted {
-            cluster: self.source.clone(),
+            cluster: run.target(),
             uid: Some(self.survey.uid.clone()),
             keeps_namespace: false,
         };
-        velero::tear_down(ctx, &teardown, &approval).await?;
-        velero::await_removed(ctx, &self.source).await?;
-        ctx.mark_reverted(SOURCE);
-        self.evidence.push(serving);
-        Ok(HostedMoved {
-            evidence: self.evidence,
-            follow_up,
-        })
+        let step = run.step(teardown).approved(&approval);
+        step.or_ask("teardown").await?;
+        velero::await_removed(run, &self.run.cluster).await?;
+        run.mark_reverted(SOURCE);
+        Ok(())
     }
 
-    /// Returns a manual task if the hosted API is out of reach.
+    /// On AWS. Returns a manual task if the hosted API is out of reach.
     async fn restart_network(&self) -> WorkflowResult<Option<String>> {
-        let ctx = self.ctx;
-        let cluster = &self.survey.target;
-        ctx.status("restarting the nodes' OVN pods");
-        let list = ListNetworkPods {
-            cluster: cluster.clone(),
-        };
-        let pods = match ctx
-            .run(list)
-            .retry(WAIT_RETRIES)
-            .fail_when_exhausted()
-            .await
-        {
+        if !self.is_on_aws() {
+            return Ok(None);
+        }
+        let (run, cluster) = (&self.run, || self.survey.target.clone());
+        run.status("restarting the nodes' OVN pods");
+        let list = run.step(ListNetworkPods { cluster: cluster() });
+        let pods = match list.fail_when_exhausted().await {
             Err(WorkflowError::Activity { error, .. }) => {
                 return Ok(Some(format!(
                     "In the hosted cluster, delete the ovnkube-node pods in \
@@ -377,15 +377,10 @@ impl Relocation<'_> {
         };
         for pod in pods {
             let restart = RestartNetworkPod {
-                cluster: cluster.clone(),
+                cluster: cluster(),
                 pod,
             };
-            let step = |_| {
-                ctx.run(restart.clone())
-                    .timeout(POD_LIMIT)
-                    .retry(WAIT_RETRIES)
-            };
-            retry_or_ask(ctx, "network-pod", step).await?;
+            run.step(restart).or_ask("network-pod").await?;
         }
         Ok(None)
     }

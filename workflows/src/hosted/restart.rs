@@ -1,20 +1,18 @@
 //! `hosted-restart`: restarts the pods of a hosted control plane, once.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::readiness::CheckHostedRestart;
 use windlass_activities::hosted::restart::{
     AwaitRestart, RESTART_TIME, ReadRestartValue, RestartControlPlane,
 };
 use windlass_cluster::HostedName;
-use windlass_engine::{WorkflowContext, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
-use super::steps::{CHECKS_LIMIT, agree_on_outage, p90, wait_limit};
+use super::steps::{HostedRun, p90};
 use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Disruption, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedRestart {
@@ -46,24 +44,21 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, hosted_restart),
 };
 
-async fn hosted_restart(
-    ctx: WorkflowContext,
-    input: HostedRestart,
-) -> WorkflowResult<HostedRestartReport> {
-    let terms = &input.terms;
-    let cluster = terms.target();
-    let single_replica = check(&ctx, terms).await?;
+async fn hosted_restart(run: Run, input: HostedRestart) -> WorkflowResult<HostedRestartReport> {
+    let run = HostedRun::new(run, &input.terms);
+    let restart = run.disruption("restart", "restart the control plane", p90(RESTART_TIME));
+    let restart = restart.checking(|_| async { check(&run).await.map(drop) });
+
+    let single_replica = check(&run).await?;
     if single_replica {
-        agree_on_outage(&ctx, &cluster, "during the restart").await?;
+        run.agree_on_outage("during the restart").await?;
     }
-    // The first checks may be days old by then.
-    if single_replica || terms.windows.is_some() {
-        let step = ("restart", "restart the control plane");
-        terms
-            .in_window(&ctx, step, p90(RESTART_TIME), || check(&ctx, terms))
-            .await?;
+    if single_replica || run.terms.windows.is_some() {
+        restart.ready().await?;
+    } else {
+        restart.was_checked(None);
     }
-    let evidence = restart_control_plane(&ctx, &cluster).await?;
+    let evidence = restart_control_plane(&run, Some(&restart)).await?;
     Ok(HostedRestartReport {
         cluster: input.terms.cluster,
         evidence: vec![evidence],
@@ -71,36 +66,28 @@ async fn hosted_restart(
 }
 
 /// Returns whether the control plane has single replicas.
-async fn check(ctx: &WorkflowContext, terms: &HostedTerms) -> WorkflowResult<bool> {
-    ctx.status("checking the hosted cluster before anything is changed");
-    let cluster = terms.target();
-    let check = CheckHostedRestart {
-        cluster: cluster.clone(),
-    };
-    let mut found = ctx.run(check).timeout(CHECKS_LIMIT).await?;
-    let etcd = ctx.run(CheckEtcd { cluster }).timeout(CHECKS_LIMIT).await?;
-    found.findings.merge(etcd.findings);
-    terms.require(&found.findings)?;
+async fn check(run: &HostedRun) -> WorkflowResult<bool> {
+    run.status("checking the hosted cluster before anything is changed");
+    let cluster = run.target();
+    let mut found = run.step(CheckHostedRestart { cluster }).await?;
+    run.require_with_etcd(&mut found.findings).await?;
     Ok(found.single_replica)
 }
 
 /// Restarts the control plane, at most once in a run, and waits until it is back.
 pub(super) async fn restart_control_plane(
-    ctx: &WorkflowContext,
-    cluster: &HostedRef,
+    run: &HostedRun,
+    disruption: Option<&Disruption<'_>>,
 ) -> WorkflowResult<String> {
-    ctx.status("restarting the control plane");
-    let cluster = || cluster.clone();
+    run.status("restarting the control plane");
     let restart = |_| async {
-        let seen = ctx.run(ReadRestartValue { cluster: cluster() }).await?;
-        let cluster = cluster();
-        ctx.run(RestartControlPlane { cluster, seen }).await
+        let cluster = run.target();
+        let seen = run.step(ReadRestartValue { cluster }).await?;
+        let cluster = run.target();
+        let step = run.step(RestartControlPlane { cluster, seen });
+        step.starts_if(disruption).await
     };
-    retry_or_ask(ctx, "restart", restart).await?;
-    let wait = |_| {
-        ctx.run(AwaitRestart { cluster: cluster() })
-            .timeout(wait_limit(RESTART_TIME))
-            .retry(WAIT_RETRIES)
-    };
-    retry_or_ask(ctx, "restart", wait).await
+    run.retry_or_ask("restart", restart).await?;
+    let cluster = run.target();
+    run.step(AwaitRestart { cluster }).or_ask("restart").await
 }

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::UnpauseScope;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
@@ -13,14 +12,14 @@ use windlass_activities::hosted::restore::{
     controllers,
 };
 use windlass_cluster::shell::quote;
-use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
-use super::etcd_steps::revert;
-use super::suspension::{self, Suspension};
+use super::steps::HostedRun;
+use super::suspension;
 use super::terms::HostedTerms;
 use super::velero::{self, RESTORE_ACTIVITIES};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
+use crate::run::{Disruption, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedRestore {
@@ -57,30 +56,25 @@ const UNFINISHED: &str = "unfinished/hosted-restore";
 /// The removal, the copy of the volumes, and new nodes.
 const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
 
-/// The operator sees a pause within a minute.
-const PAUSE_LIMIT: Duration = Duration::from_secs(10 * 60);
+async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<HostedRestored> {
+    let mut run = HostedRun::new(run, &input.terms);
+    run.caveat = " (reverted only if the run ends before the deletion)";
+    let cluster = run.target();
+    let approved = check(&run, &input).await?;
+    let approval = approve(&run, &input, &approved).await?;
+    let outage = (run.disruption("restore", "restore the hosted cluster", RESTORE_P90))
+        .checking(|_| check_again(&run, &input, &approved));
+    outage.ready().await?;
 
-async fn hosted_restore(
-    ctx: WorkflowContext,
-    input: HostedRestore,
-) -> WorkflowResult<HostedRestored> {
-    let ctx = &ctx;
-    let cluster = input.terms.target();
-    let approved = check(ctx, &input).await?;
-    let approval = ctx.gate(gate(&input, &approved)).await?;
-    // The approval may be days old.
-    let step = ("restore", "restore the hosted cluster");
-    let current = input
-        .terms
-        .in_window(ctx, step, RESTORE_P90, || check(ctx, &input))
-        .await?;
-    if current.removal != approved.removal {
-        return Err(WorkflowError::Failed(format!(
-            "hosted cluster {cluster} was created, deleted or stopped since the approval; start a \
-             new run"
-        )));
+    run.status(format!("removing {cluster}"));
+    if let HostedRemoval::Teardown { uid } = &approved.removal {
+        stop_controllers(&run, uid.is_some()).await?;
     }
-    remove(ctx, &input, current.removal, &approval).await?;
+    // The point of no return.
+    run.hold(UNFINISHED, unfinished(&input), &input.from)?;
+    remove(&run, &approved.removal, &approval, &outage).await?;
+    velero::await_removed(&run, &cluster).await?;
+
     let parts = vec![
         RestorePart::Cluster,
         RestorePart::References,
@@ -88,24 +82,52 @@ async fn hosted_restore(
             machines_exist: false,
         },
     ];
-    let mut evidence = velero::restore_paused(ctx, &cluster, &input.from, parts).await?;
-    evidence.push(velero::resume(ctx, &cluster, UnpauseScope::All).await?);
-    ctx.mark_reverted(UNFINISHED);
+    let mut evidence = velero::restore_paused(&run, &cluster, &input.from, parts).await?;
+    evidence.push(velero::resume(&run, &cluster, UnpauseScope::All).await?);
+    run.mark_reverted(UNFINISHED);
     Ok(HostedRestored { evidence })
 }
 
-async fn check(ctx: &WorkflowContext, input: &HostedRestore) -> WorkflowResult<RestoreSurvey> {
-    ctx.status("checking the backup");
+async fn check(run: &Run, input: &HostedRestore) -> WorkflowResult<RestoreSurvey> {
+    run.status("checking the backup");
     let check = CheckRestore {
         cluster: input.terms.target(),
         backup: input.from.clone(),
     };
-    let survey = ctx.run(check).await?;
+    let survey = run.step(check).await?;
     input.terms.require(&survey.findings)?;
     Ok(survey)
 }
 
-fn gate(input: &HostedRestore, survey: &RestoreSurvey) -> Gate {
+/// The approval may be days old.
+async fn check_again(
+    run: &Run,
+    input: &HostedRestore,
+    approved: &RestoreSurvey,
+) -> WorkflowResult<()> {
+    let now = check(run, input).await?;
+    let change = if now.removal != approved.removal {
+        "was created, deleted or stopped"
+    } else if now
+        .lost_claims
+        .iter()
+        .any(|claim| !approved.lost_claims.contains(claim))
+    {
+        "got another workload claim"
+    } else {
+        return Ok(());
+    };
+    Err(WorkflowError::Failed(format!(
+        "hosted cluster {} {change} since the approval; start a new run",
+        input.terms.cluster
+    )))
+}
+
+async fn approve(
+    run: &Run,
+    input: &HostedRestore,
+    survey: &RestoreSurvey,
+) -> WorkflowResult<Approval> {
     let cluster = &input.terms.cluster;
     let from = &input.from;
     let (verb, question) = if survey.removal == HostedRemoval::Nothing {
@@ -122,68 +144,59 @@ fn gate(input: &HostedRestore, survey: &RestoreSurvey) -> Gate {
         ("destroy", question)
     };
     let text = format!("{question}\n{}", survey.consequences.join("\n"));
-    Gate::new(format!("{verb}-{}", cluster.name), text)
+    run.ask(format!("{verb}-{}", cluster.name), text).await
 }
 
-async fn remove(
-    ctx: &WorkflowContext,
-    input: &HostedRestore,
-    removal: HostedRemoval,
-    approval: &Approval,
-) -> WorkflowResult<()> {
-    let cluster = input.terms.target();
-    ctx.status(format!("removing {cluster}"));
-    if let HostedRemoval::Teardown { uid } = &removal {
-        let mut suspension =
-            Suspension::new(ctx, cluster.clone()).reverted_only_before("the deletion");
-        if let Err(error) = stop_controllers(ctx, &mut suspension, &cluster, uid.is_some()).await {
-            revert(&mut suspension).await?;
-            return Err(error);
-        }
-        // Controllers that found half of their objects would replace the machines.
-        suspension.forget();
-    }
-    let text = format!(
+fn unfinished(input: &HostedRestore) -> String {
+    let cluster = &input.terms.cluster;
+    format!(
         "the restore of {cluster} is not finished. If it is paused, do not unpause or delete it. \
          To start over: windlass start hosted-restore --cluster {cluster} --from {}",
         quote(&input.from)
-    );
-    ctx.hold(UNFINISHED, text, &input.from)?;
-    match removal {
-        HostedRemoval::Nothing => {}
-        HostedRemoval::ByOperator { uid } => {
-            let cluster = cluster.clone();
-            ctx.run(DeleteHosted { cluster, uid })
-                .approved(approval)
-                .await?;
-        }
-        HostedRemoval::Teardown { uid } => {
-            let teardown = TearDownHosted {
-                cluster: cluster.clone(),
-                uid,
-                keeps_namespace: true,
-            };
-            velero::tear_down(ctx, &teardown, approval).await?;
-        }
-    }
-    velero::await_removed(ctx, &cluster).await
+    )
 }
 
-async fn stop_controllers(
-    ctx: &WorkflowContext,
-    suspension: &mut Suspension<'_>,
-    cluster: &HostedRef,
-    exists: bool,
-) -> WorkflowResult<()> {
+async fn stop_controllers(run: &HostedRun, exists: bool) -> WorkflowResult<()> {
     if exists {
-        suspension.request_pause(true).await?;
-        let cluster = cluster.clone();
-        let wait = ctx.run(AwaitOperatorPause { cluster });
-        wait.timeout(PAUSE_LIMIT).retry(WAIT_RETRIES).await?;
+        run.request_pause(true).await?;
+        let cluster = run.target();
+        run.step(AwaitOperatorPause { cluster }).await?;
     }
     // The control-plane operator may have missed the pause, and would scale the others up again.
     let controllers = controllers();
     let (operator, others) = controllers.split_at(1);
-    suspension.stop(operator).await?;
-    suspension.stop(others).await.map(drop)
+    run.stop(operator, None).await?;
+    run.stop(others, None).await?;
+    // Controllers that found half of their objects would replace the machines.
+    run.forget_suspension();
+    Ok(())
+}
+
+async fn remove(
+    run: &HostedRun,
+    removal: &HostedRemoval,
+    approval: &Approval,
+    outage: &Disruption<'_>,
+) -> WorkflowResult<()> {
+    let cluster = run.target();
+    match removal.clone() {
+        HostedRemoval::Nothing => Ok(()),
+        HostedRemoval::ByOperator { uid } => {
+            let delete = run.step(DeleteHosted { cluster, uid }).approved(approval);
+            delete.starts(outage).await.map(drop)
+        }
+        HostedRemoval::Teardown { uid } => {
+            let teardown = TearDownHosted {
+                cluster,
+                uid,
+                keeps_namespace: true,
+            };
+            // One that has failed half-way goes on at once.
+            let step = |asked| {
+                let step = run.step(teardown.clone()).approved(approval);
+                step.starts_if((asked == 0).then_some(outage)).into_future()
+            };
+            run.retry_or_ask("teardown", step).await.map(drop)
+        }
+    }
 }

@@ -1,61 +1,105 @@
-//! Steps that updates, restarts and pool replacements share.
+//! What the workflows on a hosted cluster share.
 
+use std::ops::Deref;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
 use windlass_activities::hosted::HostedRef;
-use windlass_activities::hosted::health::AwaitHostedHealthy;
-use windlass_activities::hosted::pools::AwaitNodePool;
-use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
+use windlass_activities::hosted::etcd::CheckEtcd;
+use windlass_activities::preflight::PlanFindings;
+use windlass_engine::{Approval, WorkflowResult};
 
-use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
-use crate::retry_or_ask::retry_or_ask;
+use super::terms::HostedTerms;
+use crate::run::{Disruption, Run};
 
-/// The checks wait for an update service and a hosted API that may both be out of reach.
-pub(super) const CHECKS_LIMIT: Duration = Duration::from_secs(10 * 60);
+/// A run on one hosted cluster.
+#[derive(Clone)]
+pub(super) struct HostedRun {
+    run: Run,
+    pub(super) terms: HostedTerms,
+    pub(super) cluster: HostedRef,
+    /// Qualifies the records of pauses and stopped workloads, if they are not always reverted.
+    pub(super) caveat: &'static str,
+}
+
+impl Deref for HostedRun {
+    type Target = Run;
+
+    fn deref(&self) -> &Run {
+        &self.run
+    }
+}
+
+impl HostedRun {
+    pub(super) fn new(run: Run, terms: &HostedTerms) -> Self {
+        Self {
+            run,
+            terms: terms.clone(),
+            cluster: terms.target(),
+            caveat: "",
+        }
+    }
+
+    pub(super) fn target(&self) -> HostedRef {
+        self.cluster.clone()
+    }
+
+    /// A disruption that `needs` this long, inside a window if there are any.
+    pub(super) fn disruption(&self, name: &str, what: &str, needs: Duration) -> Disruption<'_> {
+        let windows = self.terms.windows.as_ref();
+        self.run.disruption(name, what).within(windows, needs)
+    }
+
+    /// Checks etcd too, and fails if anything blocks.
+    pub(super) async fn require_with_etcd(
+        &self,
+        findings: &mut PlanFindings,
+    ) -> WorkflowResult<()> {
+        let cluster = self.target();
+        findings.merge(self.step(CheckEtcd { cluster }).await?.findings);
+        self.terms.require(findings)
+    }
+
+    /// A control plane with single replicas is down while it rolls.
+    pub(super) async fn agree_on_outage(&self, when: &str) -> WorkflowResult<Approval> {
+        let question = format!(
+            "Take the API of {} down?\nIts control plane has one replica of each component, so the \
+             API is down for some minutes {when}. Nodes and their pods keep running.\nApprove to \
+             continue. Rejecting ends the run.",
+            self.cluster
+        );
+        self.ask("outage", question).await
+    }
+}
 
 pub(super) fn p90(spread: Spread) -> Duration {
     Duration::from_secs(spread.p90_seconds)
 }
 
-/// The limit of one attempt to wait for something that takes this long.
-pub(super) fn wait_limit(spread: Spread) -> Duration {
-    p90(spread).saturating_mul(2).max(HEALTH_LIMIT)
+/// What the latest round of a disruption's checks has found.
+#[derive(Default)]
+pub(super) struct Latest<T>(Mutex<T>);
+
+impl<T: Clone> Latest<T> {
+    pub(super) fn new(first: T) -> Self {
+        Self(Mutex::new(first))
+    }
+
+    pub(super) fn set(&self, found: T) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = found;
+    }
+
+    pub(super) fn get(&self) -> T {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
 }
 
-/// `name` is the step's name in the gate that opens if it fails.
-pub(super) async fn await_healthy(
-    ctx: &WorkflowContext,
-    name: &str,
-    wait: AwaitHostedHealthy,
-) -> WorkflowResult<String> {
-    let step = |_| {
-        ctx.run(wait.clone())
-            .timeout(HEALTH_LIMIT)
-            .retry(WAIT_RETRIES)
-    };
-    retry_or_ask(ctx, name, step).await
-}
-
-pub(super) async fn await_pool(
-    ctx: &WorkflowContext,
-    wait: AwaitNodePool,
-) -> WorkflowResult<String> {
-    let limit = wait_limit(wait.expected);
-    let step = |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES);
-    retry_or_ask(ctx, &format!("rollout-{}", wait.pool), step).await
-}
-
-/// A control plane with single replicas is down while it rolls.
-pub(super) async fn agree_on_outage(
-    ctx: &WorkflowContext,
-    cluster: &HostedRef,
-    when: &str,
-) -> WorkflowResult<()> {
-    let question = format!(
-        "Take the API of {cluster} down?\nIts control plane has one replica of each component, so \
-         the API is down for some minutes {when}. Nodes and their pods keep running.\nApprove to \
-         continue. Rejecting ends the run."
-    );
-    ctx.gate(Gate::new("outage", question)).await.map(drop)
+/// Whether the preflight has named this, so that it is no news.
+pub(super) fn was_shown(findings: &PlanFindings, name: &str) -> bool {
+    let mut lines = findings.checks.iter().flat_map(|check| &check.evidence);
+    lines.any(|line| line.contains(name))
 }

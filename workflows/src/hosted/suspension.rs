@@ -1,18 +1,15 @@
 //! Pausing a hosted cluster and stopping parts of its control plane, with the prior values on
 //! record.
 
-use std::time::Duration;
-
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause, SetHostedPause};
 use windlass_activities::hosted::scale::{
     AwaitPlaneStopped, PlaneWorkload, ReadPlaneReplicas, ScalePlaneWorkload,
 };
-use windlass_engine::{WorkflowContext, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Change, Disruption, Rank, Reverted, Run};
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     AwaitHostedPause,
@@ -23,171 +20,96 @@ pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     SetHostedPause
 ])];
 
-/// Operators see a pause within a minute, and an API server takes 135 s to stop.
-const LIMIT: Duration = Duration::from_secs(10 * 60);
-
-/// The changes to one hosted cluster that have not been reverted yet.
-pub(super) struct Suspension<'a> {
-    ctx: &'a WorkflowContext,
-    cluster: HostedRef,
-    /// The pool, or none for the cluster, and its prior `pausedUntil`.
-    pauses: Vec<(Option<String>, Option<String>)>,
-    replicas: Vec<(PlaneWorkload, i32)>,
-    /// Qualifies each record, if the changes are not always reverted.
-    caveat: String,
-}
-
-impl<'a> Suspension<'a> {
-    pub(super) fn new(ctx: &'a WorkflowContext, cluster: HostedRef) -> Self {
-        Self {
-            ctx,
-            cluster,
-            pauses: Vec::new(),
-            replicas: Vec::new(),
-            caveat: String::new(),
-        }
-    }
-
-    /// For changes that the run will [`forget`](Self::forget) at this event.
-    pub(super) fn reverted_only_before(self, event: &str) -> Self {
-        let caveat = format!(" (reverted only if the run ends before {event})");
-        Self { caveat, ..self }
-    }
-
+impl HostedRun {
     /// Pauses the hosted cluster, and its pools if asked, and waits until the operators have
     /// stopped. A pause with an end is made indefinite, so that it can't run out midway.
-    pub(super) async fn pause(&mut self, with_pools: bool) -> WorkflowResult<()> {
+    pub(super) async fn pause(&self, with_pools: bool) -> WorkflowResult<()> {
         self.request_pause(with_pools).await?;
         let wait = AwaitHostedPause {
             cluster: self.cluster.clone(),
             paused: true,
         };
-        let step = |_| {
-            self.ctx
-                .run(wait.clone())
-                .timeout(LIMIT)
-                .retry(WAIT_RETRIES)
-        };
-        retry_or_ask(self.ctx, "pause", step).await.map(drop)
+        self.step(wait).or_ask("pause").await.map(drop)
     }
 
     /// Like [`Self::pause`], but does not wait for the operators.
-    pub(super) async fn request_pause(&mut self, with_pools: bool) -> WorkflowResult<()> {
-        let cluster = self.cluster.clone();
-        let found = self.ctx.run(ReadHostedPause { cluster }).await?;
-        let pools = found.pools.into_iter().filter(|_| with_pools);
-        let pools = pools.map(|(pool, prior)| (Some(pool), prior));
-        for (pool, prior) in std::iter::once((None, found.cluster)).chain(pools) {
-            if prior.as_deref() == Some("true") {
-                continue;
-            }
+    pub(super) async fn request_pause(&self, with_pools: bool) -> WorkflowResult<()> {
+        let cluster = self.target();
+        let found = self.step(ReadHostedPause { cluster }).await?;
+        let cluster = &self.cluster;
+        let mut wanted = vec![(None, found.cluster.clone())];
+        let pools = found.pools.iter().filter(|_| with_pools).cloned();
+        wanted.extend(pools.map(|(pool, prior)| (Some(pool), prior)));
+        wanted.retain(|(_, prior)| prior.as_deref() != Some("true"));
+        for (pool, prior) in wanted {
+            let key = match &pool {
+                Some(pool) => format!("hosted-pause/{cluster}/{pool}"),
+                None => format!("hosted-pause/{cluster}"),
+            };
             let text = self.pause_text(pool.as_deref(), prior.as_deref());
-            self.ctx
-                .hold(self.pause_key(pool.as_deref()), text, &prior)?;
-            self.pauses.push((pool.clone(), prior));
-            self.set_pause(pool, Some("true".to_owned())).await?;
+            let release = found.release(pool.as_deref()).map(str::to_owned);
+            let set = |until| SetHostedPause {
+                cluster: cluster.clone(),
+                pool: pool.clone(),
+                until,
+            };
+            let back = set(prior.clone());
+            let change = Change::new(&key, text, Rank::HostedPause).with_prior(prior);
+            self.change(change, |run| unpause(run, back, release))?;
+            let pause = set(Some("true".to_owned()));
+            self.make_and_keep(key, pause).await?;
         }
         Ok(())
     }
 
     /// Scales workloads to zero, in this order, and waits until their pods are gone. Skips those
     /// that this control plane lacks. Returns the prior replicas.
+    ///
+    /// Only the first one starts the `outage`: half a control plane must not wait for a window.
     pub(super) async fn stop(
-        &mut self,
+        &self,
         workloads: &[PlaneWorkload],
+        mut outage: Option<&Disruption<'_>>,
     ) -> WorkflowResult<Vec<(PlaneWorkload, i32)>> {
+        let (cluster, caveat) = (&self.cluster, self.caveat);
         let read = ReadPlaneReplicas {
-            cluster: self.cluster.clone(),
+            cluster: cluster.clone(),
             workloads: workloads.to_vec(),
         };
-        let found = self.ctx.run(read).await?;
+        let found = self.step(read).await?;
         for (workload, prior) in found.iter().filter(|(_, prior)| *prior > 0) {
+            let key = self.replicas_key(workload);
             let text = format!(
-                "{workload} of {} is scaled to 0{}. To scale it up by hand: {} scale {workload} \
-                 --replicas={prior}",
-                self.cluster,
-                self.caveat,
-                self.cluster.oc()
+                "{workload} of {cluster} is scaled to 0{caveat}. To scale it up by hand: {} scale \
+                 {workload} --replicas={prior}",
+                cluster.oc()
             );
-            self.ctx.hold(self.replicas_key(workload), text, prior)?;
-            self.replicas.push((workload.clone(), *prior));
-            self.scale(workload, 0).await?;
+            let scale = |replicas| ScalePlaneWorkload {
+                cluster: cluster.clone(),
+                workload: workload.clone(),
+                replicas,
+            };
+            let change = Change::new(&key, text, Rank::Replicas).with_prior(prior);
+            self.change_undone_by(change, scale(*prior))?;
+            self.step(scale(0)).starts_if(outage.take()).await?;
+            self.keep(key, &scale(0));
         }
         let wait = AwaitPlaneStopped {
-            cluster: self.cluster.clone(),
+            cluster: cluster.clone(),
             workloads: found.iter().map(|(workload, _)| workload.clone()).collect(),
         };
-        let step = |_| {
-            self.ctx
-                .run(wait.clone())
-                .timeout(LIMIT)
-                .retry(WAIT_RETRIES)
-        };
-        retry_or_ask(self.ctx, "stop", step).await?;
+        self.step(wait).or_ask("stop").await?;
         Ok(found)
-    }
-
-    /// Scales those of the workloads that were stopped back to their prior replicas.
-    pub(super) async fn restart(&mut self, workloads: &[PlaneWorkload]) -> WorkflowResult<()> {
-        let is_meant = |(workload, _): &(PlaneWorkload, i32)| workloads.contains(workload);
-        while let Some(index) = self.replicas.iter().rposition(is_meant) {
-            let (workload, prior) = self.replicas[index].clone();
-            self.scale(&workload, prior).await?;
-            self.ctx.mark_reverted(self.replicas_key(&workload));
-            self.replicas.remove(index);
-        }
-        Ok(())
-    }
-
-    /// Reverts whatever is left, last change first. Call it on every ending.
-    pub(super) async fn revert(&mut self) -> WorkflowResult<()> {
-        let stopped: Vec<_> = self.replicas.iter().map(|(one, _)| one.clone()).collect();
-        self.restart(&stopped).await?;
-        while let Some((pool, prior)) = self.pauses.last().cloned() {
-            self.set_pause(pool.clone(), prior).await?;
-            self.ctx.mark_reverted(self.pause_key(pool.as_deref()));
-            self.pauses.pop();
-        }
-        Ok(())
     }
 
     /// Takes the changes off the record without reverting them: their objects are gone, or must
     /// never run again.
-    pub(super) fn forget(&mut self) {
-        for (workload, _) in std::mem::take(&mut self.replicas) {
-            self.ctx.mark_reverted(self.replicas_key(&workload));
-        }
-        for (pool, _) in std::mem::take(&mut self.pauses) {
-            self.ctx.mark_reverted(self.pause_key(pool.as_deref()));
-        }
+    pub(super) fn forget_suspension(&self) {
+        self.forget(Rank::Replicas);
+        self.forget(Rank::HostedPause);
     }
 
-    async fn set_pause(&self, pool: Option<String>, until: Option<String>) -> WorkflowResult<()> {
-        let set = SetHostedPause {
-            cluster: self.cluster.clone(),
-            pool,
-            until,
-        };
-        self.ctx.run(set).await.map(drop)
-    }
-
-    async fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> WorkflowResult<()> {
-        let scale = ScalePlaneWorkload {
-            cluster: self.cluster.clone(),
-            workload: workload.clone(),
-            replicas,
-        };
-        self.ctx.run(scale).await.map(drop)
-    }
-
-    fn pause_key(&self, pool: Option<&str>) -> String {
-        match pool {
-            Some(pool) => format!("hosted-pause/{}/{pool}", self.cluster),
-            None => format!("hosted-pause/{}", self.cluster),
-        }
-    }
-
-    fn replicas_key(&self, workload: &PlaneWorkload) -> String {
+    pub(super) fn replicas_key(&self, workload: &PlaneWorkload) -> String {
         format!("hosted-replicas/{}/{workload}", self.cluster)
     }
 
@@ -205,4 +127,28 @@ impl<'a> Suspension<'a> {
             windlass_cluster::shell::quote(&patch)
         )
     }
+}
+
+/// Ends a pause, unless someone has asked for another `release` since: that update would start now.
+async fn unpause(
+    run: Run,
+    back: SetHostedPause,
+    release: Option<String>,
+) -> WorkflowResult<Reverted> {
+    if release.is_some() && run.patched_onward("pause-outlasts-a-request") {
+        let cluster = back.cluster.clone();
+        let now = match run.step(ReadHostedPause { cluster }).await {
+            Err(WorkflowError::Activity { error, .. }) if error.code == "not-found" => None,
+            read => read?.release(back.pool.as_deref()).map(str::to_owned),
+        };
+        if now.is_some() && now != release {
+            let subject = back.subject();
+            run.note(format!(
+                "The {subject} stays paused: an update was requested in the meantime, and would \
+                 start at once."
+            ));
+            return Ok(Reverted::Left);
+        }
+    }
+    run.step(back).await.map(|_| Reverted::Done)
 }

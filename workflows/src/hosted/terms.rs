@@ -1,7 +1,6 @@
 //! What every workflow on a hosted cluster is told, and how its checks are judged.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -10,10 +9,9 @@ use windlass_activities::hosted::{HostedRef, ResolveHosted};
 use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
 use windlass_activities::windows::{Calendar, FindWindow};
 use windlass_cluster::HostedName;
-use windlass_engine::{Json, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
-use crate::run::window::in_window;
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
@@ -80,26 +78,5 @@ impl HostedTerms {
             self.cluster,
             lines.join("\n")
         )))
-    }
-
-    /// Waits for a window that fits `needs`, then runs `check`. Repeats both if the check took so
-    /// long that the step no longer fits. `name` is the step's name in gates.
-    pub(super) async fn in_window<T, F: Future<Output = WorkflowResult<T>>>(
-        &self,
-        ctx: &WorkflowContext,
-        (name, what): (&str, &str),
-        needs: Duration,
-        check: impl Fn() -> F,
-    ) -> WorkflowResult<T> {
-        let Some(calendar) = &self.windows else {
-            return check().await;
-        };
-        loop {
-            let latest_start = in_window(ctx, calendar, name, what, needs).await?;
-            let checked = check().await?;
-            if latest_start.is_none_or(|latest| ctx.now() <= latest) {
-                return Ok(checked);
-            }
-        }
     }
 }

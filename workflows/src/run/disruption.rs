@@ -9,10 +9,12 @@ use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, Timestamp, WorkflowResult};
 
 use super::window::in_window;
-use super::{Boxed, Run};
+use super::{Boxed, Rank, Run};
 
 /// How long the checks before a disruptive step hold.
 const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
+
+type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
 
 /// Call [`Self::ready`], and then run the step that [starts](super::step::Step::starts) it. If too
 /// much time passes in between, that step waits for the window and checks again.
@@ -22,6 +24,7 @@ pub(crate) struct Disruption<'a> {
     name: String,
     /// Its description: `update the control plane to 4.17`.
     what: String,
+    relies_on: Option<(Rank, Make<'a>)>,
     /// The calendar, and the P90 duration that must fit a window.
     window: Option<(&'a Calendar, Duration)>,
     check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
@@ -47,6 +50,7 @@ impl Run {
             run: self,
             name: name.into(),
             what: what.into(),
+            relies_on: None,
             window: None,
             check: Box::new(|_| Box::pin(async { Ok(()) })),
             decision: Mutex::default(),
@@ -89,6 +93,17 @@ impl<'a> Disruption<'a> {
         self
     }
 
+    /// The changes of this rank come between the checks and the step. If the decision expires, they
+    /// are reverted for the wait, and `make` makes them again.
+    pub(crate) fn relying_on<F: Future<Output = WorkflowResult<()>> + Send + 'a>(
+        mut self,
+        rank: Rank,
+        make: impl Fn() -> F + Send + Sync + 'a,
+    ) -> Self {
+        self.relies_on = Some((rank, Box::new(move || Box::pin(make()))));
+        self
+    }
+
     /// Waits for the window and the checks, and for the next window if they took too long. Returns
     /// the latest start.
     pub(crate) async fn ready(&self) -> WorkflowResult<Option<Timestamp>> {
@@ -120,7 +135,13 @@ impl<'a> Disruption<'a> {
                 return Ok(decision);
             }
             self.run.status(format!("checking again: {}", self.what));
+            if let Some((rank, _)) = &self.relies_on {
+                self.run.revert(*rank).await?;
+            }
             self.decide(self.await_window().await?, true).await?;
+            if let Some((_, make)) = &self.relies_on {
+                make().await.inspect_err(|_| self.set(None))?;
+            }
         }
     }
 

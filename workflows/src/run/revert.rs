@@ -22,6 +22,20 @@ pub(crate) enum Rank {
     Reboots,
     MachineHealthCheck,
     NodeHealthCheck,
+    /// A hosted cluster's health checks and cordons.
+    HostedNode,
+    /// A temporary file in one of etcd's pods.
+    Scratch,
+    /// Finds out whether a stopped control plane may start again.
+    Fence,
+    EtcdData,
+    /// Pods that mount etcd's volumes.
+    EtcdPods,
+    /// A control plane's workloads that are scaled to 0.
+    Replicas,
+    HostedPause,
+    /// The copy that a move has made.
+    Copy,
     /// Says how to continue.
     Advice,
 }
@@ -33,8 +47,22 @@ impl Rank {
             Self::Pool | Self::Wave | Self::MachineHealthCheck | Self::NodeHealthCheck => {
                 a.split('/').cmp(b.split('/'))
             }
-            Self::Request | Self::Reboots | Self::Advice => Ordering::Equal,
+            Self::Request
+            | Self::HostedNode
+            | Self::Scratch
+            | Self::Fence
+            | Self::EtcdData
+            | Self::EtcdPods
+            | Self::Replicas
+            | Self::HostedPause
+            | Self::Copy
+            | Self::Reboots
+            | Self::Advice => Ordering::Equal,
         }
+    }
+
+    fn is_last_first(self) -> bool {
+        matches!(self, Self::EtcdData | Self::Replicas | Self::HostedPause)
     }
 }
 
@@ -46,6 +74,29 @@ pub(crate) struct Change<P> {
     pub(crate) text: String,
     pub(crate) prior: P,
     pub(crate) rank: Rank,
+}
+
+impl Change<()> {
+    pub(crate) fn new(key: &str, text: String, rank: Rank) -> Self {
+        Self {
+            key: key.to_owned(),
+            text,
+            prior: (),
+            rank,
+        }
+    }
+
+    pub(crate) fn with_prior<P>(self, prior: P) -> Change<P> {
+        let Self {
+            key, text, rank, ..
+        } = self;
+        Change {
+            key,
+            text,
+            prior,
+            rank,
+        }
+    }
 }
 
 pub(crate) enum Reverted {
@@ -140,6 +191,14 @@ impl Run {
         }
     }
 
+    /// The same for all changes of a rank, in the order in which they were made.
+    pub(crate) fn forget(&self, rank: Rank) {
+        let reverts = self.state().reverts.clone();
+        for revert in reverts.iter().filter(|revert| revert.rank == rank) {
+            self.settle(&revert.key);
+        }
+    }
+
     /// Leaves the changes of a rank in place and on record. Returns their keys.
     pub(crate) fn leave(&self, rank: Rank) -> Vec<String> {
         let keys = self.pending(rank);
@@ -160,6 +219,9 @@ impl Run {
         let of_rank = state.reverts.iter().filter(|revert| revert.rank == rank);
         let mut keys: Vec<String> = of_rank.map(|revert| revert.key.clone()).collect();
         keys.sort_by(|a, b| rank.order(a, b));
+        if rank.is_last_first() {
+            keys.reverse();
+        }
         keys
     }
 

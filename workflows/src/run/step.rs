@@ -54,6 +54,10 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self
     }
 
+    pub(crate) fn starts_if(self, disruption: Option<&'a Disruption<'_>>) -> Self {
+        disruption.into_iter().fold(self, Self::starts)
+    }
+
     pub(crate) fn approved(mut self, approval: &'a Approval) -> Self {
         self.approval = Some(approval);
         self

@@ -12,7 +12,7 @@ use windlass_activities::update::path::{Hop, ResolveHop};
 use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
-use windlass_engine::{Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::update::Update;
 use crate::credentials;
@@ -318,7 +318,7 @@ async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateW
 
 /// Shows acknowledgements at the hop's gate, if there are any.
 pub(crate) async fn confirm_gates(
-    ctx: &WorkflowContext,
+    run: &Run,
     name: &str,
     release: &Release,
     missing: &[AdminGate],
@@ -336,7 +336,5 @@ pub(crate) async fn confirm_gates(
         release.title(),
         texts.join("\n")
     );
-    ctx.gate(Gate::new(format!("ack-{name}"), question))
-        .await
-        .map(drop)
+    run.ask(format!("ack-{name}"), question).await.map(drop)
 }

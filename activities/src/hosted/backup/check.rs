@@ -26,7 +26,7 @@ pub struct BackupSurvey {
 }
 
 /// What a backup covers, and where it goes.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct BackupScope {
     pub platform: String,
     pub namespaces: Vec<String>,

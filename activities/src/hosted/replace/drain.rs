@@ -17,6 +17,8 @@ use crate::text::list;
 use crate::text::requests::ASSUMED;
 use crate::update::canary::evict;
 
+const EXCEPT: &str = ", except for pods that no controller would recreate: ";
+
 /// Pods without a controller stay: nothing would recreate them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DrainHostedNodes {
@@ -26,6 +28,12 @@ pub struct DrainHostedNodes {
 
 impl DrainHostedNodes {
     pub const TIME: Spread = Spread::minutes(3, 15);
+
+    /// The pods that a drain's result names as still there.
+    pub fn pods_left(result: &str) -> impl Iterator<Item = &str> {
+        let listed = result.split_once(EXCEPT).into_iter();
+        listed.flat_map(|(_, pods)| pods.split(", "))
+    }
 
     /// Evicts what the PDBs allow now.
     async fn round(&self, world: &Cluster, began: Timestamp) -> Result<Verdict, ActivityError> {
@@ -70,10 +78,7 @@ impl DrainHostedNodes {
             let drained = format!("{} drained", self.names());
             match bare[..] {
                 [] => drained,
-                _ => format!(
-                    "{drained}, except for pods that no controller would recreate: {}",
-                    list::and_more(&bare, 10)
-                ),
+                _ => format!("{drained}{EXCEPT}{}", list::and_more(&bare, 10)),
             }
         }))
     }

@@ -43,6 +43,9 @@ pub struct RestoreSurvey {
     pub removal: HostedRemoval,
     /// What the restore costs, one sentence each.
     pub consequences: Vec<String>,
+    /// The workload claims that are newer than the backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_claims: Vec<String>,
 }
 
 /// How what exists of the hosted cluster makes way for the restore.
@@ -413,6 +416,7 @@ impl Activity for CheckRestore {
         Ok(RestoreSurvey {
             findings,
             consequences: facts.consequences(),
+            lost_claims: facts.uncopied.newer,
             removal: facts.removal,
         })
     }

@@ -2,7 +2,8 @@
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_activities::hosted::replace::{PoolChanges, successor_name};
+use windlass_activities::hosted::replace::{DeleteNodePool, PoolChanges, successor_name};
+use windlass_cluster::HostedName;
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::hosted::shape::{managed, target};
@@ -10,8 +11,8 @@ use windlass_sim::store::resources::{NODEPOOLS, NODES, PDBS};
 use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 use super::update::support::{
-    HostedTrial, accepting, assert_changes_recorded, assert_has, hosted, inside, names, only,
-    staged, terms,
+    HostedTrial, MINUTE, accepting, assert_changes_recorded, assert_has, hosted, inside, names,
+    only, staged, terms,
 };
 
 const REPLACE: &str = "hosted-pool-replace";
@@ -143,24 +144,54 @@ async fn the_old_pool_stays_if_a_node_is_in_use_again_or_the_new_pool_is_down() 
     guest
         .modify(&NODES, None, &node_of("web-a"), uncordon)
         .unwrap();
-    trial.cluster.approve("delete-pool").await.unwrap();
-    assert_has(
-        &trial.at_gate("retry-delete-pool"),
-        &[&node_of("web-a"), "is not drained"],
-    );
+    let old = pool(&trial.cluster, "web-a").unwrap();
+    let delete = DeleteNodePool {
+        cluster: HostedName::new("clusters", "web").into(),
+        pool: "web-a".to_owned(),
+        uid: old["metadata"]["uid"].as_str().unwrap().to_owned(),
+        successor: "new".to_owned(),
+    };
+    let refusal = trial.cluster.run_alone(delete, drop).await.unwrap_err();
+    assert_has(&refusal.to_string(), &[&node_of("web-a"), "is not drained"]);
     hosted(&trial.cluster).silence("web", &node_of("new"), true);
-    trial
-        .cluster
-        .sim
-        .clock()
-        .sleep(2 * super::update::support::MINUTE)
-        .await;
-    trial.cluster.approve("retry-delete-pool").await.unwrap();
+    trial.cluster.sim.clock().sleep(2 * MINUTE).await;
+    trial.cluster.approve("delete-pool").await.unwrap();
     assert_has(
         &trial.at_gate("retry-delete-pool"),
         &["node pool new is not ready", &node_of("new")],
     );
     assert!(pool(&trial.cluster, "web-a").unwrap()["metadata"]["deletionTimestamp"].is_null());
+    let node = guest.get(&NODES, None, &node_of("web-a")).unwrap();
+    assert_eq!(node["spec"]["unschedulable"], true, "the cordon is kept");
+    trial.reject("retry-delete-pool").await;
+    assert_has(&trial.failed(), &["was uncordoned by"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_old_pool_is_deleted_inside_a_window() {
+    let trial = HostedTrial::new(REPLACE, only("web")).await;
+    let mut input = input("web", &in_place());
+    let slot = json!({"days": ["mon", "tue"], "from": "08:00", "until": "12:00"});
+    input["terms"]["windows"] = json!({"zone": "UTC", "slots": [slot]});
+    trial.start(&input, &GATES[..2]).await;
+    trial.cluster.sim.clock().sleep(20 * 60 * MINUTE).await;
+    trial.cluster.approve("delete-pool").await.unwrap();
+    trial.completed();
+    let records = trial.cluster.sim.audit().records();
+    let mut writes = records.iter();
+    let deletion = writes.rfind(|one| one.path.ends_with("/nodepools/web-a"));
+    assert_eq!(deletion.unwrap().at.format("%a %H").to_string(), "Tue 08");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_that_hangs_for_hours_asks() {
+    let trial = HostedTrial::new(REPLACE, staged(77)).await;
+    let input = input("shop", &json!({"management.upgradeType": "Replace"}));
+    trial
+        .start(&accepting(input, "hosted-drains"), &GATES)
+        .await;
+    let ending = format!("{:?}", trial.cluster.ending());
+    assert_has(&ending, &["retry-drain-wave-"]);
 }
 
 #[tokio::test(start_paused = true)]

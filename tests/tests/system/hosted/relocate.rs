@@ -186,7 +186,8 @@ async fn f89_the_source_is_not_deleted_while_a_backup_can_unprotect_its_hosts() 
 async fn f92_the_target_does_not_start_if_the_source_has_resumed() {
     let cluster = stage(WORKFLOW, with_hazard(only("shop"), 92));
     run(&cluster, &input("shop"), &GATES).await;
-    assert_failed(&cluster, "source-fenced: clusters/shop is no longer paused");
+    assert_failed(&cluster, "source-fenced");
+    assert_failed(&cluster, "hosted cluster clusters/shop was unpaused by");
     assert_went_back(&cluster, "shop").await;
 }
 
@@ -212,6 +213,20 @@ async fn a_source_that_ran_only_briefly_breaks_the_fence() {
     );
     assert_went_back(&cluster, "web").await;
     assert!(!names(&cluster.sim, "routes", "clusters-web").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn going_back_leaves_a_pool_paused_that_was_given_a_new_release() {
+    let cluster = stage(WORKFLOW, movable(only("web")));
+    run(&cluster, &input("web"), &["outage"]).await;
+    let image = hosted(&cluster).image("4.16.23").unwrap();
+    edit(&cluster.sim, "nodepools", ("clusters", "web-a"), |pool| {
+        pool["spec"]["release"]["image"] = json!(image);
+    });
+    reject(&cluster, "switch-names").await;
+    assert_failed(&cluster, "node pool web-a of clusters/web stays paused");
+    assert_eq!(paused(&cluster.sim), ["web-a"]);
+    assert_eq!(pending(&cluster), ["hosted-pause/clusters/web/web-a"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -199,10 +199,34 @@ async fn a_later_run_takes_over_what_was_accepted_before_a_cancel() {
             &[&format!("The update of {what} to 4.17.11 was accepted")],
         );
         assert_changes_recorded(&trial.cluster, what);
+        assert_has(&error, &["Health checks stay paused"]);
+        assert_ne!(trial.before.check_reverted(&trial.cluster.sim), []);
         let trial = trial.next(UPDATE);
         trial.start(&input, &SHOP_GATES).await;
         trial.assert_updated("shop", &["4.17.11"], &SHOP_POOLS);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_that_was_approved_in_advance_asks_if_its_drains_would_now_hang() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    let forbid = async || {
+        let none = |budget: &mut Value| budget["spec"]["maxUnavailable"] = json!(0);
+        let guest = support::inside(&trial.cluster, "shop");
+        let budgets = &windlass_sim::store::resources::PDBS;
+        guest
+            .modify(budgets, Some("store"), "checkout", none)
+            .unwrap();
+    };
+    let mut input = input("shop", "4.17.11");
+    input["pools"] = json!({"only": ["shop-a"]});
+    trial
+        .start_until((&input, &SHOP_GATES), "has not completed 4.17.11", forbid)
+        .await;
+    assert_has(
+        &trial.at_gate("pool-shop-a"),
+        &["PDB store/checkout", "did not cover"],
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,5 @@
 //! Updates the control plane, one minor release at a time.
 
-use std::time::Duration;
-
 use windlass_activities::hosted::etcd::AwaitEtcdWhole;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
@@ -11,171 +9,158 @@ use windlass_activities::hosted::update::{
 };
 use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate};
 use windlass_activities::update::release::{Minor, Release};
-use windlass_engine::{Gate, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
-use super::run::HostedUpdateRun;
+use super::changes::is_under_way;
+use super::run::Update;
 use crate::hosted::etcd_snapshot::take_snapshot;
 use crate::hosted::etcd_steps::await_whole;
-use crate::hosted::steps::{agree_on_outage, p90, wait_limit};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::{ask_to_retry, retry_or_ask};
+use crate::hosted::steps::{Latest, p90};
+use crate::run::Rank;
 use crate::steps::control_plane::confirm_gates;
 
-/// The version operator reads the graph every few minutes, and at once after a change of channel.
-const OFFER_LIMIT: Duration = Duration::from_secs(30 * 60);
-
-struct HostedHop {
+struct Hop {
     /// Its name in gates.
     name: String,
     change: ReleaseChange,
     is_first: bool,
     leaves_minor: bool,
-    /// The acknowledgements that a person gave, to be written to the hosted cluster.
-    acknowledged: Vec<AdminGate>,
 }
 
-pub(super) async fn update_control_plane(run: &mut HostedUpdateRun<'_>) -> WorkflowResult<()> {
-    let path = run.path;
-    if let Some(release) = &path.under_way {
-        run.changes.pause_checks(None, run.found.with_api).await?;
-        finish(run, "hop-0", release).await?;
+impl Update<'_> {
+    /// Waits for an update that was accepted before this run.
+    pub(super) async fn take_over_hop(&self, release: &Release) -> WorkflowResult<String> {
+        let version = &release.version;
+        let what = format!("The update of the control plane to {version}");
+        is_under_way(self.run, what);
+        self.pause_health_checks(None).await?;
+        self.finish_hop("hop-0", release).await
     }
-    if path.hops.is_empty() {
-        return Ok(());
-    }
-    if run.found.single_replica {
-        agree_on_outage(run.ctx, &run.cluster, "in each update of the control plane").await?;
-    }
-    if let Some(image) = &run.found.forced {
-        let question = format!(
-            "Remove the annotation force-upgrade-to from {}?\nIt names {image}. It lets that \
-             release skip the cluster's own objections, and can block any other one. It is not put \
-             back.\nApprove to remove it before the update. Rejecting ends the run.",
-            run.cluster
-        );
-        run.ctx.gate(Gate::new("remove-force", question)).await?;
-    }
-    let mut previous = Release {
-        version: path.start().version.clone(),
-        image: run.found.image.clone(),
-    };
-    for (number, release) in (1..).zip(&path.hops) {
-        update_once(run, number, &previous, release).await?;
-        previous = release.clone();
-    }
-    Ok(())
-}
 
-async fn update_once(
-    run: &mut HostedUpdateRun<'_>,
-    number: u32,
-    previous: &Release,
-    release: &Release,
-) -> WorkflowResult<()> {
-    let ctx = run.ctx;
-    ctx.status(format!("control plane to {}", release.version));
-    let mut hop = HostedHop {
-        name: format!("hop-{number}"),
-        change: ReleaseChange {
-            cluster: run.cluster.clone(),
-            pool: None,
-            from: previous.image.clone(),
-            to: release.clone(),
-        },
-        is_first: number == 1,
-        leaves_minor: Minor::of(&previous.version) != Minor::of(&release.version),
-        acknowledged: Vec::new(),
-    };
-    if hop.leaves_minor && run.found.with_api {
-        let read = ReadHostedGates {
-            cluster: run.cluster.clone(),
-            hops_done: number - 1 + u32::from(run.path.under_way.is_some()),
-        };
-        hop.acknowledged = ctx.run(read).await?.missing;
-        confirm_gates(ctx, &hop.name, release, &hop.acknowledged).await?;
+    /// Asks for what the hops bring with them: an outage, and the removal of an annotation.
+    pub(super) async fn approve_side_effects(&self) -> WorkflowResult<()> {
+        let (run, cluster) = (self.run, &self.run.cluster);
+        if self.path.hops.is_empty() {
+            return Ok(());
+        }
+        if self.found.single_replica {
+            run.agree_on_outage("in each update of the control plane")
+                .await?;
+        }
+        if let Some(image) = &self.found.forced {
+            let question = format!(
+                "Remove the annotation force-upgrade-to from {cluster}?\nIt names {image}. It lets \
+                 that release skip the cluster's own objections, and can block any other one. It \
+                 is not put back.\nApprove to remove it before the update. Rejecting ends the run."
+            );
+            run.ask("remove-force", question).await?;
+        }
+        Ok(())
     }
-    let what = format!("update the control plane to {}", release.version);
-    let needs = p90(run.input.hop_time.unwrap_or(HOP_TIME));
-    let mut asked = 0;
-    loop {
-        let terms = &run.input.terms;
-        let saved = terms
-            .in_window(ctx, (&hop.name, &what), needs, || prepare(run, &hop))
+
+    pub(super) async fn update_control_plane(
+        &self,
+        number: u32,
+        release: &Release,
+    ) -> WorkflowResult<Vec<String>> {
+        let run = self.run;
+        run.status(format!("control plane to {}", release.version));
+        let hop = self.hop(number, release);
+        let mut acknowledged = Vec::new();
+        if hop.leaves_minor && self.found.with_api {
+            let read = ReadHostedGates {
+                cluster: self.run.target(),
+                hops_done: number - 1 + u32::from(self.path.under_way.is_some()),
+            };
+            acknowledged = run.step(read).await?.missing;
+            confirm_gates(run, &hop.name, release, &acknowledged).await?;
+        }
+        let snapshots = Latest::<Vec<String>>::default();
+        let what = format!("update the control plane to {}", release.version);
+        let needs = p90(self.input.hop_time.unwrap_or(HOP_TIME));
+        let disruption = run
+            .disruption(&hop.name, &what, needs)
+            .checking(|_| self.prepare(&hop, &acknowledged, &snapshots))
+            .relying_on(Rank::HostedNode, || self.pause_health_checks(None));
+        self.start(&hop.name, &hop.change, None, Some(&disruption))
             .await?;
-        run.evidence.extend(saved);
-        run.changes.pause_checks(None, run.found.with_api).await?;
-        let Err(error) = run.changes.request(&hop.change, None).await else {
-            return finish(run, &hop.name, release).await;
+        let mut evidence = snapshots.get();
+        evidence.push(self.finish_hop(&hop.name, release).await?);
+        Ok(evidence)
+    }
+
+    fn hop(&self, number: u32, release: &Release) -> Hop {
+        let hops = self.path.hops.iter();
+        let previous = hops.take_while(|hop| *hop != release).last();
+        let from = previous.unwrap_or(self.path.start());
+        Hop {
+            name: format!("hop-{number}"),
+            change: ReleaseChange {
+                cluster: self.run.target(),
+                pool: None,
+                from: previous.map_or(&self.found.image, |hop| &hop.image).clone(),
+                to: release.clone(),
+            },
+            is_first: number == 1,
+            leaves_minor: Minor::of(&from.version) != Minor::of(&release.version),
+        }
+    }
+
+    /// Everything between the start of the window and the request.
+    async fn prepare(
+        &self,
+        hop: &Hop,
+        acknowledged: &[AdminGate],
+        snapshots: &Latest<Vec<String>>,
+    ) -> WorkflowResult<()> {
+        let Self { run, input, .. } = self;
+        let cluster = || run.target();
+        if hop.is_first && self.found.forced.is_some() {
+            run.step(RemoveForcedUpdate { cluster: cluster() }).await?;
+        }
+        if let Some(channel) = self.path.new_channel.clone().filter(|_| hop.is_first) {
+            let cluster = cluster();
+            run.step(SetHostedChannel { cluster, channel }).await?;
+        }
+        for gate in acknowledged {
+            let step = AcknowledgeGate { gate: gate.clone() };
+            run.step(InHosted::new(&run.cluster, step)).await?;
+        }
+        let health = AwaitHostedHealthy {
+            before_minor: hop.leaves_minor,
+            ..self.health()
         };
-        run.changes.revert().await?;
-        ask_to_retry(ctx, &hop.name, &mut asked, error).await?;
+        self.healthy_before(&hop.name, health).await?;
+        await_whole(run, AwaitEtcdWhole::of(&run.cluster)).await?;
+        let offer = AwaitHostedOffer {
+            cluster: cluster(),
+            release: hop.change.to.clone(),
+            accepted_risks: input.query.accepted_risks.clone(),
+            from_saved_graph: !input.query.graphs.is_empty(),
+        };
+        let gate = format!("{}-offered", hop.name);
+        run.step(offer).or_ask(gate).await?;
+        if input.snapshot {
+            let snapshot = take_snapshot(run).await?;
+            let version = &hop.change.to.version;
+            run.status(format!("control plane to {version}"));
+            let saved = format!("before {version}: {}", snapshot.summary());
+            snapshots.set([snapshots.get(), vec![saved]].concat());
+        }
+        Ok(())
     }
-}
 
-/// Everything between the start of the window and the request. Describes the snapshot, if any.
-async fn prepare(run: &HostedUpdateRun<'_>, hop: &HostedHop) -> WorkflowResult<Option<String>> {
-    let ctx = run.ctx;
-    let cluster = || run.cluster.clone();
-    if hop.is_first && run.found.forced.is_some() {
-        ctx.run(RemoveForcedUpdate { cluster: cluster() }).await?;
+    /// Waits for an accepted release, then resumes the health checks.
+    async fn finish_hop(&self, name: &str, release: &Release) -> WorkflowResult<String> {
+        let wait = AwaitHostedControlPlane {
+            cluster: self.run.target(),
+            release: release.clone(),
+            with_api: self.found.with_api,
+            expected: self.input.hop_time.unwrap_or(HOP_TIME),
+        };
+        let evidence = self.run.step(wait).or_ask(name).await?;
+        self.advise(release.version == self.path.target().version, 0, true);
+        self.resume_health_checks().await?;
+        Ok(evidence)
     }
-    if let Some(channel) = run.path.new_channel.clone().filter(|_| hop.is_first) {
-        let cluster = cluster();
-        ctx.run(SetHostedChannel { cluster, channel }).await?;
-    }
-    for gate in &hop.acknowledged {
-        let step = AcknowledgeGate { gate: gate.clone() };
-        let cluster = cluster();
-        ctx.run(InHosted { cluster, step }).await?;
-    }
-    let health = AwaitHostedHealthy {
-        before_minor: hop.leaves_minor,
-        ..run.health()
-    };
-    run.healthy_before(&hop.name, health).await?;
-    await_whole(ctx, &AwaitEtcdWhole::of(&run.cluster)).await?;
-    let offer = AwaitHostedOffer {
-        cluster: cluster(),
-        release: hop.change.to.clone(),
-        accepted_risks: run.input.query.accepted_risks.clone(),
-        from_saved_graph: !run.input.query.graphs.is_empty(),
-    };
-    let step = |_| {
-        ctx.run(offer.clone())
-            .timeout(OFFER_LIMIT)
-            .retry(WAIT_RETRIES)
-    };
-    retry_or_ask(ctx, &format!("{}-offered", hop.name), step).await?;
-    if !run.input.snapshot {
-        return Ok(None);
-    }
-    let snapshot = take_snapshot(ctx, &run.cluster).await?;
-    ctx.status(format!("control plane to {}", hop.change.to.version));
-    Ok(Some(format!(
-        "before {}: {}",
-        hop.change.to.version,
-        snapshot.summary()
-    )))
-}
-
-/// Waits for an accepted release, then resumes the health checks.
-async fn finish(
-    run: &mut HostedUpdateRun<'_>,
-    name: &str,
-    release: &Release,
-) -> WorkflowResult<()> {
-    let ctx = run.ctx;
-    let wait = AwaitHostedControlPlane {
-        cluster: run.cluster.clone(),
-        release: release.clone(),
-        with_api: run.found.with_api,
-        expected: run.input.hop_time.unwrap_or(HOP_TIME),
-    };
-    let limit = wait_limit(wait.expected);
-    let step = |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES);
-    let evidence = retry_or_ask(ctx, name, step).await?;
-    run.evidence.push(evidence);
-    run.reached = Some(release.clone());
-    run.changes.rolling = None;
-    run.changes.revert().await
 }

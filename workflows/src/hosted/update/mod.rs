@@ -1,5 +1,6 @@
 //! `hosted-update`: the control plane minor by minor, then each node pool once.
 
+mod changes;
 mod hop;
 mod pool;
 mod run;
@@ -13,7 +14,7 @@ use windlass_activities::hosted::pools::{
 };
 use windlass_activities::hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck};
 use windlass_activities::hosted::update::{
-    AwaitHostedControlPlane, AwaitHostedOffer, AwaitReleaseAccepted, CheckHostedUpdate, HostedPath,
+    AwaitHostedControlPlane, AwaitHostedOffer, AwaitReleaseAccepted, CheckHostedUpdate,
     ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease, RequestPoolRelease,
     SetHostedChannel, UpdateFindings, WithdrawHostedRelease,
 };
@@ -22,13 +23,13 @@ use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::release::Release;
 use windlass_cluster::HostedName;
-use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
-use super::changes::HostedReverts;
-use super::steps::{CHECKS_LIMIT, await_healthy};
+use super::steps::HostedRun;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::run::Run;
 pub use run::HostedUpdate;
-use run::HostedUpdateRun;
+use run::Update;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedUpdateReport {
@@ -79,118 +80,55 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, hosted_update),
 };
 
-async fn hosted_update(
-    ctx: WorkflowContext,
-    input: HostedUpdate,
-) -> WorkflowResult<HostedUpdateReport> {
-    let found = check(&ctx, &input).await?;
-    let Some(path) = &found.path else {
-        return Err(WorkflowError::Failed("there is no update path".to_owned()));
-    };
-    let mut run = HostedUpdateRun {
-        ctx: &ctx,
-        input: &input,
-        cluster: input.terms.target(),
-        found: &found,
-        path,
-        changes: HostedReverts::new(&ctx, input.terms.target()),
-        reached: None,
-        pools_done: 0,
-        evidence: Vec::new(),
-    };
-    let outcome = Box::pin(update(&mut run)).await;
-    let left = what_is_left(&run);
-    let notes = |rolling: Option<String>| {
-        let has_changed = rolling.is_some() || run.reached.is_some() || run.pools_done > 0;
-        let rolling = rolling.map(|what| format!("{what} was accepted, and continues by itself."));
-        rolling
-            .into_iter()
-            .chain(left.filter(|_| has_changed))
-            .collect()
-    };
-    run.changes.end(outcome, notes).await?;
-    run.evidence.extend(left_behind(&input, &found, path));
+async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUpdateReport> {
+    let run = HostedRun::new(run, &input.terms);
+    let found = preflight(&run, &input).await?;
+    let update = Update::new(&run, &input, &found)?;
+    let path = update.path;
+    let mut evidence = Vec::new();
+
+    if let Some(release) = &path.under_way {
+        evidence.push(update.take_over_hop(release).await?);
+    }
+    update.approve_side_effects().await?;
+    for (number, release) in (1..).zip(&path.hops) {
+        evidence.extend(update.update_control_plane(number, release).await?);
+    }
+    for (index, pool) in found.pools.iter().enumerate() {
+        if index > 0 {
+            update.soak_before(pool).await?;
+        }
+        let approval = update.approve_pool(pool).await?;
+        evidence.push(update.update_pool(index, pool, &approval).await?);
+    }
+    run.status("verifying the hosted cluster");
+    let verify = run.step(update.health()).or_ask("final-verification");
+    evidence.push(verify.await?);
+
+    evidence.extend(update.left_behind());
     Ok(HostedUpdateReport {
         cluster: input.terms.cluster.clone(),
         from: path.from.clone(),
         through: path.under_way.iter().chain(&path.hops).cloned().collect(),
         pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
-        evidence: run.evidence,
+        evidence,
     })
 }
 
-async fn check(ctx: &WorkflowContext, input: &HostedUpdate) -> WorkflowResult<UpdateFindings> {
-    ctx.status("checking the hosted cluster before anything is changed");
-    let cluster = input.terms.target();
+async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<UpdateFindings> {
+    run.status("checking the hosted cluster before anything is changed");
     let check = CheckHostedUpdate {
-        cluster: cluster.clone(),
+        cluster: input.terms.target(),
         query: input.query.clone(),
         pools: input.pools.clone(),
     };
-    let mut found = ctx.run(check).timeout(CHECKS_LIMIT).await?;
+    let mut found = run.step(check).await?;
     // During an update that is under way, etcd itself may be rolling.
-    if found
-        .path
-        .as_ref()
-        .is_none_or(|path| path.under_way.is_none())
-    {
-        let etcd = ctx.run(CheckEtcd { cluster }).timeout(CHECKS_LIMIT).await?;
-        found.findings.merge(etcd.findings);
-    }
-    input.terms.require(&found.findings)?;
-    Ok(found)
-}
-
-async fn update(run: &mut HostedUpdateRun<'_>) -> WorkflowResult<()> {
-    hop::update_control_plane(run).await?;
-    for pool in &run.found.pools {
-        pool::update_pool(run, pool).await?;
-    }
-    run.ctx.status("verifying the hosted cluster");
-    let evidence = await_healthy(run.ctx, "final-verification", run.health()).await?;
-    run.evidence.push(evidence);
-    Ok(())
-}
-
-/// The command that updates these pools, after the control plane if need be.
-fn start_command(input: &HostedUpdate, path: &HostedPath, pools: &[&str]) -> String {
-    let pools = if pools.is_empty() {
-        "none".to_owned()
+    let path = found.path.as_ref();
+    if path.is_some_and(|path| path.under_way.is_some()) {
+        run.terms.require(&found.findings)?;
     } else {
-        pools.join(",")
-    };
-    format!(
-        "windlass start hosted-update --cluster {} --to {} --pools {pools}",
-        input.terms.cluster,
-        path.target().version
-    )
-}
-
-/// How to continue after a run that ends early.
-fn what_is_left(run: &HostedUpdateRun<'_>) -> Option<String> {
-    let pools = run.found.pools.iter().skip(run.pools_done);
-    let pools: Vec<&str> = pools.map(|pool| pool.name.as_str()).collect();
-    let target = &run.path.target().version;
-    let is_there = run.reached.as_ref().unwrap_or(&run.path.from).version == *target;
-    let left = match (is_there, pools.is_empty()) {
-        (true, true) => return None,
-        (true, false) => format!("Node pools not at {target} yet: {}", pools.join(", ")),
-        (false, _) => format!("The control plane is not at {target} yet"),
-    };
-    Some(format!(
-        "{left}. To continue, with the same windows and accepted risks: {}",
-        start_command(run.input, run.path, &pools)
-    ))
-}
-
-fn left_behind(input: &HostedUpdate, found: &UpdateFindings, path: &HostedPath) -> Option<String> {
-    let pools: Vec<&str> = found.left_behind.iter().map(String::as_str).collect();
-    (!pools.is_empty()).then(|| {
-        format!(
-            "node pools left behind {}: {}; to update them: {}",
-            path.target().version,
-            pools.join(", "),
-            start_command(input, path, &pools)
-        )
-    })
+        run.require_with_etcd(&mut found.findings).await?;
+    }
+    Ok(found)
 }

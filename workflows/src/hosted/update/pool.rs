@@ -9,187 +9,184 @@ use windlass_activities::hosted::pools::{
     NodePoolSummary, RolloutStyle,
 };
 use windlass_activities::hosted::update::ReleaseChange;
-use windlass_engine::{Approval, Gate, WorkflowResult};
+use windlass_engine::{Approval, WorkflowResult};
 
-use super::run::HostedUpdateRun;
+use super::changes::{is_at_rest, is_under_way};
+use super::run::Update;
 use crate::duration::format_duration;
-use crate::hosted::steps::{CHECKS_LIMIT, await_pool, p90};
-use crate::retry_or_ask::{ask_to_retry, retry_or_ask};
+use crate::hosted::steps::{Latest, p90, was_shown};
+use crate::run::{Disruption, Rank};
 
-pub(super) async fn update_pool(
-    run: &mut HostedUpdateRun<'_>,
-    pool: &NodePoolSummary,
-) -> WorkflowResult<()> {
-    let ctx = run.ctx;
-    if let Some(seconds) = run.input.soak_seconds.filter(|_| run.pools_done > 0) {
+impl Update<'_> {
+    pub(super) async fn soak_before(&self, pool: &NodePoolSummary) -> WorkflowResult<()> {
+        let Some(seconds) = self.input.soak_seconds else {
+            return Ok(());
+        };
         let reason = format!("the soak time before node pool {}", pool.name);
-        ctx.status(format!("waiting for {reason}"));
-        ctx.sleep(Duration::from_secs(seconds))
-            .because(reason)
-            .await?;
+        self.run.status(format!("waiting for {reason}"));
+        let soak = self.run.sleep(Duration::from_secs(seconds));
+        soak.because(reason).await
     }
-    ctx.status(format!("node pool {}", pool.name));
-    let approval = request_approval(run, pool).await?;
-    let target = run.path.target();
-    let change = ReleaseChange {
-        cluster: run.cluster.clone(),
-        pool: Some(pool.name.clone()),
-        from: pool.image.clone(),
-        to: target.clone(),
-    };
-    // An OnDelete pool can stop between two machines, so each needs its own window.
-    let on_delete = pool.style == RolloutStyle::OnDelete;
-    let time = if on_delete {
-        pool.node_time(run.input.node_time)
-    } else {
-        pool.rollout_time(run.input.node_time)
-    };
-    let mut asked = 0;
-    loop {
-        begin(run, pool, time, pool.image != target.image).await?;
-        let Err(error) = run.changes.request(&change, Some(&approval)).await else {
-            break;
+
+    pub(super) async fn update_pool(
+        &self,
+        index: usize,
+        pool: &NodePoolSummary,
+        approval: &Approval,
+    ) -> WorkflowResult<String> {
+        let target = self.path.target();
+        let change = ReleaseChange {
+            cluster: self.run.target(),
+            pool: Some(pool.name.clone()),
+            from: pool.image.clone(),
+            to: target.clone(),
         };
-        run.changes.revert().await?;
-        ask_to_retry(ctx, &format!("pool-{}", pool.name), &mut asked, error).await?;
-    }
-    if on_delete {
-        run.changes.rolling = None;
-        replace_machines(run, pool, time, &approval).await?;
-    }
-    let rest = if on_delete { Spread::RECONCILE } else { time };
-    let evidence = await_goal(run, pool, NodePoolGoal::Updated(target.clone()), rest).await?;
-    run.evidence.push(evidence);
-    run.pools_done += 1;
-    run.changes.rolling = None;
-    run.changes.revert().await
-}
-
-/// Waits for a window and for health, then pauses the pool's health checks.
-async fn begin(
-    run: &mut HostedUpdateRun<'_>,
-    pool: &NodePoolSummary,
-    time: Spread,
-    must_be_steady: bool,
-) -> WorkflowResult<()> {
-    let name = format!("pool-{}", pool.name);
-    let what = format!("update node pool {}", pool.name);
-    let health = AwaitHostedHealthy {
-        steady_pool: must_be_steady.then(|| pool.name.clone()),
-        ..run.health()
-    };
-    let healthy = || run.healthy_before(&name, health.clone());
-    // A rollout that an earlier run started does not wait, and its nodes are not at rest.
-    if must_be_steady || pool.style == RolloutStyle::OnDelete {
-        run.input
-            .terms
-            .in_window(run.ctx, (&name, &what), p90(time), healthy)
-            .await?;
-    }
-    run.changes
-        .pause_checks(Some(&pool.name), run.found.with_api)
-        .await
-}
-
-async fn await_goal(
-    run: &HostedUpdateRun<'_>,
-    pool: &NodePoolSummary,
-    goal: NodePoolGoal,
-    expected: Spread,
-) -> WorkflowResult<String> {
-    let wait = AwaitNodePool {
-        cluster: run.cluster.clone(),
-        pool: pool.name.clone(),
-        goal,
-        with_api: run.found.with_api,
-        expected,
-    };
-    await_pool(run.ctx, wait).await
-}
-
-/// Deletes the outdated machines one at a time, each after the previous one's successor is ready.
-async fn replace_machines(
-    run: &mut HostedUpdateRun<'_>,
-    pool: &NodePoolSummary,
-    time: Spread,
-    approval: &Approval,
-) -> WorkflowResult<()> {
-    let ctx = run.ctx;
-    await_goal(run, pool, NodePoolGoal::Ready, Spread::SETTLE).await?;
-    let list = ListPoolMachines {
-        cluster: run.cluster.clone(),
-        pool: pool.name.clone(),
-    };
-    let mut machines = ctx.run(list).await?;
-    let version = run.path.target().version.to_string();
-    machines.retain(|machine| machine.version != version);
-    for (index, machine) in machines.into_iter().enumerate() {
-        if index > 0 {
-            run.changes.revert().await?;
-            begin(run, pool, time, false).await?;
+        // An OnDelete pool can stop between two machines, so each needs its own window.
+        let on_delete = pool.style == RolloutStyle::OnDelete;
+        let time = if on_delete {
+            pool.node_time(self.input.node_time)
+        } else {
+            pool.rollout_time(self.input.node_time)
+        };
+        let is_new = pool.image != target.image;
+        let steady_pool = Latest::new(is_new.then(|| pool.name.clone()));
+        let health = || AwaitHostedHealthy {
+            steady_pool: steady_pool.get(),
+            ..self.health()
+        };
+        let name = format!("pool-{}", pool.name);
+        let what = format!("update node pool {}", pool.name);
+        let pause = || self.pause_health_checks(Some(&pool.name));
+        let disruption = self
+            .run
+            .disruption(&name, &what, p90(time))
+            .checking(|_| self.healthy_before(&name, health()))
+            .relying_on(Rank::HostedNode, pause);
+        // A rollout that an earlier run started does not wait, and its nodes are not at rest.
+        let ahead = (is_new || on_delete).then_some(&disruption);
+        self.start(&name, &change, Some(approval), ahead).await?;
+        if on_delete {
+            steady_pool.set(None);
+            self.replace_machines(pool, time, approval, &disruption)
+                .await?;
         }
-        let goal = NodePoolGoal::MachineReplaced {
-            name: machine.name.clone(),
-            uid: machine.uid.clone(),
-        };
-        let delete = DeletePoolMachine {
-            cluster: run.cluster.clone(),
-            machine,
-        };
-        let step = |_| ctx.run(delete.clone()).approved(approval);
-        retry_or_ask(ctx, &format!("pool-{}", pool.name), step).await?;
-        await_goal(run, pool, goal, time).await?;
+        let rest = if on_delete { Spread::RECONCILE } else { time };
+        let goal = NodePoolGoal::Updated(target.clone());
+        let evidence = self.await_goal(pool, goal, rest).await?;
+        self.advise(true, index + 1, true);
+        self.resume_health_checks().await?;
+        Ok(evidence)
     }
-    Ok(())
-}
 
-async fn request_approval(
-    run: &HostedUpdateRun<'_>,
-    pool: &NodePoolSummary,
-) -> WorkflowResult<Approval> {
-    let ctx = run.ctx;
-    let target = run.path.target();
-    let mut lines = vec![format!(
-        "Update node pool {} of {} from {} to {}?",
-        pool.name, run.cluster, pool.version, target.version
-    )];
-    let about = Duration::from_secs(pool.rollout_time(run.input.node_time).p50_seconds);
-    lines.push(format!(
-        "It has {}; this takes about {}.",
-        pool.describe(),
-        format_duration(about)
-    ));
-    lines.push(
-        match pool.style {
-            RolloutStyle::Rolling { .. } => {
-                "Data on the nodes' own disks is lost. Only a pause of the pool stops it."
-            }
-            RolloutStyle::OnDelete => {
-                "Data on the nodes' own disks is lost. The pool is one node short at a time."
-            }
-            RolloutStyle::InPlace { .. } => "Once started, not even a pause of the pool stops it.",
-        }
-        .to_owned(),
-    );
-    if run.found.with_api {
-        let check = CheckPoolDrains {
-            cluster: run.cluster.clone(),
-            pool: pool.clone(),
+    async fn await_goal(
+        &self,
+        pool: &NodePoolSummary,
+        goal: NodePoolGoal,
+        expected: Spread,
+    ) -> WorkflowResult<String> {
+        let wait = AwaitNodePool {
+            cluster: self.run.target(),
+            pool: pool.name.clone(),
+            goal,
+            with_api: self.found.with_api,
+            expected,
         };
-        let hanging = ctx.run(check).timeout(CHECKS_LIMIT).await?;
+        let gate = format!("rollout-{}", pool.name);
+        self.run.step(wait).or_ask(gate).await
+    }
+
+    /// Deletes the outdated machines one at a time, each after the previous one's successor is ready.
+    async fn replace_machines(
+        &self,
+        pool: &NodePoolSummary,
+        time: Spread,
+        approval: &Approval,
+        disruption: &Disruption<'_>,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        is_at_rest(run);
+        self.await_goal(pool, NodePoolGoal::Ready, Spread::SETTLE)
+            .await?;
+        let list = ListPoolMachines {
+            cluster: self.run.target(),
+            pool: pool.name.clone(),
+        };
+        let mut machines = run.step(list).await?;
+        let version = self.path.target().version.to_string();
+        machines.retain(|machine| machine.version != version);
+        for (index, machine) in machines.into_iter().enumerate() {
+            if index > 0 {
+                self.resume_health_checks().await?;
+                disruption.ready().await?;
+                self.pause_health_checks(Some(&pool.name)).await?;
+            }
+            let (name, uid) = (machine.name.clone(), machine.uid.clone());
+            let cluster = self.run.target();
+            let delete = run.step(DeletePoolMachine { cluster, machine });
+            let delete = delete.approved(approval).starts(disruption);
+            delete.or_ask(format!("pool-{}", pool.name)).await?;
+            is_under_way(run, format!("The replacement of machine {name}"));
+            self.await_goal(pool, NodePoolGoal::MachineReplaced { name, uid }, time)
+                .await?;
+            is_at_rest(run);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn approve_pool(&self, pool: &NodePoolSummary) -> WorkflowResult<Approval> {
+        self.run.status(format!("node pool {}", pool.name));
+        let target = self.path.target();
+        let mut lines = vec![format!(
+            "Update node pool {} of {} from {} to {}?",
+            pool.name, self.run.cluster, pool.version, target.version
+        )];
+        let about = Duration::from_secs(pool.rollout_time(self.input.node_time).p50_seconds);
+        lines.push(format!(
+            "It has {}; this takes about {}.",
+            pool.describe(),
+            format_duration(about)
+        ));
+        lines.push(
+            match pool.style {
+                RolloutStyle::Rolling { .. } => {
+                    "Data on the nodes' own disks is lost. Only a pause of the pool stops it."
+                }
+                RolloutStyle::OnDelete => {
+                    "Data on the nodes' own disks is lost. The pool is one node short at a time."
+                }
+                RolloutStyle::InPlace { .. } => {
+                    "Once started, not even a pause of the pool stops it."
+                }
+            }
+            .to_owned(),
+        );
+        let mut hanging = Vec::new();
+        if self.found.with_api {
+            let check = CheckPoolDrains {
+                cluster: self.run.target(),
+                pool: pool.clone(),
+            };
+            hanging = self.run.step(check).await?;
+        }
         if !hanging.is_empty() {
             lines.push("These drains hang until someone fixes the cause:".to_owned());
             lines.extend(hanging.iter().map(|line| format!("- {line}")));
         }
+        let when = match &self.input.terms.windows {
+            _ if pool.image == target.image => "take over the update that was requested earlier",
+            Some(_) => "start in the next maintenance window that is long enough",
+            None => "start",
+        };
+        lines.push(format!(
+            "Approve to {when}. Rejecting ends the run; the pool stays as it is."
+        ));
+        // Another pod of a known PDB is no news.
+        hanging.retain(|line| {
+            let cause = line.rfind("(PDB ").map_or(line.as_str(), |at| &line[at..]);
+            !was_shown(&self.found.findings, cause)
+        });
+        let gate = format!("pool-{}", pool.name);
+        let question = lines.join("\n");
+        self.run.ask_with_news(&gate, question, &hanging).await
     }
-    let when = match &run.input.terms.windows {
-        _ if pool.image == target.image => "take over the update that was requested earlier",
-        Some(_) => "start in the next maintenance window that is long enough",
-        None => "start",
-    };
-    lines.push(format!(
-        "Approve to {when}. Rejecting ends the run; the pool stays as it is."
-    ));
-    ctx.gate(Gate::new(format!("pool-{}", pool.name), lines.join("\n")))
-        .await
 }

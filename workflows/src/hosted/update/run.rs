@@ -1,20 +1,17 @@
-//! The input and the progress of a hosted update.
+//! The input of a hosted update, and what its steps share.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::card::Spread;
-use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
 use windlass_activities::update::health::{HealthProbes, ProbeHealth};
-use windlass_activities::update::release::Release;
-use windlass_engine::{WorkflowContext, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
-use crate::hosted::changes::HostedReverts;
-use crate::hosted::steps::await_healthy;
+use crate::hosted::steps::HostedRun;
 use crate::hosted::terms::HostedTerms;
-use crate::retry_or_ask::retry_or_ask;
+use crate::run::{Rank, Reverted};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedUpdate {
@@ -39,23 +36,35 @@ pub struct HostedUpdate {
     pub node_time: Option<Spread>,
 }
 
-pub(super) struct HostedUpdateRun<'a> {
-    pub(super) ctx: &'a WorkflowContext,
+pub(super) struct Update<'a> {
+    pub(super) run: &'a HostedRun,
     pub(super) input: &'a HostedUpdate,
-    pub(super) cluster: HostedRef,
     pub(super) found: &'a UpdateFindings,
     pub(super) path: &'a HostedPath,
-    pub(super) changes: HostedReverts<'a>,
-    /// The last release that the control plane completed in this run.
-    pub(super) reached: Option<Release>,
-    pub(super) pools_done: usize,
-    pub(super) evidence: Vec<String>,
 }
 
-impl HostedUpdateRun<'_> {
+impl<'a> Update<'a> {
+    pub(super) fn new(
+        run: &'a HostedRun,
+        input: &'a HostedUpdate,
+        found: &'a UpdateFindings,
+    ) -> WorkflowResult<Self> {
+        let Some(path) = &found.path else {
+            return Err(WorkflowError::Failed("there is no update path".to_owned()));
+        };
+        let update = Self {
+            run,
+            input,
+            found,
+            path,
+        };
+        update.advise(path.from.version == path.target().version, 0, false);
+        Ok(update)
+    }
+
     pub(super) fn health(&self) -> AwaitHostedHealthy {
         AwaitHostedHealthy {
-            cluster: self.cluster.clone(),
+            cluster: self.run.target(),
             with_api: self.found.with_api,
             before_minor: false,
             steady_pool: None,
@@ -68,18 +77,65 @@ impl HostedUpdateRun<'_> {
         step: &str,
         wait: AwaitHostedHealthy,
     ) -> WorkflowResult<()> {
-        let ctx = self.ctx;
-        await_healthy(ctx, &format!("health-before-{step}"), wait).await?;
-        if self.input.probes.is_empty() {
-            return Ok(());
+        let run = self.run;
+        let gate = format!("health-before-{step}");
+        run.step(wait).or_ask(gate).await?;
+        if !self.input.probes.is_empty() {
+            let probe = ProbeHealth {
+                probes: self.input.probes.clone(),
+                label: format!("before {step}"),
+            };
+            let gate = format!("probes-before-{step}");
+            run.step(probe).or_ask(gate).await?;
         }
-        let probe = ProbeHealth {
-            probes: self.input.probes.clone(),
-            label: format!("before {step}"),
+        Ok(())
+    }
+
+    /// Sets how to continue if the run ends early. It is only said once something has changed.
+    pub(super) fn advise(&self, is_plane_done: bool, pools_done: usize, has_changed: bool) {
+        let pools = self.found.pools.iter().skip(pools_done);
+        let pools: Vec<&str> = pools.map(|pool| pool.name.as_str()).collect();
+        let target = &self.path.target().version;
+        let left = match (is_plane_done, pools.is_empty()) {
+            (true, true) => return self.run.settle("advice"),
+            (true, false) => format!("Node pools not at {target} yet: {}", pools.join(", ")),
+            (false, _) => format!("The control plane is not at {target} yet"),
         };
-        let name = format!("probes-before-{step}");
-        retry_or_ask(ctx, &name, |_| ctx.run(probe.clone()))
-            .await
-            .map(drop)
+        let command = self.start_command(&pools);
+        let run = self.run;
+        run.on_end("advice", Rank::Advice, move |run| async move {
+            if has_changed || run.has_left(Rank::Reboots) {
+                run.note(format!(
+                    "{left}. To continue, with the same windows and accepted risks: {command}"
+                ));
+            }
+            Ok(Reverted::Done)
+        });
+    }
+
+    pub(super) fn left_behind(&self) -> Option<String> {
+        let pools: Vec<&str> = self.found.left_behind.iter().map(String::as_str).collect();
+        (!pools.is_empty()).then(|| {
+            format!(
+                "node pools left behind {}: {}; to update them: {}",
+                self.path.target().version,
+                pools.join(", "),
+                self.start_command(&pools)
+            )
+        })
+    }
+
+    /// The command that updates these pools, after the control plane if need be.
+    fn start_command(&self, pools: &[&str]) -> String {
+        let pools = if pools.is_empty() {
+            "none".to_owned()
+        } else {
+            pools.join(",")
+        };
+        format!(
+            "windlass start hosted-update --cluster {} --to {} --pools {pools}",
+            self.input.terms.cluster,
+            self.path.target().version
+        )
     }
 }

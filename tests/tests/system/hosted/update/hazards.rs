@@ -170,9 +170,10 @@ async fn f76_a_surge_without_a_free_agent_is_foreseen_and_named() {
         .await;
     assert_has(&said, &["!! machine shop-b-"]);
     assert_has(
-        &trial.failed(),
-        &["node pool shop-b to 4.16.25 was accepted"],
+        &format!("{:?}", trial.cluster.ending()),
+        &["node pool shop-b to 4.16.25 was accepted", "stay paused"],
     );
+    super::support::assert_changes_recorded(&trial.cluster, "a cancel during the rollout");
 }
 
 #[tokio::test(start_paused = true)]

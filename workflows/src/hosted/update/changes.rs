@@ -1,0 +1,184 @@
+//! An update's temporary changes: paused health checks, and a request until it is accepted.
+
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::hosted::guest::{InHosted, hosted_oc};
+use windlass_activities::hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck};
+use windlass_activities::hosted::update::{
+    AwaitReleaseAccepted, ReleaseChange, ReleaseWithdrawal, RequestHostedRelease,
+    RequestPoolRelease, WithdrawHostedRelease,
+};
+use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
+
+use super::run::Update;
+use crate::run::{Change, Disruption, Rank, Reverted, Run};
+
+const UNDER_WAY: &str = "under-way";
+
+impl Update<'_> {
+    /// Pauses the health checks of one pool, or of all.
+    pub(super) async fn pause_health_checks(&self, pool: Option<&str>) -> WorkflowResult<()> {
+        let (run, cluster) = (self.run, &self.run.cluster);
+        let list = ListHostedHealthChecks {
+            cluster: cluster.clone(),
+            pool: pool.map(str::to_owned),
+            with_api: self.found.with_api,
+        };
+        let checks = run.step(list).await?;
+        for name in checks.machines {
+            let key = format!("hosted/{cluster}/machine-health-check/{name}/paused");
+            let text = format!(
+                "machine health check {name} of {cluster} is paused. To resume it by hand: {} \
+                 annotate machinehealthchecks.cluster.x-k8s.io {name} cluster.x-k8s.io/paused-",
+                cluster.oc()
+            );
+            let set = |paused| SetPoolHealthCheck {
+                cluster: cluster.clone(),
+                name: name.clone(),
+                paused,
+            };
+            let back = set(false);
+            let change = Change::new(&key, text, Rank::HostedNode);
+            run.change(change, |run| resume(run, back))?;
+            run.make_and_keep(key, set(true)).await?;
+        }
+        for name in checks.nodes {
+            let key = format!("hosted/{cluster}/node-health-check/{name}/paused");
+            let text = format!(
+                "node health check {name} in {cluster} is paused. To resume it by hand: {} edit \
+                 nodehealthcheck {name}, and remove windlass/… from pauseRequests",
+                hosted_oc(&cluster.name)
+            );
+            let back = InHosted::new(cluster, ResumeNodeHealthCheck { name: name.clone() });
+            let change = Change::new(&key, text, Rank::HostedNode);
+            run.change(change, |run| resume(run, back))?;
+            run.make_and_keep(key, InHosted::new(cluster, PauseNodeHealthCheck { name }))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Resumes them, once nothing is under way any more.
+    pub(super) async fn resume_health_checks(&self) -> WorkflowResult<()> {
+        is_at_rest(self.run);
+        self.run.revert(Rank::HostedNode).await
+    }
+
+    /// Waits for the disruption, pauses the health checks, and requests the release. Returns once it
+    /// is accepted. Otherwise both are taken back, before the gate `retry-NAME` opens.
+    pub(super) async fn start(
+        &self,
+        name: &str,
+        release: &ReleaseChange,
+        approval: Option<&Approval>,
+        disruption: Option<&Disruption<'_>>,
+    ) -> WorkflowResult<()> {
+        let mut asked = 0;
+        loop {
+            if let Some(disruption) = disruption {
+                disruption.ready().await?;
+            }
+            self.pause_health_checks(release.pool.as_deref()).await?;
+            let error = match request(self.run, release, approval, disruption).await {
+                Err(error @ WorkflowError::Activity { .. }) => error,
+                outcome => return outcome,
+            };
+            self.run.revert(Rank::Request).await?;
+            self.run.revert(Rank::HostedNode).await?;
+            self.run.ask_to_retry(name, &mut asked, error).await?;
+        }
+    }
+}
+
+async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted> {
+    let may_roll = run.has_left(Rank::Reboots) || run.has_left(Rank::Request);
+    if may_roll && run.patched_onward("health-checks-outlast-reboots") {
+        return Ok(Reverted::Left);
+    }
+    run.step(step).await.map(|_| Reverted::Done)
+}
+
+/// Something goes on whatever becomes of the run. If that ends now, the health checks stay paused.
+pub(super) fn is_under_way(run: &Run, what: String) {
+    run.on_end(UNDER_WAY, Rank::Reboots, |run| async move {
+        run.note(format!("{what} was accepted, and continues by itself."));
+        if !run.pending(Rank::HostedNode).is_empty() {
+            run.note("Health checks stay paused, or they would replace nodes that are only slow.");
+        }
+        Ok(Reverted::Left)
+    });
+}
+
+pub(super) fn is_at_rest(run: &Run) {
+    run.settle(UNDER_WAY);
+}
+
+fn is_accepted(run: &Run, release: &ReleaseChange) {
+    let (subject, version) = (release.subject(), &release.to.version);
+    is_under_way(run, format!("The update of {subject} to {version}"));
+}
+
+/// A pool needs its approval.
+async fn request(
+    run: &Run,
+    release: &ReleaseChange,
+    approval: Option<&Approval>,
+    disruption: Option<&Disruption<'_>>,
+) -> WorkflowResult<()> {
+    let cluster = &release.cluster;
+    let key = match &release.pool {
+        None => format!("hosted/{cluster}/release"),
+        Some(pool) => format!("hosted/{cluster}/node-pool/{pool}/release"),
+    };
+    // Otherwise an earlier run has requested it.
+    let is_new = release.from != release.to.image;
+    if is_new {
+        let text = format!(
+            "the request of {} for {} of {cluster}, if the operator does not accept it. Such a \
+             request may start at any time. To withdraw it by hand: {}",
+            release.to.version,
+            release.subject(),
+            release.withdraw_command()
+        );
+        let change = Change::new(&key, text, Rank::Request).with_prior(&release.from);
+        let withdraw = WithdrawHostedRelease(release.clone());
+        run.change(change, |run| async move {
+            if run.step(withdraw.clone()).await? == ReleaseWithdrawal::TooLate {
+                is_accepted(&run, &withdraw.0);
+            }
+            Ok(Reverted::Done)
+        })?;
+    }
+    let accepted = async {
+        match approval {
+            _ if !is_new => {}
+            None => {
+                let step = run.step(RequestHostedRelease(release.clone()));
+                step.starts_if(disruption).await?;
+            }
+            Some(approval) => {
+                let step = run.step(RequestPoolRelease(release.clone()));
+                step.approved(approval).starts_if(disruption).await?;
+            }
+        }
+        run.step(AwaitReleaseAccepted(release.clone())).await
+    };
+    match accepted.await {
+        Ok(_) => {
+            is_accepted(run, release);
+            run.settle(&key);
+            Ok(())
+        }
+        Err(WorkflowError::Activity { summary, mut error }) if is_new => {
+            run.revert_one(&key).await?;
+            if !run.pending(Rank::Reboots).is_empty() {
+                return Ok(());
+            }
+            if error.code == "update-refused" {
+                error.message.push_str("; the request was withdrawn");
+            }
+            Err(WorkflowError::Activity { summary, error })
+        }
+        Err(error) => Err(error),
+    }
+}

@@ -55,7 +55,12 @@ pub struct Hooks {
     pub away: Duration,
     /// The activity at which fault injection starts, if earlier ones are covered elsewhere.
     pub since: Option<&'static str>,
+    /// Part of the error with which the run may give up when a change is undone, and the check of
+    /// the cluster then.
+    pub gives_up: Option<(&'static str, Check)>,
 }
+
+type Check = for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>;
 
 impl Default for Hooks {
     fn default() -> Self {
@@ -65,6 +70,7 @@ impl Default for Hooks {
             effect: |effect| Some(effect.to_owned()),
             away: Duration::ZERO,
             since: None,
+            gives_up: None,
         }
     }
 }
@@ -210,8 +216,8 @@ impl Proof {
         assert_rule(cluster, what).await;
     }
 
-    /// Drives a run to completion. Approves the gates that ask again, or report interference.
-    async fn complete_with_approvals(&self, cluster: &TestCluster, what: &str) {
+    /// Drives a run on. Approves the gates that ask again, or report interference.
+    async fn go_on_with_approvals(&self, cluster: &TestCluster) {
         if cluster.ending() != RunOutcome::Completed {
             cluster.resume(None).await.expect("the worker runs");
         }
@@ -222,13 +228,16 @@ impl Proof {
                 cluster.approve(&gates[0]).await.expect("the gate is open");
             }
         }
-        let ending = cluster.ending();
-        assert!(
-            ending == RunOutcome::Completed,
-            "{what}: {ending:?}: {}",
-            cluster.last_failure()
-        );
     }
+}
+
+fn assert_completed(cluster: &TestCluster, what: &str) {
+    let ending = cluster.ending();
+    assert!(
+        ending == RunOutcome::Completed,
+        "{what}: {ending:?}: {}",
+        cluster.last_failure()
+    );
 }
 
 /// Declares a module with one test for each proof.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
 
-use super::{CrashBefore, Proof, assert_rule};
+use super::{CrashBefore, Proof, assert_completed, assert_rule};
 use crate::sample::prove_cases;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -22,7 +22,8 @@ pub fn delay_every_step(proof: &Proof) {
         let hook = CrashBefore::attempt(at, &cluster);
         proof.begin(&cluster, None, Some(hook)).await;
         cluster.sim.clock().sleep(DAY).await;
-        proof.complete_with_approvals(&cluster, what).await;
+        proof.go_on_with_approvals(&cluster).await;
+        assert_completed(&cluster, what);
         assert_rule(&cluster, what).await;
         (proof.hooks.after)(&cluster).await;
     });

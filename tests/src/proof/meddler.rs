@@ -10,9 +10,9 @@ use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, RunEnd};
 use windlass_sim::SimClock;
 
 use super::changes::{Change, Clusters, MEDDLER};
-use super::{Proof, assert_rule, on_paused_time};
+use super::{Proof, assert_completed, assert_rule, on_paused_time};
 use crate::sample::prove_cases;
-use crate::test_cluster::TestCluster;
+use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// How long a change may stay undone while no node moves.
 const PATIENCE: Duration = Duration::from_secs(15 * 60);
@@ -50,9 +50,17 @@ pub fn undo_every_change(proof: &Proof) {
                 cue.seen.load(Ordering::Relaxed) > cue.at,
                 "{what}: not reached"
             );
-            proof.complete_with_approvals(&cluster, what).await;
+            proof.go_on_with_approvals(&cluster).await;
         };
         let (meddled, ()) = tokio::join!(meddler, run);
+        if let (Some((words, check)), RunOutcome::Failed(error)) =
+            (proof.hooks.gives_up, cluster.ending())
+            && error.contains(words)
+        {
+            assert_rule(&cluster, what).await;
+            return check(&cluster).await;
+        }
+        assert_completed(&cluster, what);
         assert_rule(&cluster, what).await;
         if let Some((change, is_restored)) = meddled.filter(|_| case.must_notice) {
             assert!(is_restored, "{what}: it was not restored");

@@ -6,6 +6,7 @@ mod ending;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, InspectEtcdVolumes, MemberVolume,
@@ -170,6 +171,12 @@ struct Restore {
 }
 
 impl Restore {
+    async fn step<A: ClusterActivity>(&self, name: &str, step: A) -> WorkflowResult<A::Output> {
+        let stopped = [&writers()[..], &[etcd()]].concat();
+        let step = |_| self.run.step(step.clone());
+        self.run.while_stopped(&stopped, name, step).await
+    }
+
     fn highest_revision(&self, old: &[MemberVolume]) -> u64 {
         let revisions = old.iter().filter_map(|volume| volume.revision.clone().ok());
         let reported = self.report.status.revision();
@@ -183,7 +190,7 @@ impl Restore {
             volumes: self.report.volumes.clone(),
             reported: self.report.status.revision(),
         };
-        self.run.step(inspect).or_ask("volumes").await
+        self.step("volumes", inspect).await
     }
 
     /// The file to restore, and where it is from.
@@ -204,7 +211,7 @@ impl Restore {
             volumes: self.report.volumes.clone(),
             member: best.member.clone(),
         };
-        let file = self.run.step(copy).or_ask("copy").await?;
+        let file = self.step("copy", copy).await?;
         let from = format!("the volume of {} (copied to {})", best.member, file.path);
         Ok((file, from))
     }
@@ -232,7 +239,7 @@ impl Restore {
         file: &EtcdFile,
         old: &[MemberVolume],
     ) -> WorkflowResult<StagedData> {
-        let (run, volumes) = (&self.run, || self.report.volumes.clone());
+        let volumes = || self.report.volumes.clone();
         let mut staged = StagedData::default();
         for member in &self.report.volumes.members {
             self.record_data(member)?;
@@ -242,14 +249,14 @@ impl Restore {
                 file: file.clone(),
                 old_revision: self.highest_revision(old),
             };
-            staged = run.step(stage).or_ask(format!("stage-{member}")).await?;
+            staged = self.step(&format!("stage-{member}"), stage).await?;
         }
         for member in &self.report.volumes.members {
             let swap = SwapEtcdData {
                 volumes: volumes(),
                 member: member.clone(),
             };
-            run.step(swap).or_ask(format!("swap-{member}")).await?;
+            self.step(&format!("swap-{member}"), swap).await?;
         }
         self.remove_pods().await?;
         Ok(staged)

@@ -321,7 +321,7 @@ impl Move {
         );
         let run = &self.run;
         run.hold(SOURCE, text, &None::<String>)?;
-        run.forget_suspension();
+        run.never_resume(&writers());
         run.leave(Rank::Copy);
         run.settle(COPY_MAY_RUN);
         run.settle(WENT_BACK);
@@ -351,8 +351,8 @@ impl Move {
             uid: Some(self.survey.uid.clone()),
             keeps_namespace: false,
         };
-        let step = run.step(teardown).approved(&approval);
-        step.or_ask("teardown").await?;
+        let step = |_| run.step(teardown.clone()).approved(&approval);
+        run.while_stopped(&writers(), "teardown", step).await?;
         velero::await_removed(run, &self.run.cluster).await?;
         run.mark_reverted(SOURCE);
         Ok(())

@@ -62,13 +62,17 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     let cluster = run.target();
     let approved = check(&run, &input).await?;
     let approval = approve(&run, &input, &approved).await?;
-    let outage = (run.disruption("restore", "restore the hosted cluster", RESTORE_P90))
+    let outage = run
+        .disruption("restore", "restore the hosted cluster", RESTORE_P90)
         .checking(|_| check_again(&run, &input, &approved));
     outage.ready().await?;
 
     run.status(format!("removing {cluster}"));
+    let mut kept = Vec::new();
     if let HostedRemoval::Teardown { uid } = &approved.removal {
         stop_controllers(&run, uid.is_some()).await?;
+        // Controllers that found half of their objects would replace the machines.
+        kept = run.never_resume(&controllers());
     }
     // The point of no return.
     run.hold(UNFINISHED, unfinished(&input), &input.from)?;
@@ -83,6 +87,9 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
         },
     ];
     let mut evidence = velero::restore_paused(&run, &cluster, &input.from, parts).await?;
+    for key in &kept {
+        run.stop_keeping(key);
+    }
     evidence.push(velero::resume(&run, &cluster, UnpauseScope::All).await?);
     run.mark_reverted(UNFINISHED);
     Ok(HostedRestored { evidence })
@@ -106,13 +113,10 @@ async fn check_again(
     approved: &RestoreSurvey,
 ) -> WorkflowResult<()> {
     let now = check(run, input).await?;
+    let is_new = |claim| !approved.lost_claims.contains(claim);
     let change = if now.removal != approved.removal {
         "was created, deleted or stopped"
-    } else if now
-        .lost_claims
-        .iter()
-        .any(|claim| !approved.lost_claims.contains(claim))
-    {
+    } else if now.lost_claims.iter().any(is_new) {
         "got another workload claim"
     } else {
         return Ok(());
@@ -166,10 +170,7 @@ async fn stop_controllers(run: &HostedRun, exists: bool) -> WorkflowResult<()> {
     let controllers = controllers();
     let (operator, others) = controllers.split_at(1);
     run.stop(operator, None).await?;
-    run.stop(others, None).await?;
-    // Controllers that found half of their objects would replace the machines.
-    run.forget_suspension();
-    Ok(())
+    run.stop(others, None).await.map(drop)
 }
 
 async fn remove(
@@ -192,11 +193,14 @@ async fn remove(
                 keeps_namespace: true,
             };
             // One that has failed half-way goes on at once.
-            let step = |asked| {
+            let step = |tries| {
                 let step = run.step(teardown.clone()).approved(approval);
-                step.starts_if((asked == 0).then_some(outage)).into_future()
+                step.starts_if((tries == 0).then_some(outage))
             };
-            run.retry_or_ask("teardown", step).await.map(drop)
+            let stopped = controllers();
+            run.while_stopped(&stopped, "teardown", step)
+                .await
+                .map(drop)
         }
     }
 }

@@ -48,15 +48,10 @@ impl HostedRun {
             };
             let text = self.pause_text(pool.as_deref(), prior.as_deref());
             let release = found.release(pool.as_deref()).map(str::to_owned);
-            let set = |until| SetHostedPause {
-                cluster: cluster.clone(),
-                pool: pool.clone(),
-                until,
-            };
-            let back = set(prior.clone());
+            let back = self.set_pause(pool.clone(), prior.as_deref());
             let change = Change::new(&key, text, Rank::HostedPause).with_prior(prior);
             self.change(change, |run| unpause(run, back, release))?;
-            let pause = set(Some("true".to_owned()));
+            let pause = self.set_pause(pool, Some("true"));
             self.make_and_keep(key, pause).await?;
         }
         Ok(())
@@ -84,11 +79,7 @@ impl HostedRun {
                  {workload} --replicas={prior}",
                 cluster.oc()
             );
-            let scale = |replicas| ScalePlaneWorkload {
-                cluster: cluster.clone(),
-                workload: workload.clone(),
-                replicas,
-            };
+            let scale = |replicas| self.scale(workload, replicas);
             let change = Change::new(&key, text, Rank::Replicas).with_prior(prior);
             self.change_undone_by(change, scale(*prior))?;
             self.step(scale(0)).starts_if(outage.take()).await?;
@@ -98,15 +89,82 @@ impl HostedRun {
             cluster: cluster.clone(),
             workloads: found.iter().map(|(workload, _)| workload.clone()).collect(),
         };
-        self.step(wait).or_ask("stop").await?;
+        let step = |_| self.step(wait.clone());
+        self.while_stopped(workloads, "stop", step).await?;
         Ok(found)
     }
 
-    /// Takes the changes off the record without reverting them: their objects are gone, or must
-    /// never run again.
-    pub(super) fn forget_suspension(&self) {
+    /// Runs a step that refuses unless these workloads are stopped. If it fails because another actor
+    /// has undone that, it is tried again once they are. Otherwise the gate `retry-NAME` opens.
+    pub(super) async fn while_stopped<T, S: IntoFuture<Output = WorkflowResult<T>>>(
+        &self,
+        workloads: &[PlaneWorkload],
+        name: &str,
+        step: impl Fn(u32) -> S,
+    ) -> WorkflowResult<T> {
+        let (mut tries, mut asked, mut undone) = (0, 0, 0);
+        loop {
+            let error = match step(tries).await {
+                Err(error @ WorkflowError::Activity { .. }) => error,
+                outcome => return outcome,
+            };
+            tries += 1;
+            if self.patched_onward("stopped-again") {
+                // The worker restores what is kept before any step that starts a disruption.
+                let kept = Run::disruption(self, name, "keep the control plane stopped");
+                kept.was_checked(None);
+                let (cluster, workloads) = (self.target(), workloads.to_vec());
+                let wait = self.step(AwaitPlaneStopped { cluster, workloads });
+                match wait.starts(&kept).await {
+                    // The step's own failure says more.
+                    Ok(_) | Err(WorkflowError::Activity { .. }) => {}
+                    Err(ending) => return Err(ending),
+                }
+            }
+            if std::mem::replace(&mut undone, self.undone().len()) == undone {
+                self.ask_to_retry(name, &mut asked, error).await?;
+            }
+        }
+    }
+
+    /// Takes the pauses and these stopped workloads off the record: they are about to be deleted, or
+    /// must never run again. They are still kept. Returns their keys.
+    pub(super) fn never_resume(&self, workloads: &[PlaneWorkload]) -> Vec<String> {
+        let (stopped, paused) = (
+            self.pending(Rank::Replicas),
+            self.pending(Rank::HostedPause),
+        );
         self.forget(Rank::Replicas);
         self.forget(Rank::HostedPause);
+        for workload in workloads {
+            let key = self.replicas_key(workload);
+            if stopped.contains(&key) {
+                self.keep(key, &self.scale(workload, 0));
+            }
+        }
+        for key in &paused {
+            let pool = key.strip_prefix(&format!("hosted-pause/{}/", self.cluster));
+            self.keep(key, &self.set_pause(pool.map(str::to_owned), Some("true")));
+        }
+        [stopped, paused].concat()
+    }
+
+    fn set_pause(&self, pool: Option<String>, until: Option<&str>) -> SetHostedPause {
+        let (cluster, until) = (self.target(), until.map(str::to_owned));
+        SetHostedPause {
+            cluster,
+            pool,
+            until,
+        }
+    }
+
+    fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> ScalePlaneWorkload {
+        let (cluster, workload) = (self.target(), workload.clone());
+        ScalePlaneWorkload {
+            cluster,
+            workload,
+            replicas,
+        }
     }
 
     pub(super) fn replicas_key(&self, workload: &PlaneWorkload) -> String {

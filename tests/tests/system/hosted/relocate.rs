@@ -82,6 +82,10 @@ fn proof() -> Proof {
         hooks: Hooks {
             after: |cluster| async { assert_moved(cluster, "shop") }.boxed_local(),
             effect: repeatable,
+            // The backup may lack writes of a source that has run again.
+            gives_up: Some(("source-fenced", |cluster| {
+                assert_went_back(cluster, "shop").boxed_local()
+            })),
             ..Hooks::default()
         },
     }

@@ -200,3 +200,39 @@ fn migrations_are_rehearsed_live_and_back() {
         );
     }
 }
+
+#[test]
+fn a_rollout_that_outlasts_its_window_is_reported() {
+    let line = "rehearse cluster-update --to latest --nodes 3+2 --expect-hop 20m --window";
+    let args: Vec<&str> = line.split(' ').chain(["daily 09:00-09:45 UTC"]).collect();
+    let reported = CliHarness::new().windlass(&args);
+    assert!(
+        reported.code == 0 && reported.out.contains("overran: the drain of master-"),
+        "{}",
+        reported.transcript()
+    );
+}
+
+/// Catches: the rehearsal stops looking when the run has ended.
+#[test]
+fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal() {
+    let cli = CliHarness::new();
+    let faults = cli.path("late.yaml");
+    let late = "world: [{kind: node-silent, node: worker-0, when: {after_minutes: 600}}]\n";
+    std::fs::write(&faults, late).expect("it can be written");
+    let faults = faults.display().to_string();
+    let reported = cli.windlass(&[
+        "rehearse",
+        "cluster-update",
+        "--to",
+        "latest",
+        "--faults",
+        &faults,
+    ]);
+    let failed = "FAILED: the deletion of the machine of worker-0 by a health check";
+    assert!(
+        reported.code == 1 && reported.out.contains(failed) && !reported.out.contains("Verified"),
+        "{}",
+        reported.transcript()
+    );
+}

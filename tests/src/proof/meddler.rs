@@ -52,7 +52,7 @@ pub fn undo_every_change(proof: &Proof) {
             );
             proof.go_on_with_approvals(&cluster).await;
         };
-        let (meddled, ()) = tokio::join!(meddler, run);
+        let (undone, ()) = tokio::join!(meddler, run);
         if let (Some((words, check)), RunOutcome::Failed(error)) =
             (proof.hooks.gives_up, cluster.ending())
             && error.contains(words)
@@ -62,7 +62,7 @@ pub fn undo_every_change(proof: &Proof) {
         }
         assert_completed(&cluster, what);
         assert_rule(&cluster, what).await;
-        if let Some((change, is_restored)) = meddled.filter(|_| case.must_notice) {
+        if let Some((change, is_restored)) = undone.filter(|_| case.must_notice) {
             assert!(is_restored, "{what}: it was not restored");
             assert_reported(&cluster, &change, what);
         }

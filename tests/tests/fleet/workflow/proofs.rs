@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::time::sleep;
+use windlass_activities::fleet::ChildEnd;
 use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, Json};
-use windlass_tests::on_paused_time;
+use windlass_tests::{on_paused_time, prove_cases};
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy};
 
 use super::scripted::{HOUR, ScriptedFault, ScriptedFleet, fleet_of, tolerating};
@@ -133,21 +134,30 @@ fn survives_a_crash_at_every_append() {
 }
 
 #[test]
-fn starts_no_run_after_a_cancel_at_any_append() {
+fn no_run_starts_and_goes_on_after_a_cancel_at_any_append() {
     let appends = on_paused_time(async { disturbed(None, None).await.journal.appends() });
-    for append in 0..appends - 1 {
-        on_paused_time(async {
-            let mut fleet = five_clusters();
-            fleet.drive(Some(append), None);
-            sleep(24 * HOUR).await;
-            let started = fleet.started();
-            fleet.send_offline(Action::Cancel);
-            fleet.drive(None, None);
-            sleep(24 * HOUR).await;
-            assert_eq!(fleet.started(), started, "a cancel at append {append}");
-            assert_ne!(fleet.ending(), "open", "a cancel at append {append}");
-        });
-    }
+    let cases = (0..appends - 1).map(|append| (format!("a cancel at append {append}"), append));
+    prove_cases(cases, async |what, append| {
+        let mut fleet = five_clusters();
+        fleet.drive(Some(append), None);
+        sleep(24 * HOUR).await;
+        let before = fleet.started();
+        fleet.send_offline(Action::Cancel);
+        fleet.drive(None, None);
+        sleep(24 * HOUR).await;
+        assert_ne!(fleet.ending(), "open", "{what}");
+        if append > 0 {
+            assert_eq!(fleet.started(), before, "{what}");
+            return;
+        }
+        // A fleet that no worker has driven yet hears of the cancel only after its first start.
+        let children = fleet.port.children.lock().unwrap();
+        assert!(
+            children
+                .iter()
+                .all(|child| child.end == ChildEnd::Cancelled)
+        );
+    });
 }
 
 #[test]

@@ -83,9 +83,9 @@ pub enum Planning<A: Activity> {
     Assume,
     /// Runs it against the cluster. For reads that return at once.
     Run,
-    /// Runs it, moves these blockers to the report of the network migration, and continues past
-    /// them.
-    Check(fn(&mut A::Output) -> &mut Vec<String>),
+    /// Runs it, and derives the findings from its output. The function also removes the blockers
+    /// that the plan continues past.
+    Check(fn(&mut A::Output) -> PlanFindings),
     /// Runs it, takes these findings for the plan and the preflight, and continues as if no check
     /// had blocked.
     Report(fn(&mut A::Output) -> &mut PlanFindings),
@@ -121,7 +121,6 @@ pub struct Card {
     permissions: fn() -> Vec<Permission>,
     register: fn(Registry, &Arc<Cluster>) -> Registry,
     plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
-    take_blockers: fn(&mut Json) -> serde_json::Result<Vec<String>>,
     take_findings: fn(&mut Json) -> serde_json::Result<Option<PlanFindings>>,
 }
 
@@ -139,7 +138,6 @@ impl Card {
             permissions: A::permissions,
             register: Registry::activity::<A>,
             plan: plan::<A>,
-            take_blockers: take_blockers::<A>,
             take_findings: take_findings::<A>,
         }
     }
@@ -165,12 +163,7 @@ impl Card {
         (self.plan)(input, state)
     }
 
-    /// Removes the blockers from the output of a [`Planning::Check`], and returns them.
-    pub fn take_blockers(&self, output: &mut Json) -> serde_json::Result<Vec<String>> {
-        (self.take_blockers)(output)
-    }
-
-    /// Returns the findings of a [`Planning::Report`], and removes their checks from the output.
+    /// Returns the findings of a check, and removes its blockers from the output.
     pub fn take_findings(&self, output: &mut Json) -> serde_json::Result<Option<PlanFindings>> {
         (self.take_findings)(output)
     }
@@ -193,25 +186,23 @@ fn plan<A: ClusterActivity>(
     Ok((result, duration))
 }
 
-fn take_blockers<A: ClusterActivity>(output: &mut Json) -> serde_json::Result<Vec<String>> {
-    let Planning::Check(blockers_of) = A::PLANNING else {
-        return Ok(Vec::new());
-    };
-    let mut typed: A::Output = output.to()?;
-    let blockers = std::mem::take(blockers_of(&mut typed));
-    *output = Json::of(&typed)?;
-    Ok(blockers)
-}
-
 fn take_findings<A: ClusterActivity>(
     output: &mut Json,
 ) -> serde_json::Result<Option<PlanFindings>> {
-    let Planning::Report(findings_of) = A::PLANNING else {
-        return Ok(None);
+    let mut typed: A::Output;
+    let findings = match A::PLANNING {
+        Planning::Assume | Planning::Run | Planning::Predict(_) => return Ok(None),
+        Planning::Check(take) => {
+            typed = output.to()?;
+            take(&mut typed)
+        }
+        Planning::Report(findings_of) => {
+            typed = output.to()?;
+            let findings = findings_of(&mut typed).clone();
+            findings_of(&mut typed).checks.clear();
+            findings
+        }
     };
-    let mut typed: A::Output = output.to()?;
-    let findings = findings_of(&mut typed).clone();
-    findings_of(&mut typed).checks.clear();
     *output = Json::of(&typed)?;
     Ok(Some(findings))
 }

@@ -493,7 +493,6 @@ impl TestCluster {
             draft: &draft,
             inventory: &Inventory::default(),
             estimates: &estimates,
-            calendar: None,
             notes: Vec::new(),
             registry: &windlass_workflows::register(Registry::new(), &cluster),
         };

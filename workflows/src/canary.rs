@@ -57,6 +57,7 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
     summary: "form, watch and dissolve canary waves without an update",
     activities: &[ACTIVITIES],
     scope: RoleScope::Cluster,
+    options: |input| Ok(input.to::<CanaryDrill>()?.into()),
     register: |declaration, registry| declaration.bind(registry, canary_drill),
 };
 

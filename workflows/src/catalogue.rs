@@ -61,7 +61,7 @@ pub(crate) fn cards() -> BTreeMap<&'static str, Card> {
         .collect()
 }
 
-fn declarations() -> impl Iterator<Item = &'static Declaration> {
+pub(crate) fn declarations() -> impl Iterator<Item = &'static Declaration> {
     CATALOGUE.iter().chain(UNLISTED).copied()
 }
 

@@ -45,6 +45,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         &[Activities::Always(cards![ResolveTarget])],
     ],
     scope: RoleScope::Cluster,
+    options: |input| Ok(input.to::<ClusterUpdate>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, cluster_update),
 };
 

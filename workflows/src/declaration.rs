@@ -5,7 +5,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use windlass_activities::card::Card;
 use windlass_activities::network::NetworkPlugin;
-use windlass_engine::{Registry, WorkflowContext, WorkflowResult};
+use windlass_engine::{Json, Registry, WorkflowContext, WorkflowResult};
+
+use crate::options::Options;
 
 use crate::run::Run;
 
@@ -19,6 +21,8 @@ pub struct Declaration {
     /// share these lists.
     pub(crate) activities: &'static [&'static [Activities]],
     pub(crate) scope: RoleScope,
+    /// Reads the options from a run's input.
+    pub(crate) options: fn(&Json) -> serde_json::Result<Options>,
     /// Calls [`Self::bind`] with the workflow's function.
     pub(crate) register: fn(&'static Self, Registry) -> Registry,
 }
@@ -185,7 +189,7 @@ impl Purpose {
 mod tests {
     use windlass_activities::update::pool::{ListPools, PausePool};
 
-    use windlass_engine::{Event, Json, Record, RunId, Timestamp, replay};
+    use windlass_engine::{Event, Record, RunId, Timestamp, replay};
 
     use super::*;
 
@@ -199,6 +203,7 @@ mod tests {
         summary: "",
         activities: &[&[Activities::Always(cards![ListPools])]],
         scope: RoleScope::Cluster,
+        options: |_| Ok(Options::default()),
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };
     const INCOMPLETE: Declaration = Declaration {

@@ -46,6 +46,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         &[Activities::Always(cards![ResolvePath])],
     ],
     scope: RoleScope::Cluster,
+    options: |input| Ok(input.to::<EusUpdate>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, eus_update),
 };
 

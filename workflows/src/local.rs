@@ -1,105 +1,41 @@
 //! A run's actions on the local machine. A run's input is effectively a program for that machine.
 
-use windlass_activities::network::reboot::RebootMethod;
-use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::PlainHttp;
-use windlass_cluster::hosts::HostAccess;
-use windlass_cluster::shell::{join, quote};
+use windlass_cluster::shell::quote;
 use windlass_engine::Json;
 
-use crate::canary::CanaryDrill;
-use crate::cluster_update::ClusterUpdate;
-use crate::eus_update::EusUpdate;
 use crate::fleet::FleetInput;
-use crate::hosted;
-use crate::kuryr_to_ovn::KuryrMigration;
-use crate::network_migration::NetworkMigration;
-use crate::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
-use crate::terms::Terms;
+use crate::options::Options;
 
 /// The commands, addresses, files and logins in a run's input.
 #[derive(Default)]
 pub struct LocalUse {
-    probes: Vec<HealthProbes>,
+    pub(crate) probes: Vec<HealthProbes>,
     others: Vec<String>,
 }
 
 impl LocalUse {
     /// Extracts them from an input, without running or contacting anything.
     pub fn of(workflow: &str, input: &Json) -> Self {
+        if let Some(options) = Options::of(workflow, input) {
+            return options.local;
+        }
         let mut found = Self::default();
-        let read = match workflow {
-            crate::EUS_UPDATE => input
-                .to()
-                .map(|input: EusUpdate| found.update(input.terms))
-                .ok(),
-            crate::CLUSTER_UPDATE => input
-                .to()
-                .map(|input: ClusterUpdate| found.update(input.terms))
-                .ok(),
-            crate::CANARY_DRILL => input
-                .to()
-                .map(|input: CanaryDrill| found.probes.push(input.spec.probes))
-                .ok(),
-            crate::OVN_CENTRAL_ADD => input
-                .to()
-                .map(|input: OvnCentralAdd| found.disks(input.terms.access))
-                .ok(),
-            crate::OVN_CENTRAL_REMOVE => input
-                .to()
-                .map(|input: OvnCentralRemove| found.disks(input.terms.access))
-                .ok(),
-            crate::OVN_CENTRAL_REPLACE => input
-                .to()
-                .map(|input: OvnCentralReplace| found.disks(input.terms.access))
-                .ok(),
-            crate::SDN_TO_OVN | crate::OVN_TO_SDN => input
-                .to()
-                .map(|input: NetworkMigration| found.reboots(&input))
-                .ok(),
-            crate::KURYR_TO_OVN => input
-                .to()
-                .map(|input: KuryrMigration| found.kuryr(&input))
-                .ok(),
-            crate::HOSTED_BACKUP => input.to::<hosted::backup::HostedBackup>().map(drop).ok(),
-            crate::HOSTED_ETCD_REPLACE => input
-                .to::<hosted::etcd_replace::HostedEtcdReplace>()
-                .map(drop)
-                .ok(),
-            crate::HOSTED_ETCD_RESTORE => input
-                .to::<hosted::etcd_restore::HostedEtcdRestore>()
-                .map(|input| found.etcd_snapshot(input.from))
-                .ok(),
-            crate::HOSTED_MOVE => input
-                .to::<hosted::relocate::HostedMove>()
-                .map(|input| found.context(&input.to_context))
-                .ok(),
-            crate::HOSTED_POOL_REPLACE => input
-                .to::<hosted::pool_replace::HostedPoolReplace>()
-                .map(drop)
-                .ok(),
-            crate::HOSTED_RESTART => input.to::<hosted::restart::HostedRestart>().map(drop).ok(),
-            crate::HOSTED_RESTORE => input.to::<hosted::restore::HostedRestore>().map(drop).ok(),
-            crate::HOSTED_UPDATE => input.to().map(|input| found.hosted_update(input)).ok(),
-            crate::FLEET => input.to().map(|input| found.fleet(&input)).ok(),
-            _ => None,
-        };
-        if read.is_none() {
+        match input.to::<FleetInput>() {
+            Ok(fleet) if workflow == crate::FLEET => {
+                for (_, member) in fleet.members() {
+                    let Self { probes, others } = Self::of(&fleet.workflow, &member.input);
+                    found.probes.extend(probes);
+                    found.others.extend(others);
+                }
+            }
             // Another version may drive it later.
-            found.others.push(format!(
+            Ok(_) | Err(_) => found.add(format!(
                 "whatever this input of {workflow} names, which this version can't read: {input}"
-            ));
+            )),
         }
         found
-    }
-
-    fn fleet(&mut self, input: &FleetInput) {
-        for (_, member) in input.members() {
-            let Self { probes, others } = Self::of(&input.workflow, &member.input);
-            self.probes.extend(probes);
-            self.others.extend(others);
-        }
     }
 
     /// One line each, as shown for approval.
@@ -122,90 +58,25 @@ impl LocalUse {
             .try_for_each(|probes| probes.check_transport(allowed))
     }
 
-    fn update(&mut self, terms: Terms) {
-        self.probes.push(terms.probes);
-        self.probes.extend(terms.canary.map(|canary| canary.probes));
-        self.others.extend(
-            terms
-                .upstream
-                .map(|url| format!("request the update graph from {url}")),
-        );
-        self.graphs(&terms.graphs);
-        let Some(CredentialsSpec {
-            manifests_dir: Some(dir),
-            use_commands,
-            ccoctl_arguments,
-        }) = terms.credentials
-        else {
-            return;
-        };
-        let dir = quote(dir);
-        self.others
-            .push(format!("read the credential manifests in {dir}"));
-        if use_commands {
-            self.others
-                .push(format!("run oc adm release extract, writing to {dir}"));
-        }
-        if use_commands && !ccoctl_arguments.is_empty() {
-            self.others.push(format!(
-                "run ccoctl {} with your cloud login, writing to {dir}",
-                join(ccoctl_arguments)
-            ));
-        }
+    pub(crate) fn add(&mut self, line: String) {
+        self.others.push(line);
     }
 
-    fn context(&mut self, name: &str) {
-        let name = quote(name);
-        self.others
-            .push(format!("log in with the kubeconfig's context {name}"));
-    }
-
-    fn etcd_snapshot(&mut self, file: Option<String>) {
-        let upload = |file| format!("read {} and upload it to the cluster", quote(file));
-        self.others.extend(file.map(upload));
-    }
-
-    fn hosted_update(&mut self, input: hosted::update::HostedUpdate) {
-        self.probes.push(input.probes);
-        self.graphs(&input.query.graphs);
-    }
-
-    fn graphs(&mut self, files: &[String]) {
+    pub(crate) fn graphs(&mut self, files: &[String]) {
         let line = |file: &String| format!("read the update graph in {}", quote(file));
         self.others.extend(files.iter().map(line));
     }
 
-    fn disks(&mut self, access: Option<HostAccess>) {
-        if let Some(HostAccess::Ssh { user }) = access {
-            self.ssh(&user);
-        }
-    }
-
-    fn reboots(&mut self, migration: &NetworkMigration) {
-        match &migration.reboot_by {
-            RebootMethod::Daemon => {}
-            RebootMethod::Ssh { user } => self.ssh(user),
-            RebootMethod::OpenStack { cloud } => self.cloud(cloud),
-        }
-    }
-
-    fn kuryr(&mut self, input: &KuryrMigration) {
-        self.cloud(&input.cloud);
-        self.reboots(&input.migration);
-    }
-
-    fn ssh(&mut self, user: &str) {
-        self.others.push(format!(
-            "log in to the nodes over ssh as {}, with your keys",
-            quote(user)
+    pub(crate) fn ssh(&mut self, user: &str) {
+        let user = quote(user);
+        self.add(format!(
+            "log in to the nodes over ssh as {user}, with your keys"
         ));
     }
 
-    fn cloud(&mut self, cloud: &str) {
-        self.others.push(format!(
-            "log in to cloud {} of your clouds.yaml",
-            quote(cloud)
-        ));
+    pub(crate) fn cloud(&mut self, cloud: &str) {
+        let cloud = quote(cloud);
+        self.add(format!("log in to cloud {cloud} of your clouds.yaml"));
     }
 }
 

@@ -14,6 +14,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
 use crate::card::{ClusterActivity, Planning, card};
+use crate::network::check::{NETWORK_CHECKS, TUNNELS};
+use crate::preflight::PlanFindings;
 use crate::rbac::{Permission, on};
 use crate::text::list;
 
@@ -37,6 +39,16 @@ pub struct CheckTunnels {
 pub struct TunnelsObservation {
     /// Problems to fix first, one line each.
     pub blockers: Vec<String>,
+}
+
+impl TunnelsObservation {
+    pub fn findings(&self) -> PlanFindings {
+        NETWORK_CHECKS.blocked(TUNNELS, &self.blockers)
+    }
+
+    fn take_findings(&mut self) -> PlanFindings {
+        NETWORK_CHECKS.blocked(TUNNELS, &std::mem::take(&mut self.blockers))
+    }
 }
 
 /// A node as the cloud's firewall sees it.
@@ -94,8 +106,7 @@ impl Activity for CheckTunnels {
 }
 
 impl ClusterActivity for CheckTunnels {
-    const PLANNING: Planning<Self> =
-        Planning::Check(|tunnels: &mut TunnelsObservation| &mut tunnels.blockers);
+    const PLANNING: Planning<Self> = Planning::Check(TunnelsObservation::take_findings);
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -9,13 +9,25 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::directory::DatabaseDirectory;
 use super::observe::{PAUSE, POLLS, look};
-use super::{Central, Database, Installation, OvnNamespace};
+use super::{Central, Database, Installation, OvnNamespace, list};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::rbac::READ_CENTRAL;
+use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
 use crate::rbac::Permission;
 
 mod judge;
 mod version;
+
+/// The checks of all three membership changes.
+pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
+    id: "ovn-central",
+    title: "ovn-central and both of its databases",
+    why_firm: "a database could lose its quorum or its data",
+    others: &[UNKNOWN_VERSION],
+};
+
+/// The user may know the version that the image does not show.
+const UNKNOWN_VERSION: &str = "unknown-version";
 
 /// Checks whether a membership change is safe.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,6 +54,8 @@ pub struct CentralReport {
     pub nodes: u32,
     /// One line each, with evidence and remedy.
     pub blockers: Vec<String>,
+    #[serde(default, skip_serializing_if = "CheckIds::is_empty")]
+    pub check_ids: CheckIds,
     pub warnings: Vec<String>,
     /// `None` in runs recorded before this field existed.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
@@ -49,6 +63,18 @@ pub struct CentralReport {
 }
 
 impl CentralReport {
+    pub fn findings(&self) -> PlanFindings {
+        let members = list(&self.central.node_ips).replace(',', ", ");
+        let passed = format!("both databases are healthy, with the members {members}");
+        CENTRAL_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed)
+    }
+
+    /// Whether a blocker can't be accepted.
+    fn is_firmly_blocked(&self) -> bool {
+        let is_firm = |line: &String| !self.check_ids.contains_key(line);
+        self.blockers.iter().any(is_firm)
+    }
+
     pub fn namespace(&self) -> OvnNamespace {
         self.installation
             .as_ref()
@@ -145,7 +171,7 @@ impl Activity for CheckCentral {
         let directory = DatabaseDirectory::read(cx.world(), &namespace, None).await?;
         let mut report = judge::judge(&self, &first, &directory);
         for _ in 1..POLLS {
-            if report.blockers.is_empty() {
+            if !report.is_firmly_blocked() {
                 break;
             }
             // Busy leaders and elections pass in seconds, so only persistent blockers count.
@@ -158,7 +184,11 @@ impl Activity for CheckCentral {
 }
 
 impl ClusterActivity for CheckCentral {
-    const PLANNING: Planning<Self> = Planning::Run;
+    const PLANNING: Planning<Self> = Planning::Check(|report: &mut CentralReport| {
+        let findings = report.findings();
+        report.blockers.clear();
+        findings
+    });
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -5,6 +5,9 @@ use std::fmt;
 use windlass_cluster::views::hosted::HostedCluster;
 
 use super::{AcceptedCheck, Check, CheckVerdict, Facts, OptionalRead, Preflight, judge};
+use crate::hosted::checks::HostedCheck;
+use crate::network::check::NETWORK_CHECKS;
+use crate::ovn::check::CENTRAL_CHECKS;
 use crate::text::spelling::close_to;
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
@@ -23,10 +26,14 @@ const FIRM: [(&str, &str); 6] = [
     ("storage", "a reboot could lose data"),
 ];
 
-fn why_firm(id: &str) -> Option<&'static str> {
-    FIRM.iter()
-        .find(|(firm, _)| *firm == id)
-        .map(|(_, why)| *why)
+/// Why this check, of any workflow, can't be accepted.
+pub fn why_firm(id: &str) -> Option<&'static str> {
+    if let Err(NotAcceptable::Firm { why, .. }) = HostedCheck::acceptable(id) {
+        return Some(why);
+    }
+    let families = [NETWORK_CHECKS, CENTRAL_CHECKS].map(|family| (family.id, family.why_firm));
+    let mut all = FIRM.into_iter().chain(families);
+    all.find(|(firm, _)| *firm == id).map(|(_, why)| why)
 }
 
 /// Why a check can't be accepted.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Check {
-    /// The catalog number: `P09`. Empty in older reports.
+    /// The catalog number: `P09`. Empty in older reports, and in a [`super::CheckFamily`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub number: String,
     /// A stable, machine-readable ID: `budgets`.
@@ -40,6 +40,22 @@ impl fmt::Display for CheckVerdict {
             Self::Warn => "warn",
             Self::Block => "block",
         })
+    }
+}
+
+impl Check {
+    /// Whether it is one line of a [`super::CheckFamily`], whose other lines may have the same ID.
+    pub(super) fn is_line(&self) -> bool {
+        self.number.is_empty()
+    }
+
+    /// As a plan shows it. The digest covers the wording of blockers.
+    pub fn line(&self) -> String {
+        if self.is_line() && self.accepted.is_none() {
+            self.evidence.join("; ")
+        } else {
+            self.to_string()
+        }
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::check::Check;
+use super::PreflightReport;
+use super::check::{AcceptedCheck, Check};
+use crate::drain::PredictedDrain;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -22,6 +24,8 @@ pub struct PlanFindings {
     pub releases: Vec<String>,
     /// How many nodes reboot or are replaced.
     pub nodes: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<PredictedDrain>,
 }
 
 impl PlanFindings {
@@ -44,10 +48,27 @@ impl PlanFindings {
         self
     }
 
+    /// The checks, with accepted blockers downgraded to warnings.
+    pub fn report(&self, accepted: &[AcceptedCheck]) -> PreflightReport {
+        let checks = self.checks.iter().cloned();
+        PreflightReport {
+            checks: checks.map(|check| check.accepted(accepted)).collect(),
+            drains: self.drains.clone(),
+        }
+    }
+
+    /// The blockers that were not accepted, one line each.
+    pub fn blockers(&self, accepted: &[AcceptedCheck]) -> Vec<String> {
+        self.report(accepted).blockers().map(Check::line).collect()
+    }
+
     /// Adds what is new. A workflow repeats its checks before each disruptive step.
     pub fn merge(&mut self, more: Self) {
         for check in more.checks {
-            match self.checks.iter_mut().find(|known| known.id == check.id) {
+            let is_same = |known: &&mut Check| {
+                known.id == check.id && (!check.is_line() || known.evidence == check.evidence)
+            };
+            match self.checks.iter_mut().find(is_same) {
                 Some(known) if known.verdict < check.verdict => *known = check,
                 Some(_) => {}
                 None => self.checks.push(check),
@@ -64,6 +85,9 @@ impl PlanFindings {
         }
         if self.releases.is_empty() {
             self.releases = more.releases;
+        }
+        if self.drains.is_empty() {
+            self.drains = more.drains;
         }
         self.nodes = self.nodes.max(more.nodes);
     }

@@ -5,6 +5,7 @@ mod accept;
 mod capacity;
 mod check;
 pub(crate) mod facts;
+mod family;
 pub(crate) mod findings;
 mod input;
 mod nodes;
@@ -21,9 +22,10 @@ mod time;
 mod upgradeable;
 mod workloads;
 
-pub use accept::{NotAcceptable, acceptable};
+pub use accept::{NotAcceptable, acceptable, why_firm};
 pub use check::{AcceptedCheck, Check, CheckVerdict};
 pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
+pub use family::{CheckFamily, CheckIds};
 pub use findings::PlanFindings;
 pub use input::{LongestStep, Preflight};
 pub use rbac::RunActivities;
@@ -47,9 +49,7 @@ use crate::update::release::Minor;
 
 type CheckFn = fn(&Facts, &Preflight) -> Check;
 
-/// The catalogue: every check with its number, in the order of the numbers. P24 (addresses and MTU
-/// of another network plugin) and P26 (health of an OVN database) belong to procedures that are not
-/// updates.
+/// The catalogue: every check with its number, in the order of the numbers. P24 and P26 are unused.
 const CHECKS: [(&str, CheckFn); 35] = [
     ("P01", platform::platform),
     ("P02", others::access),
@@ -198,7 +198,10 @@ impl Activity for Preflight {
 }
 
 impl ClusterActivity for Preflight {
-    const PLANNING: Planning<Self> = Planning::Run;
+    const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
+        drains: std::mem::take(&mut report.drains),
+        ..PlanFindings::of(std::mem::take(&mut report.checks))
+    });
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -1,7 +1,6 @@
 //! `windlass preflight`
 
-use windlass_activities::hosted::checks::HostedCheck;
-use windlass_activities::preflight::{PreflightReport, acceptable};
+use windlass_activities::preflight::{PreflightReport, why_firm};
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass};
 
@@ -52,7 +51,7 @@ fn blocked(report: &PreflightReport) -> Option<Failure> {
         format::count(ids.len(), "check"),
         ids.join(", ")
     );
-    let can_be_accepted = |id: &&str| acceptable(id).is_ok() || HostedCheck::acceptable(id).is_ok();
+    let can_be_accepted = |id: &&str| why_firm(id).is_none();
     let next = if ids.iter().any(can_be_accepted) {
         "follow the advice under each, then run preflight again (--accept-check CHECK --reason \
          TEXT accepts one)"

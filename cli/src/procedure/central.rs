@@ -1,5 +1,6 @@
 //! Arguments for ovn-central membership changes.
 
+use windlass_activities::ovn::check::CENTRAL_CHECKS;
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
@@ -7,6 +8,7 @@ use windlass_workflows::ovn_central::{
     CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace,
 };
 
+use super::accept::AcceptArgs;
 use crate::args::calendar::CalendarArgs;
 
 /// What the change of one member is told.
@@ -47,6 +49,8 @@ pub(crate) struct CentralTermsArgs {
     move_stale: bool,
     #[command(flatten)]
     calendar: CalendarArgs,
+    #[command(flatten)]
+    accept: AcceptArgs,
 }
 
 impl CentralTermsArgs {
@@ -72,6 +76,7 @@ impl CentralTermsArgs {
             move_stale: self.move_stale,
             windows: self.calendar.calendar()?,
             planned: None,
+            accepted_checks: self.accept.checks(|id| CENTRAL_CHECKS.acceptable(id))?,
         })
     }
 }

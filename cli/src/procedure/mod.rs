@@ -1,5 +1,6 @@
 //! Workflow arguments, and their conversion to a plan and an input.
 
+mod accept;
 mod central;
 mod hosted;
 mod network;

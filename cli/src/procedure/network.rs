@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use windlass_activities::network::check::NETWORK_CHECKS;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
 use windlass_activities::parse;
@@ -10,6 +11,7 @@ use windlass_runner::Failure;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::network_migration::NetworkMigration;
 
+use super::accept::AcceptArgs;
 use super::central::is_login;
 use crate::args::calendar::CalendarArgs;
 
@@ -125,6 +127,8 @@ struct CommonArgs {
     reboot_interval: Option<String>,
     #[command(flatten)]
     calendar: CalendarArgs,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// Whether it was started by hand.
     #[arg(skip)]
     adopt: bool,
@@ -307,6 +311,7 @@ impl CommonArgs {
             reboot_interval_seconds: self.reboot_interval_seconds()?,
             live: false,
             adopt: self.adopt,
+            accepted_checks: self.accept.checks(|id| NETWORK_CHECKS.acceptable(id))?,
         })
     }
 

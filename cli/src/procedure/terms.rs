@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
-use windlass_activities::preflight::{AcceptedCheck, NotAcceptable, acceptable};
+use windlass_activities::preflight::acceptable;
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
 use windlass_cluster::shell;
-use windlass_engine::secrets::scrub;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, current_user, refuse_missing_programs};
+use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 use windlass_workflows::Terms;
 
+use super::accept::AcceptArgs;
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
 
@@ -41,13 +41,8 @@ pub(crate) struct TermsArgs {
     /// Accept a risk of a conditional update, by its name; may be repeated
     #[arg(long, value_name = "RISK", help_heading = TERMS)]
     accept_risk: Vec<String>,
-    /// Start although this preflight check fails, by id or number, e.g. budgets or P09; needs
-    /// --reason; may be repeated
-    #[arg(long, value_name = "CHECK", help_heading = TERMS)]
-    accept_check: Vec<String>,
-    /// Why, for the record
-    #[arg(long, value_name = "TEXT", help_heading = TERMS)]
-    reason: Option<String>,
+    #[command(flatten, next_help_heading = TERMS)]
+    accept: AcceptArgs,
     /// Use this update service instead of the cluster's own
     #[arg(long, value_name = "URL", help_heading = TERMS)]
     upstream: Option<String>,
@@ -127,11 +122,7 @@ impl TermsArgs {
             upstream: self.upstream.as_deref().map(service).transpose()?,
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
             deadlines: true,
-            accepted_checks: accepted_checks(
-                &self.accept_check,
-                self.reason.as_deref(),
-                acceptable,
-            )?,
+            accepted_checks: self.accept.checks(acceptable)?,
             left_paused: Vec::new(),
         })
     }
@@ -168,33 +159,6 @@ impl TermsArgs {
             source: Vec::new(),
         }))
     }
-}
-
-/// Resolves --accept-check. Each check is attributed to the current user.
-pub(super) fn accepted_checks(
-    names: &[String],
-    reason: Option<&str>,
-    acceptable: fn(&str) -> Result<Vec<String>, NotAcceptable>,
-) -> Result<Vec<AcceptedCheck>, Failure> {
-    let mut accepted: Vec<AcceptedCheck> = Vec::new();
-    for name in &listed(names) {
-        let checks = acceptable(name)
-            .map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
-        let Some(reason) = reason.filter(|reason| !reason.trim().is_empty()) else {
-            let command = typed(std::env::args());
-            return Err(Failure::usage(
-                format!("accepting the check {name} needs a reason, for the record"),
-                format!("{command} --reason 'why it is safe here'"),
-            ));
-        };
-        accepted.extend(checks.into_iter().map(|check| AcceptedCheck {
-            check,
-            reason: scrub(reason).into_owned(),
-            by: current_user(),
-        }));
-    }
-    accepted.dedup();
-    Ok(accepted)
 }
 
 /// The command line as it was typed, quoted for a shell.

@@ -128,6 +128,45 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
     );
 }
 
+#[test]
+fn migrations_and_ovn_central_take_accepted_checks() {
+    let cli = CliHarness::new();
+    let rehearse = |workflow: &str, check: &str| {
+        cli.windlass(&[
+            "rehearse",
+            workflow,
+            "--accept-check",
+            check,
+            "--reason",
+            "it is known",
+        ])
+    };
+    for (workflow, check, expect) in [
+        (
+            "sdn-to-ovn",
+            "network",
+            "the check network can't be accepted: the migration",
+        ),
+        (
+            "ovn-central-add",
+            "ovn-central",
+            "can't be accepted: a database could lose its quorum",
+        ),
+        ("kuryr-to-ovn", "tunels", "did you mean tunnels?"),
+    ] {
+        let refused = rehearse(workflow, check);
+        assert!(
+            refused.code == 2 && refused.err.contains(expect),
+            "{}",
+            refused.transcript()
+        );
+    }
+    let accepted = rehearse("sdn-to-ovn", "mtu");
+    assert_eq!(accepted.code, 0, "{}", accepted.transcript());
+    let history = cli.windlass(&["history"]).out;
+    assert!(history.contains("check mtu accepted by "), "{history}");
+}
+
 /// Catches: six workers are rehearsed when ten were requested.
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {

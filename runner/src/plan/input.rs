@@ -5,7 +5,6 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
-use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::secrets::scrub;
@@ -18,7 +17,6 @@ use windlass_workflows::local::LocalUse;
 use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
 use windlass_workflows::plan::Draft;
-use windlass_workflows::roles::Purpose;
 use windlass_workflows::{
     CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
     OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
@@ -118,26 +116,6 @@ impl WorkflowInput {
         })
     }
 
-    /// The role that its options need and that planning does not use.
-    pub(crate) fn extra_role(&self) -> Option<Purpose> {
-        match self {
-            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
-                terms.canary.as_ref().map(|_| Purpose::Canary)
-            }
-            Self::Remove(OvnCentralRemove { terms, .. })
-            | Self::Add(OvnCentralAdd { terms, .. })
-            | Self::Replace(OvnCentralReplace { terms, .. }) => {
-                terms.access.is_none().then_some(Purpose::Hosts)
-            }
-            Self::ToOvn(migration)
-            | Self::ToSdn(migration)
-            | Self::FromKuryr(KuryrMigration { migration, .. }) => {
-                (migration.reboot_by.is_daemon() && !migration.live).then_some(Purpose::Hosts)
-            }
-            Self::Hosted(..) => None,
-        }
-    }
-
     /// Its effects on the local machine.
     pub fn local_use(&self) -> Result<LocalUse, Failure> {
         Ok(LocalUse::of(self.workflow(), &self.json()?))
@@ -175,21 +153,6 @@ impl WorkflowInput {
             | Self::ToSdn(_)
             | Self::FromKuryr(_)
             | Self::Hosted(..) => None,
-        }
-    }
-
-    /// When disruptive steps may start; `None` means any time.
-    pub(crate) fn calendar(&self) -> Option<&Calendar> {
-        match self {
-            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
-                terms.windows.as_ref()
-            }
-            Self::Remove(OvnCentralRemove { terms, .. })
-            | Self::Add(OvnCentralAdd { terms, .. })
-            | Self::Replace(OvnCentralReplace { terms, .. }) => terms.windows.as_ref(),
-            Self::ToOvn(input) | Self::ToSdn(input) => input.windows.as_ref(),
-            Self::FromKuryr(input) => input.migration.windows.as_ref(),
-            Self::Hosted(_, input) => input.terms.windows.as_ref(),
         }
     }
 
@@ -254,8 +217,8 @@ impl WorkflowInput {
     /// Pins the values found by the dry run.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, draft: &Draft) -> Self {
-        if let (Self::Hosted(_, input), Some(findings)) = (&mut self, &draft.findings) {
-            input.terms.planned.clone_from(&findings.pins);
+        if let Self::Hosted(_, input) = &mut self {
+            input.terms.planned.clone_from(&draft.findings.pins);
         }
         for deed in &draft.dry_run.deeds {
             let DryRunStep::Activity {

@@ -11,7 +11,7 @@ use windlass_cluster::{Cluster, cluster_name};
 use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::plan::{Outline, PlanSources, draft, outline, plan};
-use windlass_workflows::roles;
+use windlass_workflows::{Options, roles};
 
 use super::input::WorkflowInput;
 use super::open_run::BlockingRun;
@@ -71,7 +71,8 @@ impl Planner {
             }
             refuse_bad_upstream(&input)?;
             self.resolve_hosted(&mut input).await?;
-            if let Some(calendar) = input.calendar() {
+            let options = Options::of(input.workflow(), &input.json()?).unwrap_or_default();
+            if let Some(calendar) = options.windows {
                 // Report this once, not for each step that could never start.
                 calendar.first_from(clock.now()).map_err(|e| {
                     Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows")
@@ -146,7 +147,6 @@ async fn plan_for(
         draft: &draft,
         inventory,
         estimates: &estimates,
-        calendar: asked.calendar(),
         notes: asked
             .local_use()?
             .check_transport(cluster.plain_http())
@@ -157,7 +157,7 @@ async fn plan_for(
         registry: &registry,
     };
     let mut plan = plan(&found);
-    if let Some(role) = asked.extra_role() {
+    for &role in &draft.options.roles {
         let kube_ovn = draft
             .central
             .as_ref()

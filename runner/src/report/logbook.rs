@@ -574,22 +574,16 @@ fn accepted_checks(input: &Json) -> String {
 
 /// The checks that a run's input names as accepted.
 fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct RecordedTerms {
-        accepted_checks: Vec<AcceptedCheck>,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct RecordedInput {
-        terms: RecordedTerms,
-    }
-    // Other workflows have other terms, or none.
-    input
-        .to::<RecordedInput>()
+    let input = input.to_value();
+    let places = [
+        "/terms/accepted_checks",
+        "/migration/accepted_checks",
+        "/accepted_checks",
+    ];
+    let recorded = places.into_iter().find_map(|place| input.pointer(place));
+    recorded
+        .and_then(|checks| Vec::deserialize(checks).ok())
         .unwrap_or_default()
-        .terms
-        .accepted_checks
 }
 
 fn effect_label(class: Effect, approval: Option<&str>) -> String {

@@ -349,7 +349,7 @@ async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> 
     )
     .await;
     assert!(
-        draft.is_ok_and(|draft| draft.preflight.is_some()),
+        draft.is_ok_and(|draft| !draft.preflight.checks.is_empty()),
         "the plan has a preflight in it"
     );
     assert!(

@@ -12,6 +12,7 @@ mod adopt;
 mod adopted_migration;
 mod allowed;
 mod canary;
+mod checks;
 mod cluster_mirror;
 mod clusters;
 mod connect;

@@ -54,6 +54,7 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
         ])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedBackup>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_backup),
 };
 

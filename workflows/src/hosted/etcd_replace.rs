@@ -57,6 +57,7 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
         ])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedEtcdReplace>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_replace),
 };
 

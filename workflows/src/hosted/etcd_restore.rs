@@ -65,6 +65,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
         ])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedEtcdRestore>()?.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_restore),
 };
 

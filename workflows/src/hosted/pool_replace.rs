@@ -60,6 +60,7 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
         ])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedPoolReplace>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };
 

@@ -61,6 +61,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         ],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedMove>()?.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_move),
 };
 

@@ -41,6 +41,7 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
         &[Activities::Always(cards![CheckEtcd, CheckHostedRestart])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedRestart>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_restart),
 };
 

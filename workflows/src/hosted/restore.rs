@@ -48,6 +48,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         ])],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_restore),
 };
 

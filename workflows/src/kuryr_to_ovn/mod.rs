@@ -81,6 +81,7 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
         from: NetworkPlugin::Kuryr,
         to: NetworkPlugin::OvnKubernetes,
     },
+    options: |input| Ok(input.to::<KuryrMigration>()?.into()),
     register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
 };
 

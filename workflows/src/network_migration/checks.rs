@@ -59,7 +59,7 @@ impl MigrationRun<'_> {
         self.nodes = report.pools.iter().map(|pool| pool.nodes).sum();
         refuse(
             &[
-                report.blockers.clone(),
+                report.findings().blockers(&input.accepted_checks),
                 self.login_blockers().await?,
                 self.tunnel_blockers().await?,
             ]
@@ -93,7 +93,7 @@ impl MigrationRun<'_> {
                     .await?
             }
         };
-        Ok(found.blockers)
+        Ok(found.findings().blockers(&self.input.accepted_checks))
     }
 
     /// Checks whether the cloud, if known, blocks the new plugin's tunnels.
@@ -112,7 +112,8 @@ impl MigrationRun<'_> {
             cloud,
             port: self.input.settings.geneve_port,
         };
-        Ok(self.ctx.run(check).timeout(LOGINS_LIMIT).await?.blockers)
+        let found = self.ctx.run(check).timeout(LOGINS_LIMIT).await?;
+        Ok(found.findings().blockers(&self.input.accepted_checks))
     }
 
     /// A cluster keeps no record of its backups, so the user must confirm.

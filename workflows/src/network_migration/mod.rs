@@ -35,6 +35,7 @@ use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_activities::network::tunnels::CheckTunnels;
+use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::estimate::ReadEstimates;
 use windlass_activities::update::pool::{AwaitPool, ListPools};
 use windlass_activities::update::verify::CheckHealth;
@@ -115,6 +116,8 @@ pub struct NetworkMigration {
     /// Whether to continue a manually started migration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accepted_checks: Vec<AcceptedCheck>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -134,6 +137,7 @@ pub(crate) const SDN_TO_OVN: Declaration = Declaration {
         from: NetworkPlugin::OpenShiftSdn,
         to: NetworkPlugin::OvnKubernetes,
     },
+    options: |input| Ok(input.to::<NetworkMigration>()?.into()),
     register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
 };
 
@@ -165,6 +169,7 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
         from: NetworkPlugin::OvnKubernetes,
         to: NetworkPlugin::OpenShiftSdn,
     },
+    options: |input| Ok(input.to::<NetworkMigration>()?.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
 };
 

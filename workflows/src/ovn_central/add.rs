@@ -26,6 +26,7 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
     summary: "add a node to Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    options: |input| Ok(input.to::<OvnCentralAdd>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_add),
 };
 

@@ -130,10 +130,11 @@ async fn preflight(
 ) -> WorkflowResult<CentralReport> {
     ctx.status("checking ovn-central before anything is changed");
     let report = ctx.run(check).await?;
-    if !report.blockers.is_empty() {
+    let blockers = report.findings().blockers(&terms.accepted_checks);
+    if !blockers.is_empty() {
         return Err(WorkflowError::Failed(format!(
             "ovn-central can't be changed now:\n{}",
-            report.blockers.join("\n")
+            blockers.join("\n")
         )));
     }
     let moved = terms

@@ -32,6 +32,7 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     summary: "remove a node from Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    options: |input| Ok(input.to::<OvnCentralRemove>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };
 

@@ -31,6 +31,7 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     summary: "replace a node of Kube-OVN's ovn-central",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
+    options: |input| Ok(input.to::<OvnCentralReplace>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::{Database, Installation, list};
+use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;
 
@@ -27,6 +28,8 @@ pub struct CentralTerms {
     /// The state that was planned and approved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub planned: Option<Pins>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accepted_checks: Vec<AcceptedCheck>,
 }
 
 impl CentralTerms {

@@ -3,6 +3,7 @@
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
+use windlass_activities::preflight::Check;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
@@ -16,7 +17,6 @@ use super::oracle::is;
 use super::sources::{PlanSources, from_results, is_step, outage};
 use super::waits::{long_pause, wait_for_window};
 use super::{PlacedStep, Plan, PlannedStep};
-use crate::local::LocalUse;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
@@ -26,10 +26,10 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
         facts: facts(sources),
         nodes: sources.inventory.nodes.clone(),
         steps: steps(sources),
-        calendar: sources.calendar.cloned(),
+        calendar: sources.draft.options.windows.clone(),
         placements: placements(sources),
         restores: restores(sources),
-        local: LocalUse::of(sources.workflow, sources.input).lines(),
+        local: sources.draft.options.local.lines(),
         blockers: blockers(sources),
         warnings: warnings(sources),
         reckoned_from: reckoned_from(sources),
@@ -41,72 +41,38 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
 }
 
 fn blockers(sources: &PlanSources<'_>) -> Vec<String> {
-    let preflight = sources.draft.preflight.as_ref();
-    let mut blockers: Vec<String> = preflight
-        .iter()
-        .flat_map(|report| report.blockers())
-        .map(ToString::to_string)
-        .collect();
-    if let Some(central) = &sources.draft.central {
-        blockers.extend(central.blockers.iter().cloned());
-    }
-    if let Some(migration) = &sources.draft.migration {
-        blockers.extend(migration.blockers.iter().cloned());
-    }
-    blockers.extend(
-        sources
-            .draft
-            .adoption
-            .iter()
-            .flat_map(|adoption| adoption.refusals.iter().cloned()),
-    );
+    let draft = sources.draft;
+    let mut blockers: Vec<String> = draft.preflight.blockers().map(Check::line).collect();
     // The run can't continue if a check found no members or no step, but its blockers already
     // report that.
-    let is_reported = sources
-        .draft
-        .central
-        .as_ref()
-        .is_some_and(|central| !central.blockers.is_empty())
-        || sources
-            .draft
-            .adoption
-            .as_ref()
-            .is_some_and(|adoption| !adoption.refusals.is_empty())
-        || sources.draft.findings.is_some() && !blockers.is_empty();
-    if let Err(error) = sources.draft.dry_run.end.as_ref()
+    let found_no_step = draft.adoption.iter().any(|one| !one.refusals.is_empty());
+    let is_reported = !blockers.is_empty() && (found_no_step || !reboots_nodes(sources));
+    if let Err(error) = draft.dry_run.end.as_ref()
         && !is_reported
     {
         blockers.push(ending(error));
     }
     // The preflight reports the same for the longest step.
-    if !preflight
-        .iter()
-        .flat_map(|report| report.blockers())
-        .any(|check| check.id == "window")
-    {
+    if !draft.preflight.blockers().any(|check| check.id == "window") {
         blockers.extend(never_fits(sources));
     }
     blockers
 }
 
+/// Whether it is an update or a network migration.
+fn reboots_nodes(sources: &PlanSources<'_>) -> bool {
+    sources.draft.central.is_none() && sources.draft.options.hosted.is_none()
+}
+
 fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
-    let preflight = sources.draft.preflight.as_ref();
-    let mut warnings: Vec<String> = preflight
-        .iter()
-        .flat_map(|report| report.warnings())
-        .map(ToString::to_string)
-        .collect();
-    if let Some(central) = &sources.draft.central {
-        warnings.extend(central.warnings.iter().cloned());
+    let preflight = &sources.draft.preflight;
+    let mut warnings: Vec<String> = preflight.warnings().map(Check::line).collect();
+    if let (Some(central), None) = (&sources.draft.central, preflight.blockers().next()) {
         warnings.extend(
             central
                 .upgrade_advice()
-                .filter(|_| central.blockers.is_empty())
                 .map(|it| format!("afterwards {it}")),
         );
-    }
-    if let Some(migration) = &sources.draft.migration {
-        warnings.extend(migration.warnings.iter().cloned());
     }
     warnings.extend(
         sources
@@ -135,11 +101,7 @@ fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
     let counts =
         |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
     let all = sources.estimates.source.iter().filter(counts).cloned();
-    if sources.draft.central.is_some() || sources.draft.findings.is_some() {
-        Vec::new()
-    } else {
-        all.collect()
-    }
+    all.filter(|_| reboots_nodes(sources)).collect()
 }
 
 fn ending(error: &WorkflowError) -> String {
@@ -164,13 +126,11 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
             | DryRunStep::Hold { .. }
             | DryRunStep::GiveBack { .. } => None,
         });
-    let help = match (&sources.draft.central, &sources.draft.migration) {
-        (Some(_), _) | (_, Some(_)) => "or use a longer window",
-        (None, None) if sources.draft.findings.is_some() => "or use a longer window",
-        (None, None) => {
-            "or set how long updates take here (--expect-hop, --expect-node), or update some \
-             nodes of a pool first (--canary)"
-        }
+    let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
+        "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of \
+         a pool first (--canary)"
+    } else {
+        "or use a longer window"
     };
     refused
         .map(|message| format!("{message}, {help}"))
@@ -227,7 +187,7 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             lines
         },
     ));
-    let reported = sources.draft.findings.iter().flat_map(|found| &found.facts);
+    let reported = sources.draft.findings.facts.iter();
     facts.extend(reported.map(|(label, text)| format!("{label}: {text}")));
     facts.extend(sources.draft.central.iter().flat_map(of_central));
     facts.extend(sources.draft.adoption.iter().flat_map(of_adoption));
@@ -381,7 +341,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
         });
     let mut held: Vec<String> = held.collect();
     // A hosted update pauses the same health checks for each disruptive step.
-    if sources.draft.findings.is_some() {
+    if sources.draft.options.hosted.is_some() {
         let mut seen = std::collections::BTreeSet::new();
         held.retain(|text| seen.insert(text.clone()));
     }

@@ -9,7 +9,6 @@ use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{AwaitPool, PoolState};
 
-use super::oracle::migration_of;
 use super::sources::{PlanSources, activities, outage};
 use crate::duration::format_duration;
 
@@ -32,8 +31,8 @@ pub struct MigrationMethod {
 
 /// Compares the methods, given the planned one's duration; empty if there is no choice.
 pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<MigrationMethod> {
-    let (Some(report), Some(input)) = (&sources.draft.migration, migration_of(sources.input))
-    else {
+    let draft = sources.draft;
+    let (Some(report), Some(input)) = (&draft.migration, &draft.options.migration) else {
         return Vec::new();
     };
     let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else {
@@ -110,7 +109,8 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
 /// Reboots per node; `None` for an adopted migration, where it varies by node.
 pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     let pool = &sources.draft.migration.as_ref()?.pools.first()?.name;
-    migration_of(sources.input).filter(|input| !input.adopt)?;
+    let input = sources.draft.options.migration.as_ref();
+    input.filter(|input| !input.adopt)?;
     let at_once = activities::<AwaitReboots>(sources).count();
     let rollouts = activities::<AwaitPool>(sources)
         .filter(|asked| {

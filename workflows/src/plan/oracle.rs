@@ -11,7 +11,7 @@ use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
-use windlass_activities::preflight::{PlanFindings, Preflight, PreflightReport};
+use windlass_activities::preflight::{PlanFindings, PreflightReport};
 use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::Estimates;
@@ -23,27 +23,29 @@ use windlass_engine::dry_run::{
 };
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
+use super::sources::results;
 use crate::catalogue;
 use crate::hosted::HostedInput;
-use crate::kuryr_to_ovn::KuryrMigration;
-use crate::network_migration::NetworkMigration;
+use crate::options::Options;
 use crate::roles::check_hosted_steps;
 
 /// A dry run and its findings.
 pub struct Draft {
     /// The predicted steps.
     pub dry_run: DryRun,
-    pub preflight: Option<PreflightReport>,
-    /// The ovn-central check's findings.
+    /// What the checking activities found.
+    pub findings: PlanFindings,
+    /// Their checks, with accepted blockers downgraded to warnings.
+    pub preflight: PreflightReport,
+    pub options: Options,
+    /// The state of ovn-central.
     pub central: Option<CentralReport>,
-    /// The network check's findings.
+    /// The state of the network.
     pub migration: Option<MigrationReport>,
     /// The progress of the migration being adopted.
     pub adoption: Option<Inferred>,
     /// Kuryr's cloud resources.
     pub kuryr: Option<KuryrInventory>,
-    /// The findings of activities that are planned as a report.
-    pub findings: Option<PlanFindings>,
     /// Estimated durations, by step index.
     pub spreads: Vec<Spread>,
 }
@@ -63,6 +65,9 @@ pub async fn draft(
     estimates: &Estimates,
 ) -> Result<Draft, DraftError> {
     let registry = catalogue::register(Registry::new(), cluster);
+    // The dry run reports an unreadable input.
+    let options = Options::of(workflow, input).unwrap_or_default();
+    let migration = options.migration.as_ref();
     let mut oracle = PlanOracle {
         registry: &registry,
         clock,
@@ -74,17 +79,13 @@ pub async fn draft(
             node: estimates.node,
             pools: Vec::new(),
             hops_done: 0,
-            reboot_interval_seconds: migration_of(input)
+            reboot_interval_seconds: migration
                 .and_then(|input| input.reboot_interval_seconds)
                 .unwrap_or(0),
         },
         waves: None,
-        preflight: None,
-        central: None,
-        migration: None,
-        adoption: None,
         kuryr: None,
-        findings: None,
+        findings: PlanFindings::default(),
         spreads: Vec::new(),
     };
     let dry_run = dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?;
@@ -102,18 +103,21 @@ pub async fn draft(
         .map(|deed| &deed.what)
         .map(of_step)
         .collect();
-    let reported = match input.to::<HostedInput>() {
-        Ok(input) => Some(oracle.hosted_report(cluster, workflow, &input).await),
-        Err(_) => None,
-    };
+    let mut findings = oracle.findings;
+    if let Ok(hosted) = input.to::<HostedInput>() {
+        let steps = oracle.asked.into_values().collect();
+        let access = check_hosted_steps(cluster, workflow, &hosted, steps).await;
+        findings.merge(PlanFindings::of(vec![access]));
+    }
     Ok(Draft {
-        dry_run,
-        preflight: oracle.preflight.or(reported),
-        central: oracle.central,
-        migration: oracle.migration,
-        adoption: oracle.adoption,
+        preflight: findings.report(&options.accepted_checks),
+        findings,
+        options,
+        central: results::<CheckCentral>(&dry_run).last(),
+        migration: results::<CheckMigration>(&dry_run).last(),
+        adoption: results::<InferStep>(&dry_run).last(),
         kuryr: oracle.kuryr,
-        findings: oracle.findings,
+        dry_run,
         spreads,
     })
 }
@@ -127,12 +131,8 @@ struct PlanOracle<'a> {
     asked: BTreeMap<&'static str, Card>,
     state: PlanState,
     waves: Option<Waves>,
-    preflight: Option<PreflightReport>,
-    central: Option<CentralReport>,
-    migration: Option<MigrationReport>,
-    adoption: Option<Inferred>,
     kuryr: Option<KuryrInventory>,
-    findings: Option<PlanFindings>,
+    findings: PlanFindings,
     spreads: Vec<Spread>,
 }
 
@@ -180,26 +180,6 @@ impl Oracle for PlanOracle<'_> {
 }
 
 impl PlanOracle<'_> {
-    /// The reported checks and that of the permissions, with accepted ones downgraded to warnings.
-    async fn hosted_report(
-        &mut self,
-        cluster: &Cluster,
-        workflow: &str,
-        input: &HostedInput,
-    ) -> PreflightReport {
-        let steps = std::mem::take(&mut self.asked).into_values().collect();
-        let access = check_hosted_steps(cluster, workflow, input, steps).await;
-        let findings = self.findings.get_or_insert_default();
-        findings.merge(PlanFindings::of(vec![access]));
-        let checks = findings.checks.iter().cloned();
-        PreflightReport {
-            checks: checks
-                .map(|check| check.accepted(&input.terms.accepted_checks))
-                .collect(),
-            drains: Vec::new(),
-        }
-    }
-
     /// Retries a read for as long as an API server restart takes.
     async fn read_with_retries(
         &self,
@@ -244,33 +224,13 @@ impl PlanOracle<'_> {
         card: &Card,
         mut output: Json,
     ) -> Result<Json, ActivityError> {
-        if let Some(found) = card
-            .take_findings(&mut output)
-            .map_err(|e| unreadable(&e))?
-        {
-            self.findings.get_or_insert_default().merge(found);
-        } else if is::<Preflight>(asked) {
-            self.preflight = Some(from_json(&output)?);
-            // A plan also shows the steps after a blocker; only starting is refused.
-            output = to_json(&PreflightReport {
-                checks: Vec::new(),
-                drains: Vec::new(),
-            })?;
-        } else if is::<CheckCentral>(asked) {
-            let report = self.central.insert(from_json(&output)?);
-            output = to_json(&CentralReport {
-                blockers: Vec::new(),
-                ..report.clone()
-            })?;
-        } else if is::<CheckMigration>(asked) {
-            let report = self.migration.insert(from_json(&output)?);
+        // A plan also shows the steps after a blocker; only starting is refused.
+        let found = card.take_findings(&mut output);
+        self.findings
+            .merge(found.map_err(|e| unreadable(&e))?.unwrap_or_default());
+        if is::<CheckMigration>(asked) {
+            let report: MigrationReport = from_json(&output)?;
             self.state.pools = rollouts(&self.estimates, &report.pools);
-            output = to_json(&MigrationReport {
-                blockers: Vec::new(),
-                ..report.clone()
-            })?;
-        } else if is::<InferStep>(asked) {
-            self.adoption = Some(from_json(&output)?);
         } else if is::<CaptureKuryr>(asked) {
             let inventory = self.kuryr.insert(from_json(&output)?);
             // Pods change constantly, so the gate lists the resources and ids that exist at that
@@ -285,12 +245,6 @@ impl PlanOracle<'_> {
             let pools = with_waves(from_json(&output)?, self.waves.as_ref());
             self.state.pools = rollouts(&self.estimates, &pools);
             output = to_json(&pools)?;
-        } else if let Some(report) = &mut self.migration {
-            // Without a report, the run gives its own reason for ending.
-            report.blockers.extend(
-                card.take_blockers(&mut output)
-                    .map_err(|e| unreadable(&e))?,
-            );
         }
         Ok(output)
     }
@@ -387,12 +341,4 @@ fn unreadable(error: &serde_json::Error) -> ActivityError {
         "unreadable",
         format!("an answer can't be read by this build: {error}"),
     )
-}
-
-/// The migration in the input of a run, if it has one.
-pub(super) fn migration_of(input: &Json) -> Option<NetworkMigration> {
-    input
-        .to()
-        .or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration))
-        .ok()
 }

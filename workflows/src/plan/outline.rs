@@ -23,7 +23,6 @@ use super::methods::{self, MigrationMethod};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::{Plan, PlannedStep};
-use crate::hosted::hosted_cluster;
 
 /// A plan's summary.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -104,7 +103,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let ways = methods::compare(sources, p50_seconds);
     let outline = Outline {
         cluster_name: None,
-        hosted_cluster: hosted_cluster(sources.input).map(String::from),
+        hosted_cluster: sources.draft.options.hosted.clone().map(String::from),
         from: from.map(Release::title),
         updates: activities::<AwaitControlPlane>(sources)
             .filter_map(updated_to)
@@ -126,15 +125,16 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         ways,
         parts: parts(sources, &plan.steps),
     };
-    match &sources.draft.findings {
-        None => outline,
-        Some(findings) => Outline {
-            from: findings.releases.first().cloned(),
-            updates: findings.releases.iter().skip(1).cloned().collect(),
-            nodes_rebooted: findings.nodes,
-            facts: findings.facts.clone(),
-            ..outline
-        },
+    if outline.hosted_cluster.is_none() {
+        return outline;
+    }
+    let findings = &sources.draft.findings;
+    Outline {
+        from: findings.releases.first().cloned(),
+        updates: findings.releases.iter().skip(1).cloned().collect(),
+        nodes_rebooted: findings.nodes,
+        facts: findings.facts.clone(),
+        ..outline
     }
 }
 

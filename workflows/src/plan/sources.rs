@@ -4,8 +4,7 @@ use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
-use windlass_activities::windows::Calendar;
-use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
+use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
 use windlass_engine::{Activity, Effect, Json, Registry};
 
 use super::oracle::{Draft, is};
@@ -24,8 +23,6 @@ pub struct PlanSources<'a> {
     pub inventory: &'a Inventory,
     /// Step duration estimates and their sources.
     pub estimates: &'a Estimates,
-    /// When steps may begin.
-    pub calendar: Option<&'a Calendar>,
     /// Additional notes for the user.
     pub notes: Vec<String>,
     /// Provides each activity's requests.
@@ -37,18 +34,18 @@ pub(super) fn from_results<A: Activity, R>(
     sources: &PlanSources<'_>,
     extract: impl Fn(A::Output) -> Vec<R>,
 ) -> Vec<R> {
-    let mut lines = Vec::new();
-    for deed in &sources.draft.dry_run.deeds {
-        if let DryRunStep::Activity {
-            asked,
-            result: Ok(output),
-        } = &deed.what
-            && is::<A>(asked)
-        {
-            lines.extend(output.to().map(&extract).unwrap_or_default());
-        }
-    }
-    lines
+    let outputs = results::<A>(&sources.draft.dry_run);
+    outputs.flat_map(extract).collect()
+}
+
+/// An activity's predicted results, in order.
+pub(super) fn results<A: Activity>(dry_run: &DryRun) -> impl Iterator<Item = A::Output> {
+    dry_run.deeds.iter().filter_map(|deed| {
+        let DryRunStep::Activity { asked, result } = &deed.what else {
+            return None;
+        };
+        result.as_ref().ok().filter(|_| is::<A>(asked))?.to().ok()
+    })
 }
 
 /// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is

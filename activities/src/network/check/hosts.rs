@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{HostRoute, NodeNetworkState, View as _};
 
 use super::facts::{items, text};
-use super::{ByMode, CheckMigration, NetworkFacts, patch_command};
+use super::{ByMode, CheckMigration, NODE_IP, NetworkFacts, patch_command};
 use crate::network::NetworkPlugin;
 use crate::network::egress::named;
 use crate::network::machines::{default_interface, is_default};
@@ -21,7 +21,9 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     if asked.from == NetworkPlugin::OpenShiftSdn {
         found.both.warnings.extend(static_routes(facts));
     }
-    found.live.blockers.extend(node_ip_elsewhere(facts));
+    found
+        .live
+        .block_acceptably(NODE_IP, node_ip_elsewhere(facts));
     let taken = taken_interfaces(&facts.states);
     // Without nmstate, any interface may be the default one.
     let is_taken =

@@ -26,11 +26,29 @@ use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
     READ_OPERATOR,
 };
+use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
 
 pub(super) use facts::PROBED_MTU;
+
+/// The checks of all three migrations.
+pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
+    id: "network",
+    title: "the network, the pools and the nodes",
+    why_firm: "the migration could not finish, or would lose the nodes' network, etcd's quorum or \
+         egress IPs",
+    others: &[DAEMON_SETS, EGRESS, MTU, NODE_IP, REBOOTS, TOKEN, TUNNELS],
+};
+
+const DAEMON_SETS: &str = "daemon-sets";
+const EGRESS: &str = "egress";
+const MTU: &str = "mtu";
+const NODE_IP: &str = "node-ip";
+pub(super) const REBOOTS: &str = "reboots";
+const TOKEN: &str = "token";
+pub(super) const TUNNELS: &str = "tunnels";
 
 /// Checks for anything that would stop a migration halfway.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,6 +78,8 @@ pub struct CheckMigration {
 pub struct MigrationReport {
     /// Problems to fix first, one line each.
     pub blockers: Vec<String>,
+    #[serde(default, skip_serializing_if = "CheckIds::is_empty")]
+    pub check_ids: CheckIds,
     /// One line each.
     pub warnings: Vec<String>,
     /// Non-empty pools, sorted by name.
@@ -81,6 +101,17 @@ pub struct MigrationReport {
     /// builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ways: Option<ModeBlockers>,
+}
+
+impl MigrationReport {
+    pub fn findings(&self) -> PlanFindings {
+        let nodes: u32 = self.pools.iter().map(|pool| pool.nodes).sum();
+        let passed = format!(
+            "the network can be migrated on {nodes} nodes in {} pools",
+            self.pools.len()
+        );
+        NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed)
+    }
 }
 
 /// Blockers that apply to only one migration method.
@@ -141,7 +172,11 @@ const CHECK_OPTIONAL: &[Permission] = &[
 ];
 
 impl ClusterActivity for CheckMigration {
-    const PLANNING: Planning<Self> = Planning::Run;
+    const PLANNING: Planning<Self> = Planning::Check(|report: &mut MigrationReport| {
+        let findings = report.findings();
+        report.blockers.clear();
+        findings
+    });
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -159,7 +194,18 @@ impl ClusterActivity for CheckMigration {
 #[derive(Default)]
 struct Objections {
     blockers: Vec<String>,
+    check_ids: CheckIds,
     warnings: Vec<String>,
+}
+
+impl Objections {
+    /// Adds blockers that the user may accept as the check `id`.
+    fn block_acceptably(&mut self, id: &str, lines: impl IntoIterator<Item = String>) {
+        for line in lines {
+            self.check_ids.insert(line.clone(), id.to_owned());
+            self.blockers.push(line);
+        }
+    }
 }
 
 /// Both methods are always checked, so a plan can compare them.
@@ -206,6 +252,12 @@ impl CheckMigration {
         let needs_bridge = self.to == NetworkPlugin::OvnKubernetes && !accepted;
         MigrationReport {
             blockers: [found.both.blockers, chosen.blockers].concat(),
+            check_ids: found
+                .both
+                .check_ids
+                .into_iter()
+                .chain(chosen.check_ids)
+                .collect(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
             pools,
             old_namespace: facts
@@ -225,7 +277,9 @@ impl CheckMigration {
 
     fn egress(&self, facts: &NetworkFacts, found: &mut ByMode) {
         let features = self.features(facts);
-        found.both.blockers.extend(facts.egress.blockers(features));
+        found
+            .both
+            .block_acceptably(EGRESS, facts.egress.blockers(features));
         found
             .offline
             .warnings

@@ -1,7 +1,7 @@
 //! The new plugin's tunnels: MTU, port and encryption. Options are merged into what the operator's
 //! object already has.
 
-use super::{ByMode, CheckMigration, NetworkFacts};
+use super::{ByMode, CheckMigration, MTU, NetworkFacts};
 use crate::network::NetworkPlugin;
 use crate::network::machines::HostMtus;
 use crate::network::settings::GENEVE_PORT;
@@ -96,7 +96,7 @@ impl Sizes {
                  with --mtu"
             ));
         }
-        found.both.blockers.extend(self.hosts.troubles(mtu));
+        found.both.block_acceptably(MTU, self.hosts.troubles(mtu));
         if self.now == 0 {
             return;
         }
@@ -138,7 +138,7 @@ impl Sizes {
                 if self.back {
                     found.live.warnings.push(line);
                 } else {
-                    found.live.blockers.push(line);
+                    found.live.block_acceptably(MTU, [line]);
                 }
             }
             None if now > 0 && !is_usual => found.both.warnings.push(format!(

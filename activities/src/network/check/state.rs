@@ -3,7 +3,7 @@
 
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 
-use super::{ByMode, CheckMigration, NetworkFacts, live};
+use super::{ByMode, CheckMigration, NetworkFacts, TOKEN, live};
 use crate::network::NetworkPlugin;
 use crate::network::live::ANNOTATION;
 use crate::update::release::Minor;
@@ -25,10 +25,10 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     found.both.blockers.extend(plugin(asked, facts));
     found.both.blockers.extend(release(asked, facts));
     earlier_migration(asked, facts, found);
-    found
-        .offline
-        .blockers
-        .extend(facts.login_needs_pods.then(|| LOGIN_NEEDS_PODS.to_owned()));
+    found.offline.block_acceptably(
+        TOKEN,
+        facts.login_needs_pods.then(|| LOGIN_NEEDS_PODS.to_owned()),
+    );
     found
         .both
         .blockers

@@ -7,7 +7,7 @@ use serde_json::Value;
 use windlass_cluster::views::{DaemonSet, LabelSelector, View, Webhook};
 
 use super::facts::{items, text};
-use super::{ByMode, CheckMigration, NetworkFacts};
+use super::{ByMode, CheckMigration, DAEMON_SETS, NetworkFacts};
 use crate::network::egress::named;
 
 /// The vendor's limit for a webhook's timeout during the migration, and the API's default.
@@ -67,11 +67,14 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
         &daemons,
         "they are deleted with the namespace, so move those you need",
     ));
-    found.live.blockers.extend(line(
-        what,
-        &daemons,
-        "a live migration does not finish until they are removed",
-    ));
+    found.live.block_acceptably(
+        DAEMON_SETS,
+        line(
+            what,
+            &daemons,
+            "a live migration does not finish until they are removed",
+        ),
+    );
 
     let roles = facts
         .cluster_roles

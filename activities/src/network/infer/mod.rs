@@ -9,6 +9,7 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::NetworkPlugin;
+use super::check::NETWORK_CHECKS;
 use super::reboot::Boots;
 use crate::card::{ClusterActivity, Planning, card};
 use crate::network::rbac::{EXEC_ON_HOSTS, READ_CONFIG, READ_OPERATOR};
@@ -109,7 +110,9 @@ const READ_PROGRESS: &[Permission] = &[
 ];
 
 impl ClusterActivity for InferStep {
-    const PLANNING: Planning<Self> = Planning::Run;
+    const PLANNING: Planning<Self> = Planning::Check(|found: &mut Inferred| {
+        NETWORK_CHECKS.blocked(NETWORK_CHECKS.id, &found.refusals)
+    });
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -13,6 +13,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::Boot;
 use super::ssh::BOOT_ID;
 use crate::card::{ClusterActivity, Planning, card};
+use crate::network::check::{NETWORK_CHECKS, REBOOTS};
+use crate::preflight::PlanFindings;
 use crate::rbac::{Permission, on};
 
 /// Logs in to every host as the reboot will, and reads its boot ID.
@@ -26,6 +28,16 @@ pub struct Logins {
     pub hosts: u32,
     /// Inaccessible hosts, one line per cause.
     pub blockers: Vec<String>,
+}
+
+impl Logins {
+    pub fn findings(&self) -> PlanFindings {
+        NETWORK_CHECKS.blocked(REBOOTS, &self.blockers)
+    }
+
+    pub(super) fn take_findings(&mut self) -> PlanFindings {
+        NETWORK_CHECKS.blocked(REBOOTS, &std::mem::take(&mut self.blockers))
+    }
 }
 
 impl Activity for CheckLogins {
@@ -67,7 +79,7 @@ impl Activity for CheckLogins {
 }
 
 impl ClusterActivity for CheckLogins {
-    const PLANNING: Planning<Self> = Planning::Check(|logins: &mut Logins| &mut logins.blockers);
+    const PLANNING: Planning<Self> = Planning::Check(Logins::take_findings);
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -64,7 +64,7 @@ impl Activity for CheckServers {
 }
 
 impl ClusterActivity for CheckServers {
-    const PLANNING: Planning<Self> = Planning::Check(|logins: &mut Logins| &mut logins.blockers);
+    const PLANNING: Planning<Self> = Planning::Check(Logins::take_findings);
     card!();
 
     fn permissions() -> Vec<Permission> {

@@ -13,8 +13,9 @@ use super::super::placement::{self, MemberPlacement, selects};
 use super::super::{
     Central, Database, Installation, Installer, Raft, RaftMember, RaftMemberState, list,
 };
-use super::{CentralReport, CheckCentral, Leaving, LeavingServer, version};
+use super::{CentralReport, CheckCentral, Leaving, LeavingServer, UNKNOWN_VERSION, version};
 use crate::parse::find_node;
+use crate::preflight::CheckIds;
 
 pub(super) fn judge(
     check: &CheckCentral,
@@ -36,6 +37,7 @@ pub(super) fn judge(
         joining: None,
         nodes: u32::try_from(look.nodes.len()).unwrap_or(u32::MAX),
         blockers: Vec::new(),
+        check_ids: CheckIds::new(),
         warnings: Vec::new(),
         installation: None,
     };
@@ -44,6 +46,11 @@ pub(super) fn judge(
         &look.central.image,
         check.add_first,
     );
+    if let (None, Some(line)) = (&look.central.version, &verdict.blocker) {
+        report
+            .check_ids
+            .insert(line.clone(), UNKNOWN_VERSION.to_owned());
+    }
     report.blockers.extend(verdict.blocker);
     report.warnings.extend(verdict.warning);
     let gone = check.remove.as_ref().and_then(|name| gone(name, look));
@@ -55,7 +62,7 @@ pub(super) fn judge(
         report.add(node, check, look, &installation.placement);
     }
     report.order(check);
-    if report.blockers.is_empty() {
+    if !report.is_firmly_blocked() {
         report.eligibility(look, &installation.placement, &stages);
     }
     report.warnings.extend(installation.switch_notice());

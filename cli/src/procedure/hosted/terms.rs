@@ -10,7 +10,7 @@ use windlass_sim::hosted::HostedClusterShape;
 use windlass_workflows::hosted::HostedTerms;
 
 use crate::args::calendar::CalendarArgs;
-use crate::procedure::terms::accepted_checks;
+use crate::procedure::accept::AcceptArgs;
 
 const TERMS: &str = "When and how";
 
@@ -58,13 +58,8 @@ pub(crate) struct HostedTermsArgs {
     cluster: Option<HostedName>,
     #[command(flatten, next_help_heading = TERMS)]
     calendar: CalendarArgs,
-    /// Start although this preflight check fails, by id or number, e.g. hosted-drains or P46; needs
-    /// --reason; may be repeated
-    #[arg(long, value_name = "CHECK", help_heading = TERMS)]
-    accept_check: Vec<String>,
-    /// Why, for the record
-    #[arg(long, value_name = "TEXT", help_heading = TERMS)]
-    reason: Option<String>,
+    #[command(flatten, next_help_heading = TERMS)]
+    accept: AcceptArgs,
 }
 
 impl HostedTermsArgs {
@@ -88,11 +83,7 @@ impl HostedTermsArgs {
         Ok(HostedTerms {
             cluster: self.cluster.clone().unwrap_or_default(),
             windows: self.calendar.calendar()?,
-            accepted_checks: accepted_checks(
-                &self.accept_check,
-                self.reason.as_deref(),
-                HostedCheck::acceptable,
-            )?,
+            accepted_checks: self.accept.checks(HostedCheck::acceptable)?,
             ..HostedTerms::default()
         })
     }

@@ -77,6 +77,7 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
         ],
     ],
     scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedUpdate>()?.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_update),
 };
 

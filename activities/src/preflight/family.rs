@@ -1,0 +1,77 @@
+//! Checks for the reports that record their findings as plain lines.
+
+use std::collections::BTreeMap;
+
+use super::{Check, CheckVerdict, NotAcceptable, PlanFindings};
+use crate::text::spelling::close_to;
+
+/// The check ID of each blocker that can be accepted, by its line. Older reports have none.
+pub type CheckIds = BTreeMap<String, String>;
+
+/// The checks of one family of workflows.
+pub struct CheckFamily {
+    /// The ID of every finding that has no other. It can't be accepted.
+    pub id: &'static str,
+    pub(crate) title: &'static str,
+    pub(crate) why_firm: &'static str,
+    /// The IDs that can be accepted.
+    pub(crate) others: &'static [&'static str],
+}
+
+impl CheckFamily {
+    /// Resolves the ID of a check that users may accept.
+    pub fn acceptable(&self, name: &str) -> Result<Vec<String>, NotAcceptable> {
+        if self.others.contains(&name) {
+            Ok(vec![name.to_owned()])
+        } else if name == self.id {
+            Err(NotAcceptable::Firm {
+                check: name.to_owned(),
+                why: self.why_firm,
+            })
+        } else {
+            Err(NotAcceptable::Unknown {
+                name: name.to_owned(),
+                close: close_to(name, self.others.iter().copied()),
+            })
+        }
+    }
+
+    /// One check for each line of a report. `passed` is the evidence if nothing blocks.
+    pub(crate) fn findings(
+        &self,
+        blockers: &[String],
+        ids: &CheckIds,
+        warnings: &[String],
+        passed: &str,
+    ) -> PlanFindings {
+        let id_of = |line: &String| ids.get(line).map_or(self.id, String::as_str);
+        let passed = blockers
+            .is_empty()
+            .then(|| self.check(self.id, CheckVerdict::Pass, passed));
+        let blockers = blockers
+            .iter()
+            .map(|line| self.check(id_of(line), CheckVerdict::Block, line));
+        let warnings = warnings
+            .iter()
+            .map(|line| self.check(self.id, CheckVerdict::Warn, line));
+        PlanFindings::of(passed.into_iter().chain(blockers).chain(warnings).collect())
+    }
+
+    /// Blockers that all belong to the check `id`.
+    pub(crate) fn blocked(&self, id: &str, lines: &[String]) -> PlanFindings {
+        let check = |line: &String| self.check(id, CheckVerdict::Block, line);
+        PlanFindings::of(lines.iter().map(check).collect())
+    }
+
+    fn check(&self, id: &str, verdict: CheckVerdict, line: &str) -> Check {
+        Check {
+            number: String::new(),
+            id: id.to_owned(),
+            title: self.title.to_owned(),
+            verdict,
+            evidence: vec![line.to_owned()],
+            remedy: None,
+            accepted: None,
+        }
+    }
+}

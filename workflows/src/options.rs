@@ -1,0 +1,167 @@
+//! The options in a run's input, in one form for all workflows.
+
+use windlass_activities::network::reboot::RebootMethod;
+use windlass_activities::preflight::AcceptedCheck;
+use windlass_activities::update::credentials::CredentialsSpec;
+use windlass_activities::windows::Calendar;
+use windlass_cluster::HostedName;
+use windlass_cluster::hosts::HostAccess;
+use windlass_cluster::shell::{join, quote};
+use windlass_engine::Json;
+
+use crate::canary::CanaryDrill;
+use crate::catalogue::declarations;
+use crate::declaration::Purpose;
+use crate::hosted::HostedTerms;
+use crate::hosted::etcd_restore::HostedEtcdRestore;
+use crate::hosted::relocate::HostedMove;
+use crate::hosted::update::HostedUpdate;
+use crate::kuryr_to_ovn::KuryrMigration;
+use crate::local::LocalUse;
+use crate::network_migration::NetworkMigration;
+use crate::ovn_central::CentralTerms;
+use crate::terms::Terms;
+
+#[derive(Default)]
+pub struct Options {
+    /// When disruptive steps may start; `None` means any time.
+    pub windows: Option<Calendar>,
+    /// The optional roles that the run needs and its plan does not use.
+    pub roles: Vec<Purpose>,
+    pub(crate) accepted_checks: Vec<AcceptedCheck>,
+    pub(crate) hosted: Option<HostedName>,
+    pub(crate) migration: Option<NetworkMigration>,
+    pub(crate) local: LocalUse,
+}
+
+impl Options {
+    /// `None` if this build does not know the workflow, or can't read the input.
+    pub fn of(workflow: &str, input: &Json) -> Option<Self> {
+        let declaration = declarations().find(|known| known.name == workflow)?;
+        (declaration.options)(input).ok()
+    }
+
+    fn new(windows: Option<Calendar>, accepted_checks: Vec<AcceptedCheck>) -> Self {
+        Self {
+            windows,
+            accepted_checks,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<Terms> for Options {
+    fn from(terms: Terms) -> Self {
+        let mut options = Self::new(terms.windows, terms.accepted_checks);
+        let local = &mut options.local;
+        local.probes.push(terms.probes);
+        if let Some(canary) = terms.canary {
+            options.roles.push(Purpose::Canary);
+            local.probes.push(canary.probes);
+        }
+        if let Some(url) = terms.upstream {
+            local.add(format!("request the update graph from {url}"));
+        }
+        local.graphs(&terms.graphs);
+        if let Some(CredentialsSpec {
+            manifests_dir: Some(dir),
+            use_commands,
+            ccoctl_arguments,
+        }) = terms.credentials
+        {
+            let dir = quote(dir);
+            local.add(format!("read the credential manifests in {dir}"));
+            if use_commands {
+                local.add(format!("run oc adm release extract, writing to {dir}"));
+            }
+            if use_commands && !ccoctl_arguments.is_empty() {
+                let arguments = join(ccoctl_arguments);
+                local.add(format!(
+                    "run ccoctl {arguments} with your cloud login, writing to {dir}"
+                ));
+            }
+        }
+        options
+    }
+}
+
+impl From<CanaryDrill> for Options {
+    fn from(input: CanaryDrill) -> Self {
+        let mut options = Self::default();
+        options.local.probes.push(input.spec.probes);
+        options
+    }
+}
+
+impl From<CentralTerms> for Options {
+    fn from(terms: CentralTerms) -> Self {
+        let mut options = Self::new(terms.windows, terms.accepted_checks);
+        match terms.access {
+            None => options.roles.push(Purpose::Hosts),
+            Some(HostAccess::Ssh { user }) => options.local.ssh(&user),
+            Some(HostAccess::Daemon | HostAccess::Pod { .. }) => {}
+        }
+        options
+    }
+}
+
+impl From<NetworkMigration> for Options {
+    fn from(input: NetworkMigration) -> Self {
+        let mut options = Self::new(input.windows.clone(), input.accepted_checks.clone());
+        match &input.reboot_by {
+            RebootMethod::Daemon if input.live => {}
+            RebootMethod::Daemon => options.roles.push(Purpose::Hosts),
+            RebootMethod::Ssh { user } => options.local.ssh(user),
+            RebootMethod::OpenStack { cloud } => options.local.cloud(cloud),
+        }
+        options.migration = Some(input);
+        options
+    }
+}
+
+impl From<KuryrMigration> for Options {
+    fn from(input: KuryrMigration) -> Self {
+        let mut options = Self::from(input.migration);
+        options.local.cloud(&input.cloud);
+        options
+    }
+}
+
+impl From<HostedTerms> for Options {
+    fn from(terms: HostedTerms) -> Self {
+        Self {
+            hosted: Some(terms.cluster),
+            ..Self::new(terms.windows, terms.accepted_checks)
+        }
+    }
+}
+
+impl From<HostedUpdate> for Options {
+    fn from(input: HostedUpdate) -> Self {
+        let mut options = Self::from(input.terms);
+        options.local.probes.push(input.probes);
+        options.local.graphs(&input.query.graphs);
+        options
+    }
+}
+
+impl From<HostedEtcdRestore> for Options {
+    fn from(input: HostedEtcdRestore) -> Self {
+        let mut options = Self::from(input.terms);
+        if let Some(file) = input.from.map(quote) {
+            let upload = format!("read {file} and upload it to the cluster");
+            options.local.add(upload);
+        }
+        options
+    }
+}
+
+impl From<HostedMove> for Options {
+    fn from(input: HostedMove) -> Self {
+        let mut options = Self::from(input.terms);
+        let name = quote(&input.to_context);
+        let login = format!("log in with the kubeconfig's context {name}");
+        options.local.add(login);
+        options
+    }
+}

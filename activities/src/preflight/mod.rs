@@ -14,6 +14,7 @@ mod platform;
 mod pools;
 mod quorum;
 mod rbac;
+pub(crate) mod reconcilers;
 mod releases;
 mod report;
 mod services;
@@ -81,7 +82,7 @@ const CHECKS: [(&str, CheckFn); 35] = [
     ("P25", quorum::out_of_band),
     ("P27", others::lock),
     ("P28", time::window),
-    ("P29", others::reconcilers),
+    ("P29", reconcilers::reconcilers),
     ("P30", quorum::storage),
     ("P31", services::webhooks),
     ("P32", services::single_replicas),

@@ -1,12 +1,9 @@
-//! Checks for other actors (runs, reconcilers, leftover manual changes) and for this login's
-//! permissions.
+//! Checks for other actors (runs, leftover manual changes) and for this login's permissions.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_cluster::FIELD_MANAGER;
 use windlass_cluster::lease::LeaseRecord;
-use windlass_cluster::views::{ClusterVersion, MachineConfigPool, MachineHealthCheck, View};
+use windlass_cluster::views::View;
 use windlass_engine::Timestamp;
 
 use super::{Check, CheckFindings, Facts, Preflight};
@@ -148,80 +145,4 @@ fn ours<K: View>(object: &K, kind: &str) -> Option<String> {
         "{kind} {} still has {key}={value} from an earlier run",
         object.name()
     ))
-}
-
-/// Field managers that continuously reconcile from a repository.
-const RECONCILERS: [&str; 9] = [
-    "argocd",
-    "config-policy-controller",
-    "fleet-agent",
-    "fleetagent",
-    "governance-policy",
-    "helm",
-    "kapp",
-    "kustomize-controller",
-    "rancher",
-];
-
-/// Reconcilers' ownership annotations and labels.
-const TRACKED: [&str; 5] = [
-    "argocd.argoproj.io/instance",
-    "argocd.argoproj.io/tracking-id",
-    "helm.toolkit.fluxcd.io/name",
-    "kustomize.toolkit.fluxcd.io/name",
-    "meta.helm.sh/release-name",
-];
-
-/// No reconciler manages what the run temporarily changes: pools, the ClusterVersion, machine
-/// health checks.
-pub(super) fn reconcilers(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = CheckFindings::default();
-    found.warn(reconciled::<ClusterVersion>(
-        &facts.version,
-        "clusterversion",
-    ));
-    found.warn(
-        facts
-            .pools
-            .iter()
-            .filter_map(|pool| reconciled::<MachineConfigPool>(pool, "pool")),
-    );
-    found.warn(
-        facts
-            .health_checks
-            .iter()
-            .filter_map(|check| reconciled::<MachineHealthCheck>(check, "machine health check")),
-    );
-    found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
-    found.judge(
-        "reconcilers",
-        "no controller (GitOps) reverts the run's changes",
-        "have that tool ignore spec.paused, spec.channel and the pause annotation, or suspend it \
-         during the update",
-    )
-}
-
-fn reconciled<K: View>(object: &K, kind: &str) -> Option<String> {
-    let meta = object.meta();
-    let marks = meta.annotations.iter().chain(&meta.labels).flatten();
-    let tracked = marks
-        .filter(|(key, _)| TRACKED.contains(&key.as_str()))
-        .map(|(key, value)| format!("{key}={value}"));
-    let managers = meta
-        .managed_fields
-        .iter()
-        .flatten()
-        .filter_map(|entry| entry.manager.as_deref());
-    let writers = managers.filter(|manager| {
-        *manager != FIELD_MANAGER && RECONCILERS.iter().any(|known| manager.starts_with(known))
-    });
-    let signs: BTreeSet<String> = tracked.chain(writers.map(str::to_owned)).collect();
-    let signs: Vec<String> = signs.into_iter().collect();
-    (!signs.is_empty()).then(|| {
-        format!(
-            "{kind} {} is managed by {}",
-            object.name(),
-            signs.join(", ")
-        )
-    })
 }

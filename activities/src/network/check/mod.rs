@@ -26,7 +26,7 @@ use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
     READ_OPERATOR,
 };
-use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
+use crate::preflight::{CheckFamily, CheckIds, PlanFindings, reconcilers};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
@@ -39,7 +39,16 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
     title: "the network, the pools and the nodes",
     why_firm: "the migration could not finish, or would lose the nodes' network, etcd's quorum or \
          egress IPs",
-    others: &[DAEMON_SETS, EGRESS, MTU, NODE_IP, REBOOTS, TOKEN, TUNNELS],
+    others: &[
+        DAEMON_SETS,
+        EGRESS,
+        MTU,
+        NODE_IP,
+        REBOOTS,
+        TOKEN,
+        TUNNELS,
+        reconcilers::ID,
+    ],
 };
 
 const DAEMON_SETS: &str = "daemon-sets";
@@ -169,6 +178,7 @@ const CHECK_OPTIONAL: &[Permission] = &[
         "validatingwebhookconfigurations",
     ),
     FEATURE_GATES,
+    on("list", "remediation.medik8s.io", "nodehealthchecks"),
 ];
 
 impl ClusterActivity for CheckMigration {
@@ -232,6 +242,7 @@ impl CheckMigration {
                 hosts::check,
                 workloads::check,
                 Self::egress,
+                Self::reconcilers,
             ] {
                 subject(self, facts, &mut found);
             }
@@ -298,6 +309,29 @@ impl CheckMigration {
         found.live.blockers.extend(
             stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn),
         );
+    }
+
+    /// GitOps tools that own a field which the migration changes.
+    fn reconcilers(&self, facts: &NetworkFacts, found: &mut ByMode) {
+        let advised = |line: String| format!("{line}; {}", reconcilers::REMEDY);
+        let plugin = [
+            reconcilers::owned(&facts.network, "network.config", "networkType"),
+            reconcilers::owned(&facts.operator, "network.operator", "migration"),
+        ];
+        let checks = facts
+            .node_health_checks
+            .iter()
+            .map(reconcilers::owned_pause_requests);
+        let both = plugin.into_iter().chain(checks).flatten();
+        found
+            .both
+            .block_acceptably(reconcilers::ID, both.map(advised));
+        if self.to == NetworkPlugin::OpenShiftSdn {
+            let pools = facts.pools.iter().filter_map(reconcilers::owned_pool_pause);
+            found
+                .offline
+                .block_acceptably(reconcilers::ID, pools.map(advised));
+        }
     }
 
     /// The egress config that the new plugin must end up with.

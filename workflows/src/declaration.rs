@@ -142,6 +142,7 @@ pub enum Purpose {
     Secrets,
     HostedSecrets,
     Mirror,
+    EnforcePause,
 }
 
 impl Purpose {
@@ -175,6 +176,11 @@ impl Purpose {
                 "-secrets",
                 "Reads Secrets of the hosted cluster. Its admin kubeconfig gives administrator \
                  there.",
+            ),
+            Self::EnforcePause => (
+                "-enforce-pause",
+                "For --enforce-pause: creates admission policies. RBAC can't limit that to one \
+                 name, and a policy can deny almost any write.",
             ),
             Self::Mirror => (
                 "-mirror",

@@ -53,6 +53,9 @@ impl Options {
 impl From<Terms> for Options {
     fn from(terms: Terms) -> Self {
         let mut options = Self::new(terms.windows, terms.accepted_checks);
+        options
+            .roles
+            .extend(terms.enforce_pause.then_some(Purpose::EnforcePause));
         let local = &mut options.local;
         local.probes.push(terms.probes);
         if let Some(canary) = terms.canary {

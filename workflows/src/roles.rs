@@ -130,10 +130,10 @@ pub async fn missing(
         .iter()
         .map(ToString::to_string)
         .collect();
-    let with = if purpose == Purpose::Canary {
-        " --with canary"
+    let with = if matches!(purpose, Purpose::Canary | Purpose::EnforcePause) {
+        format!(" --with {}", purpose.described().0.trim_start_matches('-'))
     } else {
-        ""
+        String::new()
     };
     let elsewhere = if *kube_ovn == OvnNamespace::default() {
         String::new()

@@ -55,6 +55,9 @@ pub struct Terms {
     /// Pools that an earlier run of the same journal left paused: this run takes them over.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_paused: Vec<PoolName>,
+    /// Whether an admission policy keeps others from unpausing the pools.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub enforce_pause: bool,
 }
 
 impl Terms {
@@ -72,6 +75,7 @@ impl Terms {
             accepted_risks: self.accepted_risks.clone(),
             accepted_checks: self.accepted_checks.clone(),
             left_paused: self.left_paused.clone(),
+            enforce_pause: self.enforce_pause,
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),

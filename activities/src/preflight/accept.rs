@@ -11,7 +11,7 @@ use crate::ovn::check::CENTRAL_CHECKS;
 use crate::text::spelling::close_to;
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
-const FIRM: [(&str, &str); 6] = [
+const FIRM: [(&str, &str); 7] = [
     ("platform", "the update can't work on this cluster"),
     (
         "access",
@@ -23,6 +23,10 @@ const FIRM: [(&str, &str); 6] = [
     ),
     ("risks", "risks are accepted by name, with --accept-risk"),
     ("lock", "two runs would change the cluster at the same time"),
+    (
+        "enforce-pause",
+        "the run could not create its admission policy",
+    ),
     ("storage", "a reboot could lose data"),
 ];
 
@@ -78,7 +82,10 @@ pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
     };
     let all = judge(
         &facts,
-        &Preflight::new(crate::update::release::Minor::new(4, 18), 0),
+        &Preflight {
+            enforce_pause: true,
+            ..Preflight::new(crate::update::release::Minor::new(4, 18), 0)
+        },
     )
     .checks;
     let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);

@@ -43,6 +43,9 @@ pub struct Preflight {
     /// Pools that an earlier run left paused, and that this one takes over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_paused: Vec<PoolName>,
+    /// Whether the run needs admission policies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub enforce_pause: bool,
 }
 
 /// The step of a run that needs the longest window.
@@ -68,6 +71,7 @@ impl Preflight {
             blackout: None,
             accepted_checks: Vec::new(),
             left_paused: Vec::new(),
+            enforce_pause: false,
         }
     }
 }

@@ -89,6 +89,9 @@ const CHECKS: [(&str, CheckFn); 35] = [
     ("P33", time::freeze),
 ];
 
+/// Only for `--enforce-pause`.
+const POLICY_CHECK: (&str, CheckFn) = ("P34", pools::enforce_pause);
+
 /// Only for a management cluster of hosted control planes.
 const HOSTED_CHECK: (&str, CheckFn) = ("P52", tenants::hosted_clusters);
 
@@ -100,6 +103,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     let hosted = tenants::is_management_cluster(facts).then_some(&HOSTED_CHECK);
     let checks = CHECKS
         .iter()
+        .chain(plan.enforce_pause.then_some(&POLICY_CHECK))
         .chain(hosted)
         .map(numbered)
         .map(|check| check.accepted(&plan.accepted_checks));

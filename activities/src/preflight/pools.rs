@@ -5,9 +5,10 @@ use std::time::Duration;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_engine::Timestamp;
 
-use super::{Check, CheckFindings, Facts, Preflight, count, named};
+use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count, named};
 use crate::condition::pool_troubles;
 use crate::update::deadline::synced;
+use crate::update::enforce_pause::POLICIES_SINCE;
 use crate::update::machine_health::{described, is_ours};
 use crate::update::node_health::{NodeHealthCheckState, version_among};
 use crate::update::release::Minor;
@@ -255,5 +256,31 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
         "certificates",
         "certificates stay valid while pools are paused",
         "rotate them first, or plan a shorter pause (--pause-days)",
+    )
+}
+
+/// The cluster serves admission policies, now or after a hop.
+pub(super) fn enforce_pause(facts: &Facts, plan: &Preflight) -> Check {
+    let mut found = CheckFindings::default();
+    if facts.policies == OptionalRead::Absent {
+        let is_older = facts.minor().is_some_and(|here| here < POLICIES_SINCE);
+        if is_older && plan.last_hop() >= POLICIES_SINCE {
+            found.warn([format!(
+                "the pause is enforced only once the control plane runs {POLICIES_SINCE}; until \
+                 then it is only watched"
+            )]);
+        } else {
+            found.block([format!(
+                "the cluster does not serve ValidatingAdmissionPolicy, which needs {POLICIES_SINCE} \
+                 or later"
+            )]);
+        }
+    }
+    found.unread("the admission policies", &facts.policies);
+    found.fine("the cluster serves admission policies");
+    found.judge(
+        "enforce-pause",
+        "the pause of the pools can be enforced",
+        "keep other tools from unpausing the pools; if this blocks, leave out --enforce-pause",
     )
 }

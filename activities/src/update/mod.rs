@@ -11,6 +11,7 @@ pub mod channel;
 pub mod control_plane;
 pub mod credentials;
 pub mod deadline;
+pub mod enforce_pause;
 pub mod estimate;
 pub mod graph;
 pub mod health;

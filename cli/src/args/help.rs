@@ -182,6 +182,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
             "canary",
             "probes",
             "pause-for",
+            "enforce-pause",
             "accept-check",
             "accept-risk",
         ],

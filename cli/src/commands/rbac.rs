@@ -49,6 +49,8 @@ pub(crate) struct Args {
 enum With {
     /// --canary
     Canary,
+    /// --enforce-pause
+    EnforcePause,
     /// --to-image, or a cluster that pulls releases from a mirror registry
     Disconnected,
     /// `windlass adopt-procedure`
@@ -68,6 +70,7 @@ impl With {
     fn concerns(self) -> Purpose {
         match self {
             Self::Canary => Purpose::Canary,
+            Self::EnforcePause => Purpose::EnforcePause,
             Self::Disconnected => Purpose::Disconnected,
             Self::AdoptProcedure => Purpose::AdoptProcedure,
             Self::Secrets => Purpose::Secrets,
@@ -107,6 +110,7 @@ impl Args {
             Purpose::HostedSecrets => self.wants(Purpose::Secrets),
             Purpose::Mirror => self.mirror.is_some(),
             Purpose::Canary
+            | Purpose::EnforcePause
             | Purpose::Disconnected
             | Purpose::AdoptProcedure
             | Purpose::Secrets => is_named,

@@ -38,6 +38,9 @@ pub(crate) struct TermsArgs {
     /// commands
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     probes: Option<PathBuf>,
+    /// Keep others from unpausing the pools, with an admission policy; takes effect from 4.17
+    #[arg(long, help_heading = TERMS)]
+    enforce_pause: bool,
     /// Accept a risk of a conditional update, by its name; may be repeated
     #[arg(long, value_name = "RISK", help_heading = TERMS)]
     accept_risk: Vec<String>,
@@ -124,6 +127,7 @@ impl TermsArgs {
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
             left_paused: Vec::new(),
+            enforce_pause: self.enforce_pause,
         })
     }
 

@@ -98,7 +98,10 @@ pub use storage::{
 pub use virtual_machine::{
     VirtualMachineInstance, VirtualMachineInstanceSpec, VirtualMachineInstanceStatus,
 };
-pub use webhook::{MutatingWebhooks, ValidatingWebhooks, Webhook, WebhookClient, WebhookRule};
+pub use webhook::{
+    AdmissionPolicy, AdmissionPolicyBinding, MutatingWebhooks, ValidatingWebhooks, Webhook,
+    WebhookClient, WebhookRule,
+};
 pub use workload::{
     DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus,
     PodTemplate, ReplicaSpec, Service, ServiceSpec, StatefulSet, StatefulSetStatus, UpdateStrategy,

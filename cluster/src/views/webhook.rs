@@ -89,3 +89,33 @@ impl Webhook {
             .any(needed)
     }
 }
+
+/// A validating admission policy. Only its metadata is read.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AdmissionPolicy {
+    pub metadata: ObjectMeta,
+}
+view!(
+    AdmissionPolicy,
+    Cluster,
+    "admissionregistration.k8s.io",
+    "v1",
+    "ValidatingAdmissionPolicy",
+    "validatingadmissionpolicies"
+);
+
+/// The binding that puts a policy into effect. Only its metadata is read.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AdmissionPolicyBinding {
+    pub metadata: ObjectMeta,
+}
+view!(
+    AdmissionPolicyBinding,
+    Cluster,
+    "admissionregistration.k8s.io",
+    "v1",
+    "ValidatingAdmissionPolicyBinding",
+    "validatingadmissionpolicybindings"
+);

@@ -577,7 +577,9 @@ impl ApiService {
         let Some(target) = incoming.target.clone() else {
             return self.answer_beside(parts, &body, incoming);
         };
-        if !store.served().contains(&target.resource) {
+        if !store.served().contains(&target.resource)
+            && !crate::store::policies::is_served(store, target.resource)
+        {
             return Err(ApiError::no_such_path());
         }
         let request = ApiRequest::parse(parts, target, body)?;

@@ -7,6 +7,7 @@ mod hosted_resources;
 mod log;
 mod meta;
 mod objects;
+pub mod policies;
 mod resource;
 pub mod resources;
 mod termination;

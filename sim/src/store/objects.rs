@@ -577,6 +577,10 @@ impl StoreState {
         old: Option<&Value>,
         new: &mut Value,
     ) -> Result<(), ApiError> {
+        if let Some(old) = old.filter(|_| how.scope == Scope::Main) {
+            let exists = |r: &ResourceType, name: &str| self.object(r, &key(None, name)).is_some();
+            super::policies::admit(r, old, new, exists)?;
+        }
         let admission = self.admission.filter(|_| how.scope == Scope::Main);
         admission.map_or(Ok(()), |admission| admission(r, old, new))
     }

@@ -2,7 +2,7 @@
 
 use super::builders::{builtin, custom};
 pub use super::hosted_resources::*;
-use super::{ResourceType, columns};
+use super::{ResourceType, columns, policies};
 
 /// The resources that every cluster serves.
 pub const ALL: &[&ResourceType] = &[
@@ -77,7 +77,8 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
 
 /// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
-    every().find(|r| r.plural == plural && r.group == group && r.version == version)
+    let mut all = every().chain([&policies::POLICIES, &policies::BINDINGS]);
+    all.find(|r| r.plural == plural && r.group == group && r.version == version)
 }
 
 pub const NODES: ResourceType = builtin("", "v1", ["nodes", "node", "Node"], &["no"])

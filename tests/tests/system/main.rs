@@ -19,6 +19,7 @@ mod connect;
 mod continued;
 mod damage;
 mod egress;
+mod enforce_pause;
 mod eus_update;
 mod exec;
 mod explained;

@@ -274,6 +274,22 @@ async fn update_roles_match_usage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_role_for_an_enforced_pause_matches_usage() {
+    let mut eus =
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+    eus["terms"]["canary"] = Value::Null;
+    eus["terms"]["enforce_pause"] = json!(true);
+    let gates = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ];
+    let used = used(ClusterShape::default(), "eus-update", eus, &gates).await;
+    compare("eus-update --with enforce-pause,secrets", &used);
+}
+
+#[tokio::test(start_paused = true)]
 async fn membership_change_roles_match_usage() {
     for (workflow, input) in [
         (

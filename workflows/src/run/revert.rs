@@ -15,6 +15,8 @@ use super::{Boxed, Report, Run};
 pub(crate) enum Rank {
     /// A request that the cluster has not accepted.
     Request,
+    /// Before the pools, or it would refuse their unpause.
+    PausePolicy,
     Pool,
     /// After the pools: nodes can only return to a pool that accepts them.
     Wave,
@@ -48,6 +50,7 @@ impl Rank {
                 a.split('/').cmp(b.split('/'))
             }
             Self::Request
+            | Self::PausePolicy
             | Self::HostedNode
             | Self::Scratch
             | Self::Fence

@@ -116,6 +116,7 @@ impl Update<'_> {
             self.request_and_wait(release, seen, start).await
         };
         let release = run.retry_or_ask(name, request).await?;
+        self.enforce_pause(&release).await?;
         self.await_layered_products(name, &release).await?;
         Ok(release)
     }

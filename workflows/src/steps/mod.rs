@@ -2,6 +2,7 @@
 
 pub(crate) mod control_plane;
 mod deadlines;
+mod enforce_pause;
 pub(crate) mod health_checks;
 pub(crate) mod pools;
 pub(crate) mod update;

@@ -11,6 +11,7 @@ use windlass_activities::update::pool::{
 use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::{Approval, WorkflowResult};
 
+use super::enforce_pause::allow_unpause;
 use super::update::Update;
 use crate::duration::format_duration;
 use crate::run::{Change, Disruption, Rank, Reverted, Run};
@@ -125,6 +126,7 @@ impl<'a> Rollout<'a> {
     /// Unpauses the pool, and waits until its nodes have another configuration than `was`.
     pub(super) async fn run(self, was: &RenderedConfig) -> WorkflowResult<()> {
         let Self { run, pool, .. } = self;
+        allow_unpause(run, &pool.name).await?;
         let release = ReleasePool {
             pool: pool.name.clone(),
             was: was.clone(),

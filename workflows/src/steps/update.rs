@@ -10,6 +10,7 @@ use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate,
 };
 use windlass_activities::update::deadline::{PausedPool, ReadDeadlines};
+use windlass_activities::update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause};
 use windlass_activities::update::estimate::ReadEstimates;
 use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::inventory::{FindLayeredBehind, ReadInventory};
@@ -66,6 +67,10 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         WithdrawUpdate
     ]),
     Activities::Optional(Purpose::Disconnected, cards![CheckDisconnected]),
+    Activities::Optional(
+        Purpose::EnforcePause,
+        cards![AllowUnpause, DeletePausePolicy, EnforcePause],
+    ),
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -158,6 +163,7 @@ impl Update<'_> {
         for pool in &pools {
             pause_pool(run, pool, self.terms.left_paused.contains(&pool.name)).await?;
         }
+        self.enforce_pause(self.from).await?;
         Ok(in_order(pools, waves))
     }
 
@@ -248,6 +254,7 @@ impl Update<'_> {
         let mut pools = pools_to_pause(run.step(ListPools {}).await?);
         pools.retain(PoolState::waits_for_update);
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
+        self.enforce_pause(self.from).await?;
         let pools = in_order(pools, &waves);
         self.watching_deadlines(&pools, async {
             // A previously failed wave is observed again before the others follow.

@@ -11,10 +11,10 @@ use std::time::Duration;
 use windlass_cluster::lease::Holder;
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{
-    ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork, ClusterOperator,
-    ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator, Lease,
-    MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck, PersistentVolume, Pod, Service,
-    SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
+    AdmissionPolicy, ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork,
+    ClusterOperator, ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator,
+    Lease, MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck, PersistentVolume, Pod,
+    Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
@@ -80,6 +80,8 @@ pub struct Facts {
     pub installed: OptionalRead<Vec<InstalledOperator>>,
     /// Admission webhooks, each with the name of its configuration.
     pub webhooks: OptionalRead<Vec<(String, Webhook)>>,
+    /// Read only for `--enforce-pause`.
+    pub policies: OptionalRead<Vec<AdmissionPolicy>>,
     pub services: OptionalRead<Vec<Service>>,
     /// Critical components to check for single replicas.
     pub replicas: OptionalRead<Vec<ComponentReplicas>>,

@@ -75,6 +75,9 @@ impl Facts {
             cluster.list_metadata::<InstalledOperator>(&originals)
         ))?;
         self.webhooks = OptionalRead::of(webhooks(cx).await)?;
+        if plan.enforce_pause {
+            self.policies = listed(cx, &all).await?;
+        }
         self.services = listed(cx, &all).await?;
         self.replicas = OptionalRead::of(replicas(cx).await)?;
         report_progress("the permissions of this login");

@@ -1,0 +1,53 @@
+//! `--enforce-pause`: the API server refuses to unpause the pools that a run holds.
+
+use windlass_activities::update::enforce_pause::{
+    AllowUnpause, DeletePausePolicy, EnforcePause, HELD_BY, POLICIES_SINCE, POLICY,
+};
+use windlass_activities::update::release::{Minor, Release};
+use windlass_cluster::PoolName;
+use windlass_engine::WorkflowResult;
+
+use super::pools::paused_pool;
+use super::update::Update;
+use crate::run::{Change, Rank, Run};
+
+impl Update<'_> {
+    /// Puts the paused pools under the policy, as soon as the control plane's `release` has
+    /// policies. It is not kept in force: removing the annotation is how a person overrides it.
+    pub(super) async fn enforce_pause(&self, release: &Release) -> WorkflowResult<()> {
+        let run = self.run;
+        let keys = run.pending(Rank::Pool);
+        let pools = keys.iter().filter_map(|key| paused_pool(key));
+        let pools: Vec<PoolName> = pools.map(PoolName::new).collect();
+        let can_start = Minor::of(&release.version) >= POLICIES_SINCE && !pools.is_empty();
+        if !self.terms.enforce_pause || !can_start || is_enforced(run) {
+            return Ok(());
+        }
+        let change = Change {
+            key: format!("admission-policy/{POLICY}"),
+            text: format!(
+                "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
+                 oc annotate mcp --all {HELD_BY}-; oc delete \
+                 validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
+            ),
+            prior: (),
+            rank: Rank::PausePolicy,
+        };
+        run.change_undone_by(change, DeletePausePolicy {})?;
+        run.step(EnforcePause { pools })
+            .or_ask("enforce-pause")
+            .await
+    }
+}
+
+/// Lets the run's own unpause of this pool through.
+pub(super) async fn allow_unpause(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
+    if is_enforced(run) {
+        run.step(AllowUnpause { pool: pool.clone() }).await?;
+    }
+    Ok(())
+}
+
+fn is_enforced(run: &Run) -> bool {
+    !run.pending(Rank::PausePolicy).is_empty()
+}

@@ -12,6 +12,7 @@ use windlass_activities::update::canary::{
     NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave, WaveState,
 };
 use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::windows::Calendar;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -65,7 +66,7 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
 pub async fn canary_drill(run: Run, input: CanaryDrill) -> WorkflowResult<DrillReport> {
     let waves = form(&run, &input.spec).await?;
     for wave in &waves {
-        verify(&run, wave, &input.spec).await?;
+        verify(&run, wave, &input.spec, None).await?;
     }
     dissolve(&run, &waves).await?;
     Ok(DrillReport { waves })
@@ -98,7 +99,12 @@ pub(crate) async fn take_over(run: &Run, waves: &[Wave]) -> WorkflowResult<()> {
 }
 
 /// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
-pub(crate) async fn verify(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+pub(crate) async fn verify(
+    run: &Run,
+    wave: &Wave,
+    spec: &CanarySpec,
+    windows: Option<&Calendar>,
+) -> WorkflowResult<()> {
     let why = match soak(run, wave, spec).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
@@ -106,7 +112,7 @@ pub(crate) async fn verify(run: &Run, wave: &Wave, spec: &CanarySpec) -> Workflo
     run.status(format!("canary wave {} failed: {why}", wave.name));
     let (cordoned, notes) = match spec.on_failure {
         OnFailure::Hold => (Vec::new(), String::new()),
-        OnFailure::Drain => drain(run, wave).await?,
+        OnFailure::Drain => drain(run, wave, windows).await?,
     };
     let question = format!(
         "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue \
@@ -164,15 +170,22 @@ async fn check_health(run: &Run, wave: &Wave, spec: &CanarySpec, when: &str) -> 
     Ok(())
 }
 
-/// Cordons and drains a failed wave; returns the cordoned nodes and a summary.
-async fn drain(run: &Run, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
+/// Cordons a failed wave, and drains it while the window lasts: its gate must not wait for the next
+/// one. Returns the cordoned nodes and a summary.
+async fn drain(
+    run: &Run,
+    wave: &Wave,
+    windows: Option<&Calendar>,
+) -> WorkflowResult<(Vec<NodeName>, String)> {
     let mut cordoned = Vec::new();
     let mut notes = Vec::new();
     // All cordons first, or the pods of one failed node would move to the next.
     for node in &wave.nodes {
         let name = node.name.clone();
         run.hold(cordon_key(&name), cordon_text(&name), &false)?;
-        if run.step(CordonNode { node: name.clone() }).await?.ours {
+        let cordon = CordonNode { node: name.clone() };
+        if run.step(cordon.clone()).await?.ours {
+            run.keep(cordon_key(&name), &cordon);
             cordoned.push(name);
         } else {
             run.mark_reverted(cordon_key(&name));
@@ -184,7 +197,16 @@ async fn drain(run: &Run, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)
             node: node.clone(),
             limit_minutes: DRAIN_MINUTES,
         };
-        let drained = run.step(drain).await?;
+        let start = run.disruption(format!("drain-{node}"), format!("drain node {node}"));
+        let windows = windows.filter(|_| run.patched_onward("waves-drain-in-windows"));
+        let start = start.within(windows, Duration::from_secs(5 * 60));
+        if !start.is_ready_now().await? {
+            notes.push(format!(
+                "node {node} is cordoned, but not drained: the window has closed"
+            ));
+            continue;
+        }
+        let drained = run.step(drain).starts(&start).await?;
         notes.push(format!(
             "node {node} is cordoned and {} pods were evicted",
             drained.evicted
@@ -198,6 +220,7 @@ async fn drain(run: &Run, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)
 /// Uncordons a wave that the user approved as healthy.
 async fn uncordon(run: &Run, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
+        run.stop_keeping(&cordon_key(&node));
         match run.step(UncordonNode { node: node.clone() }).await? {
             NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
                 run.mark_reverted(cordon_key(&node));

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use windlass_activities::windows::Calendar;
 use windlass_engine::context::ActivityCall;
-use windlass_engine::{Activity, Timestamp, WorkflowResult};
+use windlass_engine::{Activity, Timestamp, WorkflowError, WorkflowResult};
 
-use super::window::in_window;
+use super::window::{find_window, in_window};
 use super::{Boxed, Rank, Run};
 
 /// How long the checks before a disruptive step hold.
@@ -117,6 +117,27 @@ impl<'a> Disruption<'a> {
         latest_start: Option<Timestamp>,
     ) -> WorkflowResult<Option<Timestamp>> {
         Ok(self.decide(latest_start, false).await?.latest_start)
+    }
+
+    /// Whether it may start now, for a step that is better left out than made late. Has no checks.
+    pub(crate) async fn is_ready_now(&self) -> WorkflowResult<bool> {
+        let mut latest_start = None;
+        if let Some((calendar, needs)) = self.window {
+            match self
+                .run
+                .step(find_window(calendar, &self.what, needs))
+                .await
+            {
+                Ok(found) if found.begin_at <= self.run.now() => {
+                    latest_start = Some(found.latest_start);
+                }
+                // The next window is later, or the calendar has run out.
+                Ok(_) | Err(WorkflowError::Activity { .. }) => return Ok(false),
+                Err(other) => return Err(other),
+            }
+        }
+        self.set(Some(self.decision_now(latest_start)));
+        Ok(true)
     }
 
     /// For checks that the caller has just made itself.

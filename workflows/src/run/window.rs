@@ -28,11 +28,7 @@ pub(crate) async fn in_window(
     what: &str,
     needs: Duration,
 ) -> WorkflowResult<Option<Timestamp>> {
-    let find = FindWindow {
-        calendar: calendar.clone(),
-        step: what.to_owned(),
-        need_seconds: needs.as_secs(),
-    };
+    let find = find_window(calendar, what, needs);
     loop {
         let found: Placement = match ctx.run(find.clone()).await {
             Err(WorkflowError::Activity { error, .. }) => {
@@ -68,6 +64,14 @@ pub(crate) async fn in_window(
                 }
             }
         }
+    }
+}
+
+pub(super) fn find_window(calendar: &Calendar, what: &str, needs: Duration) -> FindWindow {
+    FindWindow {
+        calendar: calendar.clone(),
+        step: what.to_owned(),
+        need_seconds: needs.as_secs(),
     }
 }
 

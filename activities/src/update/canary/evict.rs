@@ -69,7 +69,8 @@ impl Activity for DrainNode {
                     "node {} is not cordoned, so its pods would come back; cordon it, then retry",
                     self.node
                 );
-                return Err(ActivityError::permanent("not-cordoned", message));
+                // The run keeps its cordon, so the next attempt finds it restored.
+                return Err(ActivityError::transient("not-cordoned", message));
             }
             let fields = Some(format!("spec.nodeName={}", self.node));
             let pods: Vec<Pod> = cx

@@ -116,3 +116,32 @@ fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
         assert!(text.contains("Foundation is still at 4.16"), "{text}");
     });
 }
+
+#[test]
+fn a_wave_that_fails_after_its_window_is_cordoned_but_not_drained() {
+    for (soak_minutes, is_drained) in [(10, true), (6 * 60, false)] {
+        on_paused_time(async {
+            let cluster = update(Scenario::default());
+            let mut terms = nights();
+            terms["canary"] = json!({
+                "waves": [{"name": "first", "select": {"nodes": ["worker-1"]}}],
+                "soak_minutes": soak_minutes,
+                "on_failure": "drain",
+            });
+            let gates = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-first"];
+            drive(&cluster, terms, &gates, async {
+                until(&cluster.sim, || is_open(&cluster, "await-wave-healthy")).await;
+                cluster.sim.clock().sleep(MINUTE * 5).await;
+                let fault = json!({
+                    "kind": "operator-degraded", "operator": "dns", "reason": "Down", "message": "",
+                });
+                cluster.sim.disturb(serde_json::from_value(fault).unwrap());
+            })
+            .await;
+            assert_eq!(cluster.ending(), at_gate("canary-first"));
+            let text = cluster.gate_text("canary-first");
+            assert_eq!(text.contains("but not drained"), !is_drained, "{text}");
+            assert_eq!(is_open(&cluster, "drain-node"), is_drained);
+        });
+    }
+}

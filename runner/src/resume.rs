@@ -9,6 +9,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
+use windlass_workflows::NEWS;
 use windlass_workflows::{FLEET, Override, WINDOW_SIGNAL};
 
 use crate::access::ClusterAccess;
@@ -466,8 +467,8 @@ fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>,
     Ok(vec![read.view.state])
 }
 
-/// The gates of the run's plan that are not decided yet. One that has opened again after an
-/// approval has news that the plan did not show, so it counts as decided.
+/// The gates of the run's plan that are not decided yet. One that is open with news, or has opened
+/// again after an approval, needs a person.
 fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let records: Vec<_> = journal.records_of(run).map_while(Result::ok).collect();
     let planned = journal
@@ -480,7 +481,7 @@ fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
             v.state.approved.contains(name)
                 || v.gates
                     .iter()
-                    .any(|g| g.name == *name && g.decision.is_some())
+                    .any(|g| g.name == *name && (g.decision.is_some() || g.text.contains(NEWS)))
         })
     };
     planned.into_iter().filter(|gate| !decided(gate)).collect()

@@ -31,8 +31,8 @@ pub use declaration::Declaration;
 pub use fleet::FLEET;
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlanFile, PlanFileError, PlannedStep};
-pub use run::Run;
 pub use run::window::{Override, WINDOW_SIGNAL};
+pub use run::{NEWS, Run};
 pub use steps::pools::paused_pool;
 pub use terms::Terms;
 

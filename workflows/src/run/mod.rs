@@ -18,6 +18,9 @@ pub(crate) use revert::{Change, Rank, Reverted};
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
 
+/// In the text of a gate that a person must read.
+pub const NEWS: &str = "An approval in advance does not cover this.";
+
 /// Maximum prompts for one step before the run gives up.
 const MAX_QUESTIONS: u32 = 20;
 
@@ -104,18 +107,16 @@ impl Run {
         question: String,
         news: &[String],
     ) -> WorkflowResult<Approval> {
-        if news.is_empty()
-            || !self.is_approved_in_advance(name)
-            || !self.patched_onward("news-asks-anyway")
-        {
+        if news.is_empty() {
             return self.ask(name, question).await;
         }
-        // This uses the approval up.
-        self.ask(name, question.as_str()).await?;
+        if self.is_approved_in_advance(name) && self.patched_onward("news-asks-anyway") {
+            // This uses the approval up.
+            self.ask(name, question.as_str()).await?;
+        }
         let unsaid = news.iter().filter(|line| !question.contains(*line));
         let unsaid: String = unsaid.flat_map(|line| ["\n- ", line]).collect();
-        let question =
-            format!("{question}\nThe approval in advance did not cover all of this.{unsaid}");
+        let question = format!("{question}\n{NEWS}{unsaid}");
         self.ask(name, question).await
     }
 

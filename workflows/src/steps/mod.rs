@@ -5,4 +5,5 @@ mod deadlines;
 mod enforce_pause;
 pub(crate) mod health_checks;
 pub(crate) mod pools;
+mod rollout;
 pub(crate) mod update;

@@ -1,20 +1,12 @@
-//! Pools are paused so that their nodes reboot only after an approval, and then unpaused.
+//! Pools are paused so that their nodes reboot only after an approval.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-
-use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
 use windlass_activities::update::pool::{
-    AwaitPool, PausePool, PoolPause, PoolReturned, PoolState, ReleasePool, ReturnPool,
-    rollout_limit,
+    AwaitPool, PausePool, PoolPause, PoolReturned, PoolState, ReturnPool, rollout_limit,
 };
 use windlass_cluster::{PoolName, RenderedConfig};
-use windlass_engine::{Approval, WorkflowResult};
+use windlass_engine::WorkflowResult;
 
-use super::enforce_pause::allow_unpause;
-use super::update::Update;
-use crate::duration::format_duration;
-use crate::run::{Change, Disruption, Rank, Reverted, Run};
+use crate::run::{Change, Rank, Reverted, Run};
 
 /// The pool of the control plane.
 const MASTER: &str = "master";
@@ -57,7 +49,7 @@ pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
     run.make_and_keep(pool_key(&pool.name), pause(pool)).await
 }
 
-/// Takes over a paused pool, whoever paused it. Does not change the cluster.
+/// Takes over a paused pool, also one that a person paused. Does not change the cluster.
 pub(super) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;
     run.keep(pool_key(&pool.name), &pause(pool));
@@ -68,74 +60,6 @@ fn pause(pool: &PoolState) -> PausePool {
     PausePool {
         pool: pool.name.clone(),
         even_required: false,
-    }
-}
-
-/// A pool that has its approval, its window and a healthy cluster.
-pub(super) struct Rollout<'a> {
-    run: &'a Run,
-    pool: &'a PoolState,
-    approval: Approval,
-    disruption: Disruption<'a>,
-}
-
-impl<'a> Rollout<'a> {
-    pub(super) async fn approve(
-        update: &'a Update<'a>,
-        pool: &'a PoolState,
-    ) -> WorkflowResult<Self> {
-        let Update { run, terms, .. } = *update;
-        run.status(format!("pool {}", pool.name));
-        let gate = Arc::new(PoolGate {
-            update,
-            pool,
-            approved: Mutex::default(),
-        });
-        let name = format!("pool-{}", pool.name);
-        let needs = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
-        let checked = gate.clone();
-        let disruption = run
-            .disruption(&name, format!("unpause pool {}", pool.name))
-            .within(
-                terms.windows.as_ref(),
-                Duration::from_secs(needs.p90_seconds),
-            )
-            .checking(move |_| {
-                let (gate, name) = (checked.clone(), name.clone());
-                async move {
-                    gate.ask_again_if_drains_hang().await?;
-                    update.check_health(&name, false).await
-                }
-            });
-        // With windows, the approval comes first, in working hours.
-        if terms.windows.is_none() {
-            disruption.ready().await?;
-        }
-        let approval = gate.ask().await?;
-        if terms.windows.is_some() {
-            disruption.ready().await?;
-        }
-        Ok(Self {
-            run,
-            pool,
-            approval,
-            disruption,
-        })
-    }
-
-    /// Unpauses the pool, and waits until its nodes have another configuration than `was`.
-    pub(super) async fn run(self, was: &RenderedConfig) -> WorkflowResult<()> {
-        let Self { run, pool, .. } = self;
-        allow_unpause(run, &pool.name).await?;
-        let release = ReleasePool {
-            pool: pool.name.clone(),
-            was: was.clone(),
-        };
-        let step = run.step(release).approved(&self.approval);
-        step.starts(&self.disruption)
-            .ends(pool_key(&pool.name))
-            .await?;
-        await_pool(run, pool, Some(was), &format!("rollout-{}", pool.name)).await
     }
 }
 
@@ -152,84 +76,6 @@ pub(crate) async fn await_pool(
     };
     let step = run.step(wait).timeout(rollout_limit(pool.nodes));
     step.or_ask(name).await.map(drop)
-}
-
-/// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each
-/// needs approval.
-struct PoolGate<'a> {
-    update: &'a Update<'a>,
-    pool: &'a PoolState,
-    /// The drains that hung when it was last approved; `None` before that.
-    approved: Mutex<Option<String>>,
-}
-
-impl PoolGate<'_> {
-    async fn ask(&self) -> WorkflowResult<Approval> {
-        let run = self.update.run;
-        if !run.patched("drains-before-release") {
-            return self.ask_about(&[], &[]).await;
-        }
-        let drains = run.step(self.check()).await?;
-        let news = drains.beyond(&self.update.shown);
-        self.ask_about(&drains.blocked, &news).await
-    }
-
-    /// Days may pass between the approval and the window.
-    async fn ask_again_if_drains_hang(&self) -> WorkflowResult<()> {
-        let run = self.update.run;
-        let approved = self
-            .approved
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        if let Some(approved) = approved.filter(|_| run.patched_onward("drains-after-approval")) {
-            let drains = run.step(FindBlockedDrains(self.check())).await?;
-            let news = drains.beyond(&format!("{approved} {}", self.update.shown));
-            if !news.is_empty() {
-                self.ask_about(&drains.blocked, &news).await?;
-            }
-        }
-        Ok(())
-    }
-
-    fn check(&self) -> CheckDrains {
-        CheckDrains {
-            pool: self.pool.name.clone(),
-        }
-    }
-
-    async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
-        let Update { run, terms, .. } = *self.update;
-        let PoolState {
-            name,
-            nodes,
-            max_unavailable,
-            ..
-        } = self.pool;
-        let its_nodes = if *nodes == 1 {
-            "Its node drains and reboots".to_owned()
-        } else {
-            format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
-        };
-        let hang = match blocked.join("\n- ").as_str() {
-            "" => String::new(),
-            lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
-        };
-        let when = match terms.windows {
-            Some(_) => " in the next maintenance window that is long enough",
-            None => "",
-        };
-        let about = terms.estimates().pool(*nodes, max_unavailable).p50_seconds;
-        let question = format!(
-            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{hang}Approve to start{when}. \
-             Rejecting ends the run; the pool stays paused.",
-            format_duration(Duration::from_secs(about))
-        );
-        let gate = format!("release-pool-{name}");
-        let approval = run.ask_with_news(&gate, question, news).await?;
-        *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
-        Ok(approval)
-    }
 }
 
 /// The pools that an update pauses, in release order: smallest first, to limit the impact of a bad

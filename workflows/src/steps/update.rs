@@ -27,8 +27,8 @@ use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::deadlines;
-use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use super::pools::{Rollout, adopt_pool, is_single_node, pause_pool, pools_to_pause};
+use super::health_checks::{Reboots, pause_health_checks};
+use super::pools::{is_single_node, pause_pool, pools_to_pause};
 use crate::canary;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::{Rank, Reverted, Run};
@@ -185,11 +185,6 @@ impl Update<'_> {
         run.alongside(deadlines::watch(run, &paused), work).await
     }
 
-    /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
-    pub(crate) async fn update_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
-        Rollout::approve(self, pool).await?.run(&pool.target).await
-    }
-
     /// Probes and soaks the pool, if it is a canary wave.
     pub(crate) async fn soak_if_canary(
         &self,
@@ -197,7 +192,9 @@ impl Update<'_> {
         waves: &[Wave],
     ) -> WorkflowResult<()> {
         match (&self.terms.canary, waves.iter().find(|it| it.pool == *pool)) {
-            (Some(spec), Some(wave)) => canary::verify(self.run, wave, spec).await,
+            (Some(spec), Some(wave)) => {
+                canary::verify(self.run, wave, spec, self.terms.windows.as_ref()).await
+            }
             (Some(_) | None, _) => Ok(()),
         }
     }
@@ -245,47 +242,10 @@ impl Update<'_> {
             evidence: verified.evidence,
         })
     }
-
-    /// Continues an update that stopped with the control plane at its target.
-    pub(crate) async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
-        let run = self.run;
-        run.status("finding the pools that are still behind");
-        let waves = run.step(FindLeftWaves {}).await?;
-        let mut pools = pools_to_pause(run.step(ListPools {}).await?);
-        pools.retain(PoolState::waits_for_update);
-        pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
-        self.enforce_pause(self.from).await?;
-        let pools = in_order(pools, &waves);
-        self.watching_deadlines(&pools, async {
-            // A previously failed wave is observed again before the others follow.
-            for wave in &waves {
-                if pools.iter().all(|pool| pool.name != wave.pool) {
-                    self.soak_if_canary(&wave.pool, &waves).await?;
-                }
-            }
-            if pools.is_empty() {
-                canary::take_over(run, &waves).await?;
-            }
-            for (index, pool) in pools.iter().enumerate() {
-                let rollout = Rollout::approve(self, pool).await?;
-                // Nothing changes until the first pool has its approval and its window.
-                if index == 0 {
-                    pause_health_checks(run, Reboots::Rolling).await?;
-                    canary::take_over(run, &waves).await?;
-                }
-                rollout.run(&pool.rolled_out).await?;
-                self.soak_if_canary(&pool.name, &waves).await?;
-            }
-            canary::dissolve(run, &waves).await?;
-            resume_health_checks(run).await?;
-            self.verify(Vec::new(), &pools, &waves).await
-        })
-        .await
-    }
 }
 
 /// The canary waves in their order, then the other pools in theirs.
-fn in_order(mut pools: Vec<PoolState>, waves: &[Wave]) -> Vec<PoolState> {
+pub(super) fn in_order(mut pools: Vec<PoolState>, waves: &[Wave]) -> Vec<PoolState> {
     let place = |pool: &PoolState| {
         waves
             .iter()

@@ -202,25 +202,29 @@ async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
 
 #[tokio::test(start_paused = true)]
 async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
-    let clusters = SimulatedFleet::of(1);
-    let input = clusters.plan(&[1], tolerating(0)).await;
-    let gate = "release-pool-worker".to_owned();
-    assert!(input.waves[0].clusters[0].approvals.contains(&gate));
-    let fleet = clusters.start(input).await;
-    let worker = clusters.resume(None).await;
-    sleep(20 * MINUTE).await;
-    let late_budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 9000});
-    clusters.sims[0].disturb(serde_json::from_value(late_budget).unwrap());
-    finish(worker).await;
-    let waiting = [format!("waiting approval at gate {gate}")];
-    assert_eq!(clusters.rows(fleet), waiting);
+    for in_advance in [true, false] {
+        let clusters = SimulatedFleet::of(1);
+        let mut input = clusters.plan(&[1], tolerating(0)).await;
+        let gate = "release-pool-worker".to_owned();
+        let approvals = &mut input.waves[0].clusters[0].approvals;
+        assert!(approvals.contains(&gate));
+        approvals.retain(|other| in_advance || *other != gate);
+        let fleet = clusters.start(input).await;
+        let worker = clusters.resume(None).await;
+        sleep(20 * MINUTE).await;
+        let late_budget = json!({"kind": "drain-blocked", "node": "worker/0", "minutes": 9000});
+        clusters.sims[0].disturb(serde_json::from_value(late_budget).unwrap());
+        finish(worker).await;
+        let waiting = [format!("waiting approval at gate {gate}")];
+        assert_eq!(clusters.rows(fleet), waiting);
 
-    let yes = ResumeOptions {
-        approve_all: true,
-        ..ResumeOptions::default()
-    };
-    finish(clusters.resume_with(&yes).await).await;
-    assert_eq!(clusters.rows(fleet), waiting);
+        let yes = ResumeOptions {
+            approve_all: true,
+            ..ResumeOptions::default()
+        };
+        finish(clusters.resume_with(&yes).await).await;
+        assert_eq!(clusters.rows(fleet), waiting);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -225,7 +225,7 @@ async fn a_pool_that_was_approved_in_advance_asks_if_its_drains_would_now_hang()
         .await;
     assert_has(
         &trial.at_gate("pool-shop-a"),
-        &["PDB store/checkout", "did not cover"],
+        &["PDB store/checkout", "does not cover"],
     );
 }
 

@@ -1,0 +1,206 @@
+//! The rollout of a paused pool in an update: approval, window, health check, unpause.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::update::canary::FindLeftWaves;
+use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
+use windlass_cluster::RenderedConfig;
+use windlass_engine::{Approval, WorkflowResult};
+
+use super::enforce_pause::allow_unpause;
+use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use super::pools::{adopt_pool, await_pool, pool_key, pools_to_pause};
+use super::update::{Update, UpdateReport, in_order};
+use crate::canary;
+use crate::duration::format_duration;
+use crate::run::{Disruption, Run};
+
+impl Update<'_> {
+    /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
+    pub(crate) async fn update_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
+        Rollout::approve(self, pool).await?.run(&pool.target).await
+    }
+
+    /// Continues an update that stopped with the control plane at its target.
+    pub(crate) async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
+        let run = self.run;
+        run.status("finding the pools that are still behind");
+        let waves = run.step(FindLeftWaves {}).await?;
+        let mut pools = pools_to_pause(run.step(ListPools {}).await?);
+        pools.retain(PoolState::waits_for_update);
+        pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
+        self.enforce_pause(self.from).await?;
+        let pools = in_order(pools, &waves);
+        self.watching_deadlines(&pools, async {
+            // A previously failed wave is observed again before the others follow.
+            for wave in &waves {
+                if pools.iter().all(|pool| pool.name != wave.pool) {
+                    self.soak_if_canary(&wave.pool, &waves).await?;
+                }
+            }
+            if pools.is_empty() {
+                canary::take_over(run, &waves).await?;
+            }
+            for (index, pool) in pools.iter().enumerate() {
+                let rollout = Rollout::approve(self, pool).await?;
+                // Nothing changes until the first pool has its approval and its window.
+                if index == 0 {
+                    pause_health_checks(run, Reboots::Rolling).await?;
+                    canary::take_over(run, &waves).await?;
+                }
+                rollout.run(&pool.rolled_out).await?;
+                self.soak_if_canary(&pool.name, &waves).await?;
+            }
+            canary::dissolve(run, &waves).await?;
+            resume_health_checks(run).await?;
+            self.verify(Vec::new(), &pools, &waves).await
+        })
+        .await
+    }
+}
+
+/// A pool that has its approval, its window and a healthy cluster.
+struct Rollout<'a> {
+    run: &'a Run,
+    pool: &'a PoolState,
+    approval: Approval,
+    disruption: Disruption<'a>,
+}
+
+impl<'a> Rollout<'a> {
+    async fn approve(update: &'a Update<'a>, pool: &'a PoolState) -> WorkflowResult<Self> {
+        let Update { run, terms, .. } = *update;
+        run.status(format!("pool {}", pool.name));
+        let gate = Arc::new(PoolGate {
+            update,
+            pool,
+            approved: Mutex::default(),
+        });
+        let name = format!("pool-{}", pool.name);
+        let needs = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
+        let checked = gate.clone();
+        let disruption = run
+            .disruption(&name, format!("unpause pool {}", pool.name))
+            .within(
+                terms.windows.as_ref(),
+                Duration::from_secs(needs.p90_seconds),
+            )
+            .checking(move |_| {
+                let gate = checked.clone();
+                let name = name.clone();
+                async move {
+                    gate.ask_again_if_drains_hang().await?;
+                    update.check_health(&name, false).await
+                }
+            });
+        // With windows, the approval comes first, in working hours.
+        if terms.windows.is_none() {
+            disruption.ready().await?;
+        }
+        let approval = gate.ask().await?;
+        if terms.windows.is_some() {
+            disruption.ready().await?;
+        }
+        Ok(Self {
+            run,
+            pool,
+            approval,
+            disruption,
+        })
+    }
+
+    /// Unpauses the pool, and waits until its nodes have another configuration than `was`.
+    async fn run(self, was: &RenderedConfig) -> WorkflowResult<()> {
+        let Self { run, pool, .. } = self;
+        allow_unpause(run, &pool.name).await?;
+        let release = ReleasePool {
+            pool: pool.name.clone(),
+            was: was.clone(),
+        };
+        let step = run.step(release).approved(&self.approval);
+        step.starts(&self.disruption)
+            .ends(pool_key(&pool.name))
+            .await?;
+        await_pool(run, pool, Some(was), &format!("rollout-{}", pool.name)).await
+    }
+}
+
+/// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each
+/// needs approval.
+struct PoolGate<'a> {
+    update: &'a Update<'a>,
+    pool: &'a PoolState,
+    /// The drains that hung when it was last approved; `None` before that.
+    approved: Mutex<Option<String>>,
+}
+
+impl PoolGate<'_> {
+    async fn ask(&self) -> WorkflowResult<Approval> {
+        let run = self.update.run;
+        if !run.patched("drains-before-release") {
+            return self.ask_about(&[], &[]).await;
+        }
+        let drains = run.step(self.check()).await?;
+        let news = drains.beyond(&self.update.shown);
+        self.ask_about(&drains.blocked, &news).await
+    }
+
+    /// Days may pass between the approval and the window.
+    async fn ask_again_if_drains_hang(&self) -> WorkflowResult<()> {
+        let run = self.update.run;
+        let approved = self
+            .approved
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        if let Some(approved) = approved.filter(|_| run.patched_onward("drains-after-approval")) {
+            let drains = run.step(FindBlockedDrains(self.check())).await?;
+            let news = drains.beyond(&format!("{approved} {}", self.update.shown));
+            if !news.is_empty() {
+                self.ask_about(&drains.blocked, &news).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check(&self) -> CheckDrains {
+        CheckDrains {
+            pool: self.pool.name.clone(),
+        }
+    }
+
+    async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
+        let Update { run, terms, .. } = *self.update;
+        let PoolState {
+            name,
+            nodes,
+            max_unavailable,
+            ..
+        } = self.pool;
+        let its_nodes = if *nodes == 1 {
+            "Its node drains and reboots".to_owned()
+        } else {
+            format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
+        };
+        let hang = match blocked.join("\n- ").as_str() {
+            "" => String::new(),
+            lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
+        };
+        let when = match terms.windows {
+            Some(_) => " in the next maintenance window that is long enough",
+            None => "",
+        };
+        let about = terms.estimates().pool(*nodes, max_unavailable).p50_seconds;
+        let question = format!(
+            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{hang}Approve to start{when}. \
+             Rejecting ends the run; the pool stays paused.",
+            format_duration(Duration::from_secs(about))
+        );
+        let gate = format!("release-pool-{name}");
+        let approval = run.ask_with_news(&gate, question, news).await?;
+        *self.approved.lock().unwrap_or_else(PoisonError::into_inner) = Some(hang);
+        Ok(approval)
+    }
+}

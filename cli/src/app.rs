@@ -6,8 +6,8 @@ use std::sync::Arc;
 use windlass_cluster::{Connection, PlainHttp, Settings};
 use windlass_engine::Clock;
 use windlass_runner::{
-    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, JournalLocation, KnownContext, Planner,
-    Runner,
+    BlockingRun, ClusterAccess, ClusterEndpoint, Failure, JournalLocation, JournalView,
+    KnownContext, Planner, Runner,
 };
 
 use crate::args::global::Global;
@@ -34,6 +34,19 @@ impl App {
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
         let own = ClusterEndpoint::Kubeconfig(own_connection(&self.global));
         access_to(own, &self.global.allow_http)
+    }
+
+    /// The runs that the command may select: with `--context`, only those of that cluster.
+    pub(crate) async fn runs(&self) -> Result<JournalView, Failure> {
+        self.runner.selection(&self.cluster_access()).await
+    }
+
+    /// The same, or `None` if there is no journal yet.
+    pub(crate) async fn runs_if_present(&self) -> Result<Option<JournalView>, Failure> {
+        match self.runner.view_if_present()? {
+            Some(_) => self.runs().await.map(Some),
+            None => Ok(None),
+        }
     }
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {

@@ -26,7 +26,7 @@ pub(crate) async fn send(
         .runner
         .send(user_request(run, reason, what), &app.clock())
         .await?;
-    app.ui.info(&format!("run {run:#}: {done}"));
+    print_done(app, run, done);
     if moves {
         print_next(app, run, delivery);
     }
@@ -125,6 +125,12 @@ pub(crate) async fn with_children(
         count(changed, "run")
     ));
     Ok(Exit::Done)
+}
+
+/// Confirms a change to a run, and names its cluster.
+pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
+    app.ui
+        .info(&format!("{}: {done}", app.runner.run_title(run)));
 }
 
 /// Prints what to type next, if the run does not continue by itself.

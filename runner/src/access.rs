@@ -20,6 +20,12 @@ pub enum ClusterEndpoint {
 }
 
 impl ClusterAccess {
+    /// The context that the user chose. Like kubectl, it takes an empty name for none.
+    pub fn named_context(&self) -> Option<&str> {
+        let context = self.connection()?.context.as_deref();
+        context.filter(|name| !name.is_empty())
+    }
+
     pub(crate) fn connection(&self) -> Option<&Connection> {
         match &self.endpoint {
             ClusterEndpoint::Kubeconfig(connection) => Some(connection),

@@ -46,6 +46,12 @@ impl KnownContext {
         })
     }
 
+    /// The server that a connection leads to, in the form that is recorded.
+    pub(crate) fn server_of(connection: &Connection) -> Option<String> {
+        let (_, server) = connection.pinned()?;
+        Some(without_login(&server))
+    }
+
     /// The [`candidates`](Self::candidates), each as the way to the hub if there is one.
     pub fn endpoints(known: Option<&Self>, own: &Connection) -> Vec<ClusterEndpoint> {
         let endpoint = |connection| match known.and_then(|known| known.hub.clone()) {

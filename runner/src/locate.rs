@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use windlass_cluster::Cluster;
-use windlass_engine::{Clock, RunId, SystemClock};
+use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
 
 use crate::access::ClusterAccess;
 use crate::contexts::{self, KnownContext};
@@ -28,6 +28,16 @@ impl Runner {
         };
         let known = self.known_context(cluster);
         known.map_or_else(|| cluster.to_owned(), |known| known.label())
+    }
+
+    /// `cluster east, run 8a91c0de`, or only the run if its cluster has no known name.
+    pub fn run_title(&self, run: RunId) -> String {
+        let first = self.view().ok().and_then(|all| all.records_of(run).next());
+        let state = first.and_then(|first| OpenRun::begin(&first.ok()?));
+        match state.and_then(|state| self.known_context(&state.cluster?)) {
+            Some(known) => format!("cluster {}, run {run:#}", known.label()),
+            None => format!("run {run:#}"),
+        }
     }
 
     /// The clock of a cluster's runs. A simulated cluster has its own.

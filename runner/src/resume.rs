@@ -68,9 +68,9 @@ impl Runner {
         Box::pin(async move {
             let journal = self.view()?;
             let only = match &options.run {
-                Some(run) => Some(journal.resolve(run)?),
+                Some(run) => Some(self.selection(access).await?.resolve(run)?),
                 // An override is for one step, and so for one run.
-                None if options.override_window => Some(journal.only_open()?),
+                None if options.override_window => Some(self.selection(access).await?.only_open()?),
                 None => None,
             };
             Resumption {
@@ -97,7 +97,9 @@ struct Resumption<'a> {
 impl Resumption<'_> {
     async fn run(&self) -> Result<Resumed, Failure> {
         refuse_unfinished_import(&self.journal.dir, self.only)?;
-        let open = open_runs(&self.journal, self.only)?;
+        let mut open = open_runs(&self.journal, self.only)?;
+        // A fleet would go on to other clusters.
+        open.retain(|run| run.workflow != FLEET || self.access.named_context().is_none());
         let Some(first) = open.first() else {
             let last = self.journal.runs().runs.pop();
             let unreverted = last

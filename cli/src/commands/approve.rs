@@ -35,7 +35,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let journal = app.runner.view()?;
+    let journal = app.runs().await?;
     let RequestTarget { run, part } =
         RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
     if let Some(named) = &args.plan {
@@ -89,7 +89,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         .runner
         .send(user_request(run, args.reason, what), &app.clock())
         .await?;
-    app.ui.info(&format!("run {run:#}: gate {gate} approved"));
+    steer::print_done(app, run, &format!("gate {gate} approved"));
     steer::print_next(app, run, delivery);
     Ok(Exit::Done)
 }

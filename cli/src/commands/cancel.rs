@@ -17,7 +17,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
+    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
     steer::send(
         app,
         run,

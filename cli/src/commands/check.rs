@@ -19,8 +19,8 @@ pub(crate) struct Args {
     run: Option<String>,
 }
 
-pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let journal = app.runner.view()?;
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let journal = app.runs().await?;
     let only = args
         .run
         .as_ref()
@@ -42,16 +42,19 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
     match read.damage {
         Some(damage) => Err(damage.into()),
-        None => conclude(app, &verdicts),
+        None => conclude(app, &verdicts, &journal.on_context()),
     }
 }
 
-fn conclude(app: &App, verdicts: &[ReplayCheck]) -> Outcome {
+fn conclude(app: &App, verdicts: &[ReplayCheck], on_context: &str) -> Outcome {
     if verdicts.is_empty() {
-        app.ui.info("no open runs: safe to upgrade windlass");
+        app.ui.info(&match on_context {
+            "" => "no open runs: safe to upgrade windlass".to_owned(),
+            _ => format!("no open runs{on_context}"),
+        });
         return Ok(Exit::Done);
     }
-    let runs = format::count(verdicts.len(), "run");
+    let runs = format::count(verdicts.len(), "run") + on_context;
     let bad: Vec<&ReplayCheck> = verdicts
         .iter()
         .filter(|verdict| !verdict.is_good())

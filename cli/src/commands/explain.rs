@@ -17,7 +17,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let found = StatusSources::load(app, &args.run).await?;
+    let run = app.runs().await?.resolve(&args.run)?;
+    let found = StatusSources::load(app, run).await?;
     let width = app
         .ui
         .out_width()

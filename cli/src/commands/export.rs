@@ -43,8 +43,8 @@ pub(crate) struct Args {
     no_redact: bool,
 }
 
-pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let journal = app.runner.view()?;
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let journal = app.runs().await?;
     let run = journal.resolve(&args.run)?;
     // A run that starts after the damage is unreadable.
     journal

@@ -55,7 +55,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if file.is_file() {
         return print_file(app, file, printer);
     }
-    let journal = app.runner.view()?;
+    let journal = app.runs().await?;
     let run = journal.resolve(&args.run)?;
     let mut records = journal.records_of(run);
     let mut ended = None;

@@ -62,6 +62,12 @@ struct CopiedRun {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
+    if app.cluster_access().named_context().is_some() {
+        return Err(Failure::usage(
+            "`windlass journal` works on the runs of all clusters, and can't select by --context",
+            "leave out --context",
+        ));
+    }
     match &args.action {
         JournalAction::Copy { from, to, runs } => copy(app, from, to, runs),
         JournalAction::Prune {

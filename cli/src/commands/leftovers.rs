@@ -13,8 +13,8 @@ use crate::render::leftovers::{Leftover, text};
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
-pub(crate) fn run(app: &App, _: &Args) -> Outcome {
-    let (leftovers, damage) = match app.runner.view_if_present()? {
+pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
+    let (leftovers, damage) = match app.runs_if_present().await? {
         // A mistyped prefix must not pass for a clean slate.
         None => app.runner.etcd().map(|_| (Vec::new(), None))?,
         Some(journal) => {

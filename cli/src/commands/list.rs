@@ -34,7 +34,7 @@ const RECENT: usize = 10;
 const REFRESH: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let Some(journal) = app.runner.view_if_present()? else {
+    let Some(journal) = app.runs_if_present().await? else {
         if app.ui.format != Format::Table {
             app.ui.value(&Vec::<Item>::new())?;
         }

@@ -35,7 +35,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
-    let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
+    let (run, step) = RequestTarget::step(&app.runs().await?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
     let what = Action::MarkDone {
         step,

@@ -22,7 +22,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let RequestTarget { run, part } =
-        RequestTarget::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
+        RequestTarget::of(&app.runs().await?, Some(&args.run), args.text.as_deref())?;
     let text = part.ok_or_else(|| {
         Failure::usage("the note has no text", format!("windlass note {run:#} '…'"))
     })?;

@@ -20,7 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
+    let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
     if args.children {
         return steer::with_children(app, run, Some(args.reason), Action::Pause).await;
     }

@@ -25,7 +25,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let journal = app.runner.view()?;
+    let journal = app.runs().await?;
     let RequestTarget { run, part } =
         RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
     let gate = if let Some(gate) = part {

@@ -49,8 +49,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {
-            app.ui
-                .info(&format!("run {run:#}: no longer waiting for the window"));
+            steer::print_done(app, run, "no longer waiting for the window");
             steer::print_next(app, run, delivery);
             Ok(Exit::Done)
         }

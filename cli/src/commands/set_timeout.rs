@@ -34,7 +34,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         .map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
     let first = named.first().map_or("", String::as_str);
     let second = named.get(1).map(String::as_str);
-    let (run, step) = RequestTarget::step(&app.runner.view()?, first, second)?;
+    let (run, step) = RequestTarget::step(&app.runs().await?, first, second)?;
     let done = format!(
         "the timeout of step {step} is now {}",
         format::duration(timeout)

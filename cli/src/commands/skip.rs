@@ -28,7 +28,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
+    let (run, step) = RequestTarget::step(&app.runs().await?, &args.run, args.step.as_deref())?;
     if let Some(fleet) = app.runner.fleet_table(run)? {
         return steer::cluster(app, run, &fleet, step, ClusterAction::Skip, &args.reason).await;
     }

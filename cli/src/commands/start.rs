@@ -135,7 +135,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let (run, driver) = starter.start(&prepared, options).await?;
     let exit = args.consent.follow(app, run, driver).await?;
     if app.ui.format != crate::output::ui::Format::Table {
-        crate::commands::status::print(app, &run.to_string()).await?;
+        crate::commands::status::print(app, run).await?;
     }
     Ok(exit)
 }

@@ -27,14 +27,15 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    if args.watch && drive::watch(app, &args.run).await? {
+    let run = app.runs().await?.resolve(&args.run)?;
+    if args.watch && drive::watch(app, run).await? {
         return Ok(Exit::Done);
     }
-    print(app, &args.run).await
+    print(app, run).await
 }
 
 /// Prints a run's status.
-pub(crate) async fn print(app: &App, run: &str) -> Outcome {
+pub(crate) async fn print(app: &App, run: RunId) -> Outcome {
     let found = StatusSources::load(app, run).await?;
     let details = found.details();
     match app.ui.format {
@@ -65,9 +66,8 @@ pub(crate) struct StatusSources {
 
 impl StatusSources {
     /// Reads the run and queries its worker, if any.
-    pub(crate) async fn load(app: &App, run: &str) -> Result<Self, Failure> {
+    pub(crate) async fn load(app: &App, run: RunId) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
-        let run = journal.resolve(run)?;
         let read = journal.run(run)?;
         let undriven = app.runner.undriven().await.remove(&run);
         let worker = journal.workers().await?.of(&read.view.state).cloned();

@@ -139,10 +139,8 @@ async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> 
 }
 
 /// Shows a run live while another process drives it; `false` if none does, or if it has ended.
-pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
-    let journal = app.runner.view()?;
-    let run = journal.resolve(run)?;
-    let state = journal.run(run)?.view.state;
+pub(crate) async fn watch(app: &App, run: RunId) -> Result<bool, Failure> {
+    let state = app.runner.view()?.run(run)?.view.state;
     if state.ended.is_some() || app.runner.driver_of(&state).await.is_none() {
         return Ok(false);
     }

@@ -4,6 +4,7 @@
 mod archive;
 mod borders;
 mod check;
+mod contexts;
 mod damaged;
 mod gates;
 mod hosted;

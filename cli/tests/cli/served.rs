@@ -15,9 +15,13 @@ pub(crate) struct Served {
 
 impl Served {
     pub(crate) fn start(cli: &CliHarness, args: &[&str]) -> Self {
+        Self::at_speed(cli, "100", args)
+    }
+
+    pub(crate) fn at_speed(cli: &CliHarness, speed: &str, args: &[&str]) -> Self {
         let dir = cli.path("sim");
         let name = dir.display().to_string();
-        let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", "100"], args].concat());
+        let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", speed], args].concat());
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

@@ -7,6 +7,7 @@ mod left_paused;
 mod location;
 mod moved;
 mod open;
+mod scope;
 mod start_lock;
 mod view;
 mod workers;

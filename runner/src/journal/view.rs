@@ -21,6 +21,7 @@ use windlass_workflows::Plan;
 use super::etcd_reader::{self, EtcdRecords};
 use super::moved::moved_to;
 use super::open::open_for_writing;
+use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::is_fleet_child;
@@ -30,6 +31,8 @@ pub struct JournalView {
     /// For a journal in etcd: the directory of this machine's own files.
     pub dir: PathBuf,
     source: RecordSource,
+    /// Limits the runs that are listed and resolved.
+    scope: Option<ContextScope>,
 }
 
 enum RecordSource {
@@ -58,7 +61,8 @@ pub struct ReadRun {
     pub damage: Option<JournalError>,
 }
 
-/// An alias for the most recently created run. A fleet's children stand back for it.
+/// An alias for the most recently created run. A fleet's children stand back for it, unless
+/// a context is named.
 pub const LATEST: &str = "latest";
 
 /// Shorter ID fragments are too likely to match a future run.
@@ -70,6 +74,7 @@ impl JournalView {
         Ok(Self {
             dir: dir.to_owned(),
             source: RecordSource::Folder(JournalReader::open(dir)?),
+            scope: None,
         })
     }
 
@@ -77,7 +82,21 @@ impl JournalView {
         Self {
             dir: local_dir.to_owned(),
             source: RecordSource::Etcd(store),
+            scope: None,
         }
+    }
+
+    pub(super) fn limited_to(self, scope: ContextScope) -> Self {
+        Self {
+            scope: Some(scope),
+            ..self
+        }
+    }
+
+    /// ` on east` if it is limited to that context, for messages.
+    pub fn on_context(&self) -> String {
+        let on = |scope: &ContextScope| format!(" on {}", scope.context);
+        self.scope.as_ref().map(on).unwrap_or_default()
     }
 
     fn heads(&self) -> ReadableRuns {
@@ -87,12 +106,24 @@ impl JournalView {
         }
     }
 
-    /// All runs, each reduced to its outstanding state.
+    fn heads_in_scope(&self) -> ReadableRuns {
+        let mut heads = self.heads();
+        if self.scope.is_some() {
+            let ReadRuns { runs, damage } = self.runs();
+            let covered: BTreeSet<RunId> = runs.iter().map(|run| run.run).collect();
+            heads.runs.retain(|head| covered.contains(&head.run));
+            heads.damage = heads.damage.or(damage);
+        }
+        heads
+    }
+
+    /// The runs, each reduced to its outstanding state.
     pub fn runs(&self) -> ReadRuns {
         let (mut runs, damage) = match &self.source {
             RecordSource::Folder(reader) => fold_all(reader),
             RecordSource::Etcd(store) => etcd_reader::states(store),
         };
+        runs.retain(|run| self.scope.as_ref().is_none_or(|scope| scope.covers(run)));
         runs.sort_by_key(|run| (run.started_at, run.run));
         ReadRuns { runs, damage }
     }
@@ -216,7 +247,7 @@ impl JournalView {
 
     /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
-        let readable = self.heads();
+        let readable = self.heads_in_scope();
         let open: Vec<RunId> = readable
             .runs
             .iter()
@@ -227,13 +258,14 @@ impl JournalView {
             (_, Some(damage)) => Err(damage.into()),
             ([run], None) => Ok(*run),
             ([], None) => Err(Failure::not_found(
-                "no run is open",
+                format!("no run is open{}", self.on_context()),
                 "`windlass list` shows all runs",
             )),
             (several, None) => {
                 let message = format!(
-                    "{} runs are open: {}",
+                    "{} runs are open{}: {}",
                     several.len(),
+                    self.on_context(),
                     short_ids(several).join(", ")
                 );
                 Err(Failure::usage(
@@ -251,6 +283,17 @@ impl JournalView {
 
     /// Resolves a full run ID, or a unique prefix or suffix.
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
+        let run = self.find(text)?;
+        if let Some(scope) = &self.scope {
+            let state = self.run(run)?.view.state;
+            if !scope.covers(&state) {
+                return Err(scope.refusal(&state));
+            }
+        }
+        Ok(run)
+    }
+
+    fn find(&self, text: &str) -> Result<RunId, Failure> {
         // Accept text copied from our output: `run …708192a3`.
         let text = text
             .trim()
@@ -260,11 +303,12 @@ impl JournalView {
             return Ok(run);
         }
         if text == LATEST {
-            let ReadableRuns { runs, damage } = self.heads();
+            let ReadableRuns { runs, damage } = self.heads_in_scope();
             let is_shared = matches!(self.source, RecordSource::Etcd(_));
             let unreadable = damage.filter(|_| is_shared);
             let ids = runs.iter().map(|head| head.run);
-            let latest = ids.max_by_key(|run| !is_fleet_child(*run));
+            let latest = ids.max_by_key(|run| self.scope.is_some() || !is_fleet_child(*run));
+            let no_run_yet = || no_run_yet(&self.on_context());
             return latest.ok_or_else(|| unreadable.map_or_else(no_run_yet, Failure::from));
         }
         let part = text.to_ascii_lowercase();
@@ -395,9 +439,9 @@ fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
     }
 }
 
-fn no_run_yet() -> Failure {
+fn no_run_yet(on_context: &str) -> Failure {
     Failure::not_found(
-        "there is no run in this journal yet",
+        format!("there is no run{on_context} in this journal yet"),
         "`windlass start` creates one",
     )
 }

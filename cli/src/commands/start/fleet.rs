@@ -49,7 +49,7 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
     let (run, driver) = app.runner.start_fleet(start, &clock).await?;
     let exit = consent.follow(app, run, driver).await?;
     if app.ui.format != Format::Table || !consent.detach {
-        crate::commands::status::print(app, &run.to_string()).await?;
+        crate::commands::status::print(app, run).await?;
     }
     Ok(exit)
 }

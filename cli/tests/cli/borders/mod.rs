@@ -84,7 +84,7 @@ fn run(cli: &CliHarness, line: &str) -> CommandOutput {
 }
 
 #[track_caller]
-fn expect(reported: &CommandOutput, code: i32, text: &str) {
+pub(crate) fn expect(reported: &CommandOutput, code: i32, text: &str) {
     assert!(
         reported.code == code && reported.transcript().contains(text),
         "expected exit {code} and {text:?}:\n{}",

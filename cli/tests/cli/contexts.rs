@@ -1,0 +1,133 @@
+//! One journal with the runs of two clusters.
+
+use serde_json::Value;
+
+use crate::borders::expect;
+use crate::served::Served;
+use crate::support::{CliHarness, CommandOutput};
+
+/// Two served clusters in the default kubeconfig. The current context is `sim-1`.
+pub(crate) struct TwoClusters {
+    pub(crate) cli: CliHarness,
+    sim: Option<Served>,
+}
+
+impl TwoClusters {
+    pub(crate) fn new() -> Self {
+        let cli = CliHarness::new();
+        let sim = Served::at_speed(&cli, "1000", &["--clusters", "2"]);
+        std::fs::create_dir(cli.path(".kube")).unwrap();
+        std::os::unix::fs::symlink(sim.kubeconfig(), cli.path(".kube/config")).unwrap();
+        Self {
+            cli,
+            sim: Some(sim),
+        }
+    }
+
+    /// Runs a line in a shell, as if it was pasted.
+    pub(crate) fn paste(&self, line: &str) -> CommandOutput {
+        let binary = self.cli.command(&[]);
+        let variables = binary.get_envs();
+        let output = std::process::Command::new("sh")
+            .args(["-c", &format!("windlass() {{ \"$0\" \"$@\"; }}; {line}")])
+            .arg(binary.get_program())
+            .env_clear()
+            .envs(variables.filter_map(|(name, value)| Some((name, value?))))
+            .current_dir(self.cli.path(""))
+            .output()
+            .unwrap();
+        CommandOutput {
+            out: String::from_utf8(output.stdout).unwrap(),
+            err: String::from_utf8(output.stderr).unwrap(),
+            code: output.status.code().unwrap_or(-1),
+        }
+    }
+
+    /// Starts an update and drives it to its first gate, with the pools paused.
+    pub(crate) fn start(&self, global: &str, options: &str) -> CommandOutput {
+        let update = format!("cluster-update --to latest {options}");
+        let plan = self.json(&format!("windlass {global} plan {update}"));
+        let digest = plan["digest"].as_str().unwrap();
+        let started = self.paste(&format!(
+            "windlass {global} start {update} --digest {digest}"
+        ));
+        expect(&started, 3, "is waiting for approval");
+        started
+    }
+
+    pub(crate) fn json(&self, line: &str) -> Value {
+        let output = self.paste(&format!("{line} -o json"));
+        expect(&output, 0, "");
+        serde_json::from_str(&output.out).unwrap()
+    }
+
+    /// The short ids that `list` shows.
+    pub(crate) fn runs(&self, global: &str) -> Vec<String> {
+        let list = self.paste(&format!("windlass {global} list"));
+        expect(&list, 0, "");
+        let rows = list.out.lines().skip(1);
+        rows.map(|row| row[..8].to_owned()).collect()
+    }
+}
+
+/// Catches: `--context sim-1 cancel` cancels the run of sim-2.
+#[test]
+fn a_context_selects_the_runs_of_its_cluster_or_the_command_refuses() {
+    let mut both = TwoClusters::new();
+    both.start("--context sim-2", "");
+    let second = both.runs("").remove(0);
+    let history = || both.paste("windlass history -o json").out;
+    let before = history();
+    let on_first = |command: &str| both.paste(&format!("windlass --context sim-1 {command}"));
+    for command in ["cancel", "approve", "reject", "note hello", "unpause"] {
+        expect(&on_first(command), 4, "no run is open on sim-1");
+    }
+    for command in ["status", "explain", "history", "cancel latest"] {
+        expect(&on_first(command), 4, "there is no run on sim-1");
+    }
+    for command in [
+        "approve RUN release-pool-worker",
+        "cancel RUN",
+        "check RUN",
+        "export RUN",
+        "note RUN hello",
+        "pause RUN --reason x",
+        "resume RUN",
+        "retry RUN 1 --reason x",
+        "skip RUN 1 --reason x",
+        "status RUN",
+    ] {
+        let refusal = format!("run {second} belongs to cluster sim-2, but --context selects");
+        expect(&on_first(&command.replace("RUN", &second)), 2, &refusal);
+    }
+    let prune = on_first("journal prune --older-than 1d --export-to old");
+    expect(&prune, 2, "leave out --context");
+    expect(&on_first("leftovers"), 0, "no temporary changes are left");
+    assert_eq!(both.runs("--context sim-1"), [""; 0]);
+    assert_eq!(history(), before);
+
+    // From here on the journal knows both contexts, and needs no cluster.
+    both.start("--context sim-1", "");
+    both.sim = None;
+    let first = both.runs("").remove(1);
+    assert_eq!(both.runs("--context sim-2"), [second.as_str()]);
+    let leftovers = both.paste("windlass --context sim-2 leftovers").out;
+    assert!(leftovers.contains(&second) && !leftovers.contains(&first));
+    let pause = both.paste("windlass --context sim-2 pause latest --reason x");
+    expect(&pause, 0, &format!("cluster sim-2, run {second}: paused"));
+    let cancel = both.paste("windlass --context sim-1 cancel");
+    expect(&cancel, 0, &format!("cluster sim-1, run {first}: cancel"));
+    expect(&both.paste("windlass cancel"), 2, "2 runs are open");
+    expect(&both.paste("windlass --context sim-3 cancel"), 2, "sim-3");
+}
+
+/// Catches: the name alone decides, although every installer calls its context `admin`.
+#[test]
+fn the_same_name_in_another_kubeconfig_is_another_cluster() {
+    let both = TwoClusters::new();
+    both.start("--kubeconfig sim/sim-2/kubeconfig", "");
+    let list = |file: &str| both.runs(&format!("--kubeconfig sim/{file}/kubeconfig --context sim"));
+    assert_eq!((list("sim-1").len(), list("sim-2").len()), (0, 1));
+    // Another name for the same cluster.
+    assert_eq!(both.runs("--context sim-2"), list("sim-2"));
+}

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use windlass_cluster::{Connection, PlainHttp, Settings};
-use windlass_engine::Clock;
+use windlass_engine::{Clock, RunId};
+use windlass_runner::report::hints::Hints;
 use windlass_runner::{
     BlockingRun, ClusterAccess, ClusterEndpoint, Failure, JournalLocation, JournalView,
     KnownContext, Planner, Runner,
@@ -49,6 +50,12 @@ impl App {
         }
     }
 
+    /// Completes the commands in the texts of a run.
+    pub(crate) fn hints(&self, run: RunId) -> Hints {
+        let state = self.runner.first_state(run);
+        state.map_or_else(Hints::default, |state| self.runner.hints(&state))
+    }
+
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
         self.cluster_access().settings.clock
     }
@@ -84,6 +91,7 @@ pub(crate) fn runner_at(ui: &Ui, location: Option<JournalLocation>) -> Runner {
 pub(crate) fn locating(runner: Runner, global: &Global) -> Runner {
     let own = own_connection(global);
     let allow_http = global.allow_http.clone();
+    let runner = runner.hinting(global.journal_options());
     runner.locating(move |_, known| {
         let candidates = KnownContext::endpoints(known, &own).into_iter();
         candidates

@@ -129,6 +129,7 @@ pub(crate) async fn with_children(
 
 /// Confirms a change to a run, and names its cluster.
 pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
+    let done = app.hints(run).complete(done);
     app.ui
         .info(&format!("{}: {done}", app.runner.run_title(run)));
 }
@@ -136,6 +137,7 @@ pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
 /// Prints what to type next, if the run does not continue by itself.
 pub(crate) fn print_next(app: &App, run: RunId, delivery: Delivery) {
     if delivery == Delivery::Offline {
-        app.ui.info(&format!("next: windlass resume {run:#}"));
+        let next = format!("next: windlass resume {run:#}");
+        app.ui.info(&app.hints(run).complete(&next));
     }
 }

@@ -43,6 +43,7 @@ mod event;
 mod failure;
 mod fleet;
 mod front;
+mod hints;
 mod identity;
 mod import;
 mod journal;

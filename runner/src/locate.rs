@@ -30,10 +30,14 @@ impl Runner {
         known.map_or_else(|| cluster.to_owned(), |known| known.label())
     }
 
+    /// A run as it started; `None` if that can't be read.
+    pub fn first_state(&self, run: RunId) -> Option<OpenRun> {
+        OpenRun::begin(&self.view().ok()?.records_of(run).next()?.ok()?)
+    }
+
     /// `cluster east, run 8a91c0de`, or only the run if its cluster has no known name.
     pub fn run_title(&self, run: RunId) -> String {
-        let first = self.view().ok().and_then(|all| all.records_of(run).next());
-        let state = first.and_then(|first| OpenRun::begin(&first.ok()?));
+        let state = self.first_state(run);
         match state.and_then(|state| self.known_context(&state.cluster?)) {
             Some(known) => format!("cluster {}, run {run:#}", known.label()),
             None => format!("run {run:#}"),

@@ -18,6 +18,7 @@ use crate::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::{JournalLocation, JournalView, LazyEtcd};
+use crate::report::hints::{ClusterOptions, JournalOptions};
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
@@ -35,6 +36,9 @@ pub struct Runner {
     pub(crate) locator: Option<ClusterLocator>,
     /// By cluster id: what etcd knew, and when.
     pub(crate) shared_contexts: Arc<Mutex<BTreeMap<String, (Instant, KnownContext)>>>,
+    pub(crate) journal_options: Arc<JournalOptions>,
+    /// By cluster id, with the time of the lookup.
+    pub(crate) cluster_options: Arc<Mutex<BTreeMap<String, (Instant, ClusterOptions)>>>,
     pub(crate) leases: HeldLeases,
     /// By cluster id.
     pub(crate) clocks: Arc<Mutex<BTreeMap<String, Arc<dyn Clock>>>>,
@@ -61,6 +65,8 @@ impl Runner {
             permissions_checked: Arc::new(Once::new()),
             locator: None,
             shared_contexts: Arc::default(),
+            journal_options: Arc::default(),
+            cluster_options: Arc::default(),
             leases: HeldLeases::default(),
             clocks: Arc::default(),
         }

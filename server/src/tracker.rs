@@ -285,6 +285,7 @@ impl Tracker {
             registry: &self.registry,
             replica: None,
             fleet: self.fleet_table(run),
+            hints: &run.watched.hints,
             now: run.now(),
         }
     }
@@ -347,6 +348,7 @@ impl Tracker {
 
     fn begin(&self, first: &Record) -> Option<TrackedRun> {
         let view = RunView::begin(first)?;
+        let hints = self.runner.hints(&view.state);
         Some(TrackedRun {
             cluster: self.runner.run_label(&view.state),
             clock: self.runner.clock_of_run(&view.state),
@@ -354,7 +356,7 @@ impl Tracker {
             obstacle: None,
             driver: self.drivers.of(&view.state),
             gate_digests: BTreeMap::new(),
-            watched: WatchedRun::new(view),
+            watched: WatchedRun::with_hints(view, hints),
         })
     }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use windlass_runner::report::hints::{ClusterOptions, Hints, JournalOptions};
 use windlass_runner::{Failure, JournalLocation};
 
 use crate::output::ui::{Detail, Format, Ui};
@@ -48,8 +49,38 @@ impl Global {
             (false, 0) => Detail::Normal,
             (false, 1..) => Detail::Verbose,
         };
-        Ui::new(self.output, detail, !self.no_color)
+        let cluster = ClusterOptions {
+            kubeconfig: self.kubeconfig.as_deref().map(absolute),
+            context: self.context.clone().filter(|name| !name.is_empty()),
+            // The run may be a fleet, or of another cluster.
+            with_run: false,
+        };
+        let mut ui = Ui::new(self.output, detail, !self.no_color);
+        ui.hints = Hints::new(self.journal_options(), move |_| cluster.clone());
+        ui
     }
+
+    /// Those that a command would not get from this environment.
+    pub(crate) fn journal_options(&self) -> JournalOptions {
+        let spelled = |named: Option<&Path>| match journal_location(named).ok()?? {
+            JournalLocation::Folder(dir) => Some(absolute(&dir)),
+            etcd @ JournalLocation::Etcd(_) => Some(etcd.to_string()),
+        };
+        let inherited = std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from);
+        let journal = spelled(self.journal.as_deref());
+        let hosts = self.allow_http.join(",");
+        let inherited_hosts = std::env::var("WINDLASS_ALLOW_HTTP").unwrap_or_default();
+        JournalOptions {
+            journal: journal.filter(|ours| Some(ours) != spelled(inherited.as_deref()).as_ref()),
+            allow_http: (hosts != inherited_hosts).then_some(hosts),
+        }
+    }
+}
+
+/// A command may be pasted in another directory.
+fn absolute(path: &Path) -> String {
+    let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    whole.display().to_string()
 }
 
 /// The named journal; defaults to a directory under the XDG state directory.

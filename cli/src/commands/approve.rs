@@ -42,6 +42,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         same_plan(&journal, run, named)?;
     }
     let view = journal.run(run)?.view;
+    let hints = app.runner.hints(&view.state);
     let gate = match &part {
         Some(gate) => gate.clone(),
         None => only_gate(run, view.open_gates(), "approve")?.name.clone(),
@@ -53,7 +54,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         .map(|open| open.text.clone());
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
-        for line in &quoted(&local_time::local_times(text)) {
+        for line in &quoted(&local_time::local_times(&hints.complete(text))) {
             app.ui.info(line);
         }
         app.ui.info(&format!("digest {digest}"));
@@ -68,7 +69,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         if !confirms(
             app,
             &format!("Approve gate {gate} of run {run:#}? [y/N]"),
-            command,
+            hints.complete(&command),
         )
         .await?
         {

@@ -9,15 +9,17 @@ use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, RunId, Timestamp, Update, WorkerHandle};
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::logbook::{LogEntry, Logbook};
-use windlass_runner::{Failure, LATEST, no_such_run};
+use windlass_runner::{Delivery, Failure, LATEST, no_such_run};
 
 use crate::app::App;
 use crate::args::since;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
 use crate::output::ui::{Format, Ui};
+use crate::steer;
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
@@ -50,13 +52,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .map(|text| since::parse(text, app.clock().now()))
         .transpose();
     let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
-    let mut printer = Printer::new(&app.ui, args, since);
+    let printer = |hints| Printer::new(&app.ui, args, since, hints);
     let file = Path::new(&args.run);
     if file.is_file() {
-        return print_file(app, file, printer);
+        return print_file(app, file, printer(Hints::default()));
     }
     let journal = app.runs().await?;
     let run = journal.resolve(&args.run)?;
+    let mut printer = printer(app.hints(run));
     let mut records = journal.records_of(run);
     let mut ended = None;
     let mut news = WorkerWatch::default();
@@ -81,7 +84,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         }
         if !is_driven {
             app.ui.info(&format!("run {run:#} is not running"));
-            app.ui.info(&format!("next: windlass resume {run:#}"));
+            steer::print_next(app, run, Delivery::Offline);
             return Ok(Exit::NeedsPerson);
         }
         tokio::select! {
@@ -177,10 +180,11 @@ enum RenderedRecord {
 }
 
 impl Printer {
-    fn new(ui: &Ui, args: &Args, since: Option<Timestamp>) -> Self {
+    fn new(ui: &Ui, args: &Args, since: Option<Timestamp>, hints: Hints) -> Self {
         let form = match ui.format {
             Format::Table => {
-                Form::Logbook(Box::new(Logbook::new(ui.text_style()).detailed(args.all)))
+                let logbook = Logbook::new(ui.text_style()).detailed(args.all);
+                Form::Logbook(Box::new(logbook.with_hints(hints)))
             }
             Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
         };

@@ -31,7 +31,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             .ui
             .info(&format!("run {run:#} is already in this journal")),
         new => {
-            app.ui.info(&format!(
+            app.ui.hint(&format!(
                 "run {run:#}: {} imported; `windlass history {run:#}` shows them",
                 format::count(new, "event")
             ));

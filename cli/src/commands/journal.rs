@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::json;
+use windlass_cluster::shell::quote;
 use windlass_engine::{Clock, SystemClock};
 use windlass_runner::report::format;
 use windlass_runner::{CopyOutcome, Failure, JournalLocation, PrunePlan, Runner};
@@ -128,9 +129,9 @@ fn copy(app: &App, from: &Path, to: &Path, named: &[String]) -> Outcome {
     }
     copied?;
     if has_moved {
+        let windlass = format!("windlass --journal {}", quote(to.journal_location()?));
         app.ui.info(&format!(
-            "next: with the journal {}, `windlass unpause RUN`, then `windlass resume`",
-            to.journal_location()?
+            "next: `{windlass} unpause RUN`, then `{windlass} resume`"
         ));
     }
     Ok(Exit::Done)

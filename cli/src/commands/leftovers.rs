@@ -26,10 +26,9 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             {
                 forget_taken_over(&journal, &mut read.runs);
             }
-            (
-                read.runs.iter().flat_map(Leftover::of_run).collect(),
-                read.damage,
-            )
+            let holding = read.runs.iter().filter(|run| !run.held.is_empty());
+            let of_run = |run| Leftover::of_run(run, &app.runner.hints(run));
+            (holding.flat_map(of_run).collect(), read.damage)
         }
     };
     match app.ui.format {

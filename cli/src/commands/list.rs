@@ -38,7 +38,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         if app.ui.format != Format::Table {
             app.ui.value(&Vec::<Item>::new())?;
         }
-        app.ui.info(&format!(
+        app.ui.hint(&format!(
             "there is no journal at {} yet; `windlass start` creates one",
             app.runner.journal_location()?
         ));
@@ -51,7 +51,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     match app.ui.format {
         Format::Table => {
             app.ui.data(&list.table(app.ui.out_width()))?;
-            list.notes().iter().for_each(|note| app.ui.info(note));
+            list.notes().iter().for_each(|note| app.ui.hint(note));
         }
         Format::Json | Format::Yaml => app.ui.value(&list.rows())?,
     }
@@ -78,7 +78,11 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
             let lines: Vec<String> = text
                 .lines()
                 .map(visible)
-                .chain(list.notes().iter().map(|note| visible(note)))
+                .chain(
+                    list.notes()
+                        .iter()
+                        .map(|note| visible(&app.ui.hints.complete(note))),
+                )
                 .collect();
             // The newest are last, and the header stays.
             let hidden = (lines.len() + 1).saturating_sub(canvas.height);

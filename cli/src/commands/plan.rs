@@ -101,7 +101,8 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
                 requests: args.requests,
                 open_run,
             };
-            app.ui.data(&render::plan::text(plan, outline, layout))?;
+            let text = render::plan::text(plan, outline, layout);
+            app.ui.data(&app.ui.hints.complete(&text))?;
         }
         Format::Json | Format::Yaml => app
             .ui

@@ -33,11 +33,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         open.annotate_checks(&mut report);
     }
     match app.ui.format {
-        Format::Table => app.ui.data(&render::preflight::text(
-            &report,
-            app.ui.out_width(),
-            app.ui.verbose(),
-        ))?,
+        Format::Table => app
+            .ui
+            .data(&app.ui.hints.complete(&render::preflight::text(
+                &report,
+                app.ui.out_width(),
+                app.ui.verbose(),
+            )))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
     blocked(&report).map_or(Ok(Exit::Done), Err)

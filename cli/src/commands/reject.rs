@@ -32,8 +32,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         gate
     } else {
         let view = journal.run(run)?.view;
+        let hints = app.runner.hints(&view.state);
         let gate = only_gate(run, view.open_gates(), "reject")?;
-        for line in &quoted(&local_time::local_times(&gate.text)) {
+        for line in &quoted(&local_time::local_times(&hints.complete(&gate.text))) {
             app.ui.info(line);
         }
         let question = format!(
@@ -43,7 +44,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         if !confirms(
             app,
             &question,
-            format!("windlass reject {run:#} {}", quote(&gate.name)),
+            hints.complete(&format!("windlass reject {run:#} {}", quote(&gate.name))),
         )
         .await?
         {

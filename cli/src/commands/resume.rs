@@ -55,13 +55,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         }
         Resumed::NothingOpen { unreverted } => {
             app.ui
-                .info("no run is open; `windlass list` shows all runs");
+                .hint("no run is open; `windlass list` shows all runs");
             if let Some(run) = unreverted {
                 app.ui
                     .info(&format!("run {run:#} ended with changes still in place"));
-                app.ui.info(&format!(
-                    "next: windlass explain {run:#}    says how to finish"
-                ));
+                let next = format!("next: windlass explain {run:#}    # says how to finish");
+                app.ui.info(&app.hints(run).complete(&next));
             }
             Ok(Exit::Done)
         }

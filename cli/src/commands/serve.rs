@@ -107,7 +107,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return Err(failed("the worker stopped by itself"));
     }
     app.ui
-        .info("stopped; `windlass serve` or `windlass resume` continues the open runs");
+        .hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
     Ok(Exit::Done)
 }
 

@@ -112,7 +112,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             ..Layout::default()
         },
     );
-    app.ui.page(&shown);
+    app.ui.page(&app.ui.hints.complete(&shown));
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;

@@ -4,6 +4,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::interference::Interference;
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry};
@@ -61,6 +62,7 @@ pub(crate) struct StatusSources {
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
+    hints: Hints,
     now: Timestamp,
 }
 
@@ -91,6 +93,7 @@ impl StatusSources {
         let registry = offline_registry();
         let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
         Ok(Self {
+            hints: app.runner.hints(&read.view.state),
             read,
             worker,
             progress,
@@ -115,6 +118,7 @@ impl StatusSources {
             registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),
+            hints: &self.hints,
             now: self.now,
         }
     }

@@ -62,6 +62,7 @@ pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, F
         session.clock().clone(),
         session.only_run(),
     )
+    .with_hints_of(&app.runner)
     .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
     show(live, session.drive(gate_policy(&app.ui))?).await
 }
@@ -109,8 +110,8 @@ pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> O
         format!("run {run:#} is driven by the running worker, pid {pid}")
     });
     if detach {
-        app.ui
-            .info(&format!("next: windlass status --watch {run:#}"));
+        let next = format!("next: windlass status --watch {run:#}");
+        app.ui.info(&app.runner.hints(&state).complete(&next));
         return Ok(Exit::Done);
     }
     follow(app, run).await
@@ -131,8 +132,8 @@ async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> 
     if is_open && app.runner.driver_of(&run).await.is_some() {
         app.ui
             .info(&format!("run {:#} continues in its worker", run.run));
-        app.ui
-            .info(&format!("next: windlass status --watch {:#}", run.run));
+        let next = format!("next: windlass status --watch {:#}", run.run);
+        app.ui.info(&app.runner.hints(&run).complete(&next));
         return Exit::NeedsPerson;
     }
     conclude(app, &[run], ending)
@@ -152,7 +153,8 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
         let (line, next, one) = conclusion(run, ending);
-        app.ui.prose(&line);
+        let hints = app.runner.hints(run);
+        app.ui.prose(&hints.complete(&line));
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
             // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual
             // commands.
@@ -165,14 +167,15 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
                 usize::MAX
             };
             for line in change::not_reverted(held.1).iter().take(lines) {
-                app.ui.notice(line);
+                app.ui.notice(&hints.complete(line));
             }
         }
         for line in [interference(run), follow_up(run)].concat() {
-            app.ui.notice(&line);
+            app.ui.notice(&hints.complete(&line));
         }
         for command in next {
-            app.ui.notice(&format!("next: {command}"));
+            app.ui
+                .notice(&format!("next: {}", hints.complete(&command)));
         }
         exit = worst(exit, one);
     }

@@ -8,6 +8,7 @@ use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::report::cause::{self, Situation, TimeRemaining, rough};
 use windlass_runner::report::format;
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::{logbook, rollout};
 
@@ -34,7 +35,7 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
     let mut lines = header(board, &situation, canvas);
     let mut done = done(board, canvas);
     let mut ahead = ahead(&situation, canvas);
-    let under_way = under_way(&situation, canvas);
+    let under_way = under_way(&situation, &board.hints, canvas);
     // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished
     // steps, then nodes.
     let mut room = canvas
@@ -60,7 +61,7 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
 pub(crate) fn brief(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
-    lines.extend(under_way(&situation, canvas));
+    lines.extend(under_way(&situation, &board.hints, canvas));
     lines
 }
 
@@ -199,16 +200,21 @@ fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
     lines
 }
 
-fn under_way(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
+fn under_way(situation: &Situation<'_>, hints: &Hints, canvas: &Canvas) -> Vec<String> {
     situation
         .steps()
         .into_iter()
-        .flat_map(|step| current(situation, step, canvas))
+        .flat_map(|step| current(situation, step, hints, canvas))
         .collect()
 }
 
 /// An open step and its blockers: problems in full, the rest abridged.
-fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<String> {
+fn current(
+    situation: &Situation<'_>,
+    step: &StepView,
+    hints: &Hints,
+    canvas: &Canvas,
+) -> Vec<String> {
     let mark = match (&step.kind, step.state) {
         (StepKind::Gate { .. }, _) => "?",
         (_, StepState::RetryDue { .. } | StepState::InDoubt) => "!",
@@ -232,7 +238,7 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
     }
     let report = situation.report(step);
     if let (true, Some(error)) = (report.findings.is_empty(), &step.error) {
-        lines.extend(below(&error.message));
+        lines.extend(below(&hints.complete(&error.message)));
     }
     let (grave, light): (Vec<_>, Vec<_>) = report
         .findings
@@ -247,7 +253,7 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
             finding
                 .look
                 .iter()
-                .flat_map(|look| below(&format!("   {look}"))),
+                .flat_map(|look| below(&format!("   {}", hints.complete(look)))),
         );
     }
     let light = light

@@ -30,6 +30,7 @@ pub(crate) async fn watch_remote(
     // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.
     let progress = app.runner.progress().await;
     let mut live = LiveView::new(&app.ui, app.runner.view().ok(), clock, Some(run))
+        .with_hints_of(&app.runner)
         .with_progress(progress)
         .notifying(Notifier::following(&app.ui, &app.notify));
     let ending = live.watch(feed, &sink, None).await?;

@@ -14,7 +14,7 @@ use windlass_runner::report::cause::TimeRemaining;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::Logbook;
 use windlass_runner::report::watched::WatchedRun;
-use windlass_runner::{ActiveWorker, Failure, JournalView, local_time};
+use windlass_runner::{ActiveWorker, Failure, JournalView, Runner, local_time};
 
 use crate::live::feed::{Feed, RequestSink, stop};
 use crate::live::frame;
@@ -75,6 +75,8 @@ pub(crate) struct LiveView<'a> {
     paced_at: Option<Instant>,
     notifier: Option<Notifier>,
     obstacle: Option<String>,
+    /// Knows the options for the commands of each run.
+    runner: Option<&'a Runner>,
 }
 
 impl<'a> LiveView<'a> {
@@ -104,7 +106,14 @@ impl<'a> LiveView<'a> {
             paced_at: None,
             notifier: None,
             obstacle: None,
+            runner: None,
         }
+    }
+
+    #[must_use]
+    pub(crate) fn with_hints_of(mut self, runner: &'a Runner) -> Self {
+        self.runner = Some(runner);
+        self
     }
 
     /// Sends notifications when a run needs attention.
@@ -304,17 +313,21 @@ impl<'a> LiveView<'a> {
             Some(board) => board.apply(record),
             None => match RunView::begin(record) {
                 Some(view) => {
-                    self.boards.insert(record.run, WatchedRun::new(view));
+                    let hints = self.runner.map(|runner| runner.hints(&view.state));
+                    let hints = hints.unwrap_or_default();
+                    let logbook = Logbook::plain().with_hints(hints.clone());
+                    self.logbooks.insert(record.run, logbook);
+                    self.boards
+                        .insert(record.run, WatchedRun::with_hints(view, hints));
                     true
                 }
                 None => false,
             },
         };
-        if fresh && self.prints_log() {
-            let logbook = self
-                .logbooks
-                .entry(record.run)
-                .or_insert_with(Logbook::plain);
+        if fresh
+            && self.prints_log()
+            && let Some(logbook) = self.logbooks.get_mut(&record.run)
+        {
             let lines = logbook.lines(record);
             for line in lines.lines().filter(|_| !self.quiet) {
                 self.ui.info(line);

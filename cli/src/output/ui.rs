@@ -6,6 +6,7 @@ use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
 use windlass_engine::secrets::scrub;
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::printable::{Printable, TextStyle, visible};
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, FailureClass};
@@ -44,6 +45,8 @@ pub(crate) struct Ui {
     pub(crate) draws: bool,
     /// Whether the user can be prompted.
     pub(crate) asks: bool,
+    /// Completes commands with this command's own options. A run has hints of its own.
+    pub(crate) hints: Hints,
     out: Stream,
     err: Stream,
 }
@@ -72,6 +75,7 @@ impl Ui {
             detail,
             draws,
             asks: attended && std::io::stdin().is_terminal(),
+            hints: Hints::default(),
             out,
             err,
         }
@@ -147,9 +151,18 @@ impl Ui {
     }
 
     /// Writes a line to stderr even with `--quiet`: a result, a prompt and its context, or an
-    /// error.
+    /// error. The commands of a `next:` line are completed.
     pub(crate) fn notice(&self, line: &str) {
-        self.page(&visible(line));
+        if line.starts_with("next: ") {
+            self.page(&visible(&self.hints.complete(line)));
+        } else {
+            self.page(&visible(line));
+        }
+    }
+
+    /// Like [`info`](Self::info), for another line that suggests a command.
+    pub(crate) fn hint(&self, line: &str) {
+        self.info(&self.hints.complete(line));
     }
 
     /// Writes preformatted lines to stderr, even with `--quiet`.

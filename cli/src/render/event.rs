@@ -22,7 +22,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
         if is_warning {
             ui.notice(&line);
         } else {
-            ui.info(&line);
+            ui.hint(&line);
         }
     }
 }

@@ -6,6 +6,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_runner::local_time;
 use windlass_runner::report::change;
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::hints::Hints;
 
 /// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]
@@ -23,11 +24,13 @@ pub(crate) struct Leftover {
     /// The change, and how to revert it by hand once the run has ended.
     #[serde(skip)]
     lines: Vec<String>,
+    #[serde(skip)]
+    hints: Hints,
 }
 
 impl Leftover {
     /// A run's temporary changes.
-    pub(crate) fn of_run(run: &OpenRun) -> Vec<Self> {
+    pub(crate) fn of_run(run: &OpenRun, hints: &Hints) -> Vec<Self> {
         let of = |(key, held): (&String, &windlass_engine::PendingRevert)| Self {
             run: run.run,
             workflow: run.workflow.clone(),
@@ -38,6 +41,7 @@ impl Leftover {
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
             since_local: local_time::moment(held.since),
+            hints: hints.clone(),
             lines: if run.ended.is_some() {
                 change::with_revert_command(held)
             } else {
@@ -75,7 +79,10 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
                 "{:#}  {}, {}{cluster}",
                 leftover.run, leftover.workflow, leftover.state
             ));
-            text.line(format!("  {}", leftover.who_reverts()));
+            text.line(format!(
+                "  {}",
+                leftover.hints.complete(&leftover.who_reverts())
+            ));
             last = Some(leftover.run);
         }
         for (number, line) in leftover.lines.iter().enumerate() {
@@ -84,7 +91,7 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
             } else {
                 String::new()
             };
-            text.line(format!("  {line}{since}"));
+            text.line(format!("  {}{since}", leftover.hints.complete(line)));
         }
     }
     text

@@ -7,6 +7,7 @@ mod check;
 mod contexts;
 mod damaged;
 mod gates;
+mod hints;
 mod hosted;
 mod journal;
 mod kube_ovn;

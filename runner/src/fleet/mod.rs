@@ -12,4 +12,5 @@ mod withdraw;
 
 pub(crate) use child::awaits_plan;
 pub(crate) use drive::{FleetDrive, fleet_key};
+pub(crate) use read::fleet_input;
 pub use start::FleetStart;

@@ -30,7 +30,8 @@ impl Runner {
             .collect();
         let now = self.clock_of_run(&state).now();
         let child = |run| open.get(&run).cloned();
-        Ok(Some(FleetTable::of(&state, &history, child, now)))
+        let table = FleetTable::of(&state, &history, child, now);
+        Ok(Some(table.completed(&self.hints(&state))))
     }
 
     /// A fleet runs on the clock of its first cluster.
@@ -48,6 +49,6 @@ impl Runner {
     }
 }
 
-fn fleet_input(run: &OpenRun) -> Option<FleetInput> {
+pub(crate) fn fleet_input(run: &OpenRun) -> Option<FleetInput> {
     (run.workflow == FLEET).then(|| run.input.to().ok())?
 }

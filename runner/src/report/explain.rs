@@ -70,6 +70,9 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
             explanation.options.splice(..0, fleet.options());
         }
     }
+    for option in &mut explanation.options {
+        *option = details.hints.complete(option);
+    }
     explanation
 }
 
@@ -178,7 +181,7 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
     let state = &details.view.state;
     let headline = match (&state.parked, &state.paused) {
         (Some(why), _) => {
-            let why = park_reason(why);
+            let why = details.hints.complete(&park_reason(why));
             format!(
                 "Parked{}: {}",
                 lasted(details, details.view.parked_at),
@@ -194,7 +197,7 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
     };
     Explanation {
         headline,
-        evidence: parked::explain(state),
+        evidence: parked::explain(state, details.hints),
         options: options::of_run(details),
     }
 }
@@ -206,7 +209,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
     let mut names = Vec::new();
     for gate in details.view.open_gates() {
         names.push(gate.name.clone());
-        evidence.push(gate.text.clone());
+        evidence.push(details.hints.complete(&gate.text));
         evidence.push(format!(
             "gate {} opened at {}",
             gate.name,
@@ -267,6 +270,7 @@ fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
         RunEnd::Completed(_) => (String::new(), None),
         RunEnd::Failed(error) | RunEnd::Cancelled(error) => split_next_command(error),
     };
+    let error = details.hints.complete(&error);
     let headline = match end {
         RunEnd::Completed(_) => format!("Completed at {at}."),
         RunEnd::Failed(_) => format!("Failed at {at}: {error}"),
@@ -279,6 +283,7 @@ fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
         .held
         .values()
         .flat_map(change::not_reverted)
+        .map(|line| details.hints.complete(&line))
         .collect();
     let again =
         again.map(|command| format!("{command}    continues with the pools that are still paused"));

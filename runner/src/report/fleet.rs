@@ -15,6 +15,7 @@ use windlass_workflows::fleet::{
 use crate::failure::{Failure, FailureClass};
 use crate::report::cause::rough;
 use crate::report::columns::columns;
+use crate::report::hints::Hints;
 use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
 
@@ -138,6 +139,21 @@ impl FleetTable {
             progress: progress.clone(),
             now,
         }
+    }
+
+    /// Completes the commands in each reason, with the hints of the fleet.
+    #[must_use]
+    pub fn completed(mut self, hints: &Hints) -> Self {
+        for row in &mut self.clusters {
+            let name = format!("{}: ", row.cluster);
+            let complete = |line| {
+                hints
+                    .complete(&format!("{name}{line}"))
+                    .split_off(name.len())
+            };
+            row.reason = row.reason.split_inclusive('\n').map(complete).collect();
+        }
+        self
     }
 
     /// The reason is last, because a narrow terminal cuts it.

@@ -16,6 +16,7 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::report::change;
 use crate::report::format;
+use crate::report::hints::Hints;
 use crate::report::interference::{sentence, undone_in};
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
@@ -34,6 +35,7 @@ pub struct Logbook {
     detailed: bool,
     /// Whether the run is new and no worker has picked it up yet.
     fresh: bool,
+    hints: Hints,
 }
 
 struct Styles {
@@ -70,6 +72,21 @@ pub enum Tone {
 /// The column where the message starts, after time and elapsed time.
 const INDENT: usize = 22;
 
+/// Whether a workflow or an activity wrote the event's text, and no person.
+const fn may_advise(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::ActivityFailed { .. }
+            | Event::ActivityRetryScheduled { .. }
+            | Event::ChangeHeld { .. }
+            | Event::GateOpened { .. }
+            | Event::RunCancelled { .. }
+            | Event::RunFailed { .. }
+            | Event::RunParked { .. }
+            | Event::SignalAwaited { .. }
+    )
+}
+
 impl Logbook {
     /// An empty logbook without colours.
     pub fn plain() -> Self {
@@ -94,6 +111,7 @@ impl Logbook {
             open: BTreeMap::new(),
             detailed: false,
             fresh: true,
+            hints: Hints::default(),
         }
     }
 
@@ -101,6 +119,11 @@ impl Logbook {
     pub fn detailed(mut self, detailed: bool) -> Self {
         self.detailed = detailed;
         self
+    }
+
+    #[must_use]
+    pub fn with_hints(self, hints: Hints) -> Self {
+        Self { hints, ..self }
     }
 
     /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden
@@ -127,7 +150,10 @@ impl Logbook {
     /// Renders a record, to be printed now or later.
     pub fn entry(&mut self, record: &Record) -> Option<LogEntry> {
         let began = *self.began.get_or_insert(record.at);
-        let (tone, said) = self.describe(record)?;
+        let (tone, mut said) = self.describe(record)?;
+        if may_advise(&record.event) {
+            said = self.hints.complete(&said);
+        }
         let said = wrap(&local_time::local_times(&said), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),

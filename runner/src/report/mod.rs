@@ -7,6 +7,7 @@ pub mod columns;
 pub mod explain;
 pub mod fleet;
 pub mod format;
+pub mod hints;
 pub mod history;
 pub mod interference;
 pub mod list;

@@ -3,9 +3,10 @@
 use windlass_engine::{OpenRun, ParkReason};
 
 use crate::local_time;
+use crate::report::hints::Hints;
 
 /// Explains a run that is paused, parked, or both.
-pub fn explain(run: &OpenRun) -> Vec<String> {
+pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {
         lines.push(format!(
@@ -16,7 +17,8 @@ pub fn explain(run: &OpenRun) -> Vec<String> {
         ));
         lines.push("No new step starts; running ones finish.".to_owned());
     }
-    lines.extend(run.parked.iter().flat_map(reason));
+    let reasons = run.parked.iter().flat_map(reason);
+    lines.extend(reasons.map(|line| hints.complete(&line)));
     lines
 }
 

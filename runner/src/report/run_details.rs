@@ -7,6 +7,7 @@ use windlass_workflows::PlannedStep;
 
 use crate::ReplicaStatus;
 use crate::report::fleet::FleetTable;
+use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 
 /// The inputs for rendering a status.
@@ -24,6 +25,7 @@ pub struct RunDetails<'a> {
     pub replica: Option<&'a ReplicaStatus>,
     /// The clusters, if the run is a fleet.
     pub fleet: Option<FleetTable>,
+    pub hints: &'a Hints,
     pub now: Timestamp,
 }
 

@@ -87,11 +87,11 @@ impl RunDetails<'_> {
                 } else {
                     "paused"
                 },
-                parked::explain(&self.view.state),
+                parked::explain(&self.view.state, self.hints),
             );
-            let lines = options::of_run(self)
-                .into_iter()
-                .flat_map(|line| options::lay_out(&line, width.saturating_sub(2)));
+            let lines = options::of_run(self).into_iter().flat_map(|line| {
+                options::lay_out(&self.hints.complete(&line), width.saturating_sub(2))
+            });
             section("next", lines.collect());
         }
         text
@@ -136,8 +136,11 @@ impl RunDetails<'_> {
                 "running for",
                 format::duration(self.now.since(state.started_at)),
             ));
-            rows.push(("driven by", self.driver()));
-            rows.extend(self.obstacle.map(|why| ("held up by", why.to_owned())));
+            rows.push(("driven by", self.hints.complete(&self.driver())));
+            rows.extend(
+                self.obstacle
+                    .map(|why| ("held up by", self.hints.complete(why))),
+            );
         }
         if let Some(mirror) = self.replica {
             rows.push(("mirror", replica::text(mirror, self.now)));
@@ -149,11 +152,15 @@ impl RunDetails<'_> {
                     rows.extend(result(output).map(|result| ("result", result)));
                 }
                 RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
-                    rows.push(("error", error.clone()));
+                    rows.push(("error", self.hints.complete(error)));
                 }
             }
         }
-        rows.extend(follow_up(state).into_iter().map(|line| ("", line)));
+        rows.extend(
+            follow_up(state)
+                .iter()
+                .map(|line| ("", self.hints.complete(line))),
+        );
         let mut text = String::new();
         for (name, value) in rows {
             text.line(format!("{name:<HEAD$}{value}"));
@@ -236,7 +243,7 @@ impl RunDetails<'_> {
             situation
                 .cause()
                 .and_then(|cause| cause.look)
-                .map(|look| format!("  {look}")),
+                .map(|look| format!("  {}", self.hints.complete(&look))),
         );
         lines.extend(self.evidence(width));
         lines
@@ -315,7 +322,7 @@ impl RunDetails<'_> {
             ));
         }
         if let Some(error) = &step.error {
-            lines.push(format!("  last error: {error}"));
+            lines.push(self.hints.complete(&format!("  last error: {error}")));
         }
         lines
     }
@@ -332,12 +339,13 @@ impl RunDetails<'_> {
                         local_time::moment(opened),
                         ago(opened, self.now)
                     ));
-                    lines.extend(quoted(&gate.text).iter().map(|line| format!("  {line}")));
-                    lines.push(format!(
+                    let text = self.hints.complete(&gate.text);
+                    lines.extend(quoted(&text).iter().map(|line| format!("  {line}")));
+                    lines.push(self.hints.complete(&format!(
                         "  windlass approve {run:#} {} --digest {} --reason '…'",
                         quote(&gate.name),
                         gate.digest()
-                    ));
+                    )));
                 }
                 (Some(decision), _) => lines.push(decided(gate, decision)),
                 (None, None) => {}
@@ -364,6 +372,7 @@ impl RunDetails<'_> {
         let held = self.view.state.held.iter();
         held.filter(|(key, _)| key.starts_with(UNFINISHED) == unfinished)
             .flat_map(|(_, held)| lines(held))
+            .map(|line| self.hints.complete(&line))
             .collect()
     }
 }

@@ -6,6 +6,7 @@ use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::plan_in;
 use crate::report::cause::Situation;
+use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 
 /// One run, with its latest progress and its planned steps.
@@ -20,10 +21,15 @@ pub struct WatchedRun {
     pub placements: Vec<PlacedStep>,
     /// The latest first.
     pub interference: Vec<Interference>,
+    pub hints: Hints,
 }
 
 impl WatchedRun {
     pub fn new(view: RunView) -> Self {
+        Self::with_hints(view, Hints::default())
+    }
+
+    pub fn with_hints(view: RunView, hints: Hints) -> Self {
         Self {
             view,
             status: None,
@@ -31,6 +37,7 @@ impl WatchedRun {
             planned: Vec::new(),
             placements: Vec::new(),
             interference: Vec::new(),
+            hints,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Word wrapping.
 
+use crate::report::hints::is_command;
 use crate::report::printable::{GUTTER, visible};
 
 /// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words stay
@@ -36,8 +37,8 @@ pub fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
 }
 
 fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
-    // Keep it as is, to preserve column spacing.
-    if console::measure_text_width(line) <= width {
+    // Keep it as is, to preserve column spacing, or so that it can be pasted.
+    if console::measure_text_width(line) <= width || is_command(line) {
         return vec![line.to_owned()];
     }
     let words = line.trim_start_matches(' ');
@@ -83,6 +84,7 @@ mod tests {
         check("one two three", 20, &["one two three"]);
         check("one two three", 8, &["one two", "  three"]);
         check("  one two three", 9, &["  one two", "    three"]);
+        check("  oc get nodes", 8, &["  oc get nodes"]);
         check("one\n\ntwo", 9, &["one", "  |", "  | two"]);
         check(
             "read https://example.com/a-long-address first",

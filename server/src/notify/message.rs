@@ -154,7 +154,7 @@ impl<'a> Attention<'a> {
 
     fn add(&mut self, key: String, event: NotifyEvent, text: &str) {
         let state = self.run.state();
-        let notice = Notice::new(event, state, text, explain_command(state));
+        let notice = Notice::new(event, &self.run.watched, text, &explain_command(state));
         self.needs.push(Need { key, notice });
     }
 }
@@ -183,7 +183,12 @@ pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Need> {
     let text = format!("{by} took the run over on {host}, from {from}");
     Some(Need {
         key: format!("{}/taken-over/{}", record.run, record.seq),
-        notice: Notice::new(NotifyEvent::TakenOver, state, &text, explain_command(state)),
+        notice: Notice::new(
+            NotifyEvent::TakenOver,
+            &run.watched,
+            &text,
+            &explain_command(state),
+        ),
     })
 }
 
@@ -213,6 +218,6 @@ fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
     let next = format!("windlass status {:#}", state.run);
     Some(Need {
         key: format!("{}/wave/{position}", state.run),
-        notice: Notice::new(NotifyEvent::Wave, state, &text, next),
+        notice: Notice::new(NotifyEvent::Wave, &run.watched, &text, &next),
     })
 }

@@ -74,15 +74,16 @@ pub(super) struct Notice {
 }
 
 impl Notice {
-    pub(super) fn new(event: NotifyEvent, state: &OpenRun, text: &str, next: String) -> Self {
+    pub(super) fn new(event: NotifyEvent, watched: &WatchedRun, text: &str, next: &str) -> Self {
+        let state = &watched.view.state;
         Self {
             event,
             run: state.run.to_string(),
             workflow: state.workflow.clone(),
             cluster: state.cluster.clone().unwrap_or_default(),
             gate: String::new(),
-            text: safe_line(text),
-            next,
+            text: safe_line(&watched.hints.complete(text)),
+            next: watched.hints.complete(next),
         }
     }
 
@@ -126,14 +127,14 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
     let state = &watched.view.state;
     let run = state.run;
     if let Some(end) = &state.ended {
-        return vec![ended(state, end)];
+        return vec![ended(watched, end)];
     }
     let mut needs = Vec::new();
     if let Some(why) = &state.parked {
         let text = format!("parked: {}", logbook::park_reason(why));
         needs.push(Need {
             key: format!("{run}/parked"),
-            notice: Notice::new(NotifyEvent::Parked, state, &text, explain_command(state)),
+            notice: Notice::new(NotifyEvent::Parked, watched, &text, &explain_command(state)),
         });
     }
     for gate in watched.view.open_gates() {
@@ -147,7 +148,7 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
             key: format!("{run}/gate/{}/{opened}", gate.name),
             notice: Notice {
                 gate: gate.name.clone(),
-                ..Notice::new(NotifyEvent::Gate, state, &text, next)
+                ..Notice::new(NotifyEvent::Gate, watched, &text, &next)
             },
         });
     }
@@ -157,9 +158,9 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
             key: format!("{run}/interference/{}", one.last_seq),
             notice: Notice::new(
                 NotifyEvent::Interference,
-                state,
+                watched,
                 &text,
-                explain_command(state),
+                &explain_command(state),
             ),
         });
     }
@@ -167,7 +168,7 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
         let subject = stuck_subject(&why);
         needs.push(Need {
             key: format!("{}{}", stuck_key(state, step.command), subject.trim()),
-            notice: Notice::new(NotifyEvent::Stuck, state, &why, explain_command(state)),
+            notice: Notice::new(NotifyEvent::Stuck, watched, &why, &explain_command(state)),
         });
     }
     needs
@@ -181,7 +182,8 @@ pub(super) fn is_of_open_step(watched: &WatchedRun, key: &str) -> bool {
         .any(|step| key.starts_with(&stuck_key(&view.state, step.command)))
 }
 
-fn ended(state: &OpenRun, end: &RunEnd) -> Need {
+fn ended(watched: &WatchedRun, end: &RunEnd) -> Need {
+    let state = &watched.view.state;
     let took = format::duration(state.last_at.since(state.started_at));
     let (why, next) = match end {
         // The run may have ended before the message about it was sent.
@@ -201,7 +203,7 @@ fn ended(state: &OpenRun, end: &RunEnd) -> Need {
     );
     Need {
         key: format!("{}/ended", state.run),
-        notice: Notice::new(NotifyEvent::Ended, state, &text, next),
+        notice: Notice::new(NotifyEvent::Ended, watched, &text, &next),
     }
 }
 

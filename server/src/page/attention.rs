@@ -54,9 +54,9 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
     let run = forms.run;
     let explanation = explain(&tracker.details(run), None);
     // Skipping a step and the like need the whole picture, which is on the run's page.
-    let helps = |option: &&String| match option.strip_prefix("windlass ") {
-        Some(command) => command.starts_with("retry ") || command.starts_with("resume "),
-        None => true,
+    let helping = ["retry", "resume"].map(|verb| format!(" {verb} {:#}", run.state().run));
+    let helps = |option: &&String| {
+        !option.starts_with("windlass ") || helping.iter().any(|words| option.contains(words))
     };
     let options = explanation.options.iter().filter(helps).take(COMMANDS);
     html! {

@@ -108,6 +108,7 @@ impl RunForms<'_> {
             .refused
             .filter(|refused| refused.form.get("gate") == Some(&gate.name))
             .and_then(|refused| refused.form.get("reason"));
+        let hints = &self.run.watched.hints;
         let name = quote(&gate.name);
         let command = format!("windlass approve {run:#} {name} --digest {digest} --reason '…'");
         html! {
@@ -117,12 +118,12 @@ impl RunForms<'_> {
                     "Gate " b { (text::shown(&gate.name)) }
                     @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
                 }
-                blockquote { (text::verbatim(&gate.text)) }
+                blockquote { (text::verbatim(&hints.complete(&gate.text))) }
                 (stale_notice("This gate has changed or was answered since it was shown."))
                 input type="hidden" name="gate" value=(gate.name);
                 (self.hidden_fields(Some(&digest)))
                 @if self.may_steer { (answer(run, typed)) }
-                code.command { (text::verbatim(&command)) }
+                code.command { (text::verbatim(&hints.complete(&command))) }
             }
         }
     }
@@ -134,6 +135,7 @@ impl RunForms<'_> {
         // `explain` offers a retry only where the engine would accept it.
         let retries = steps.iter().filter_map(|step| {
             let command = format!("windlass retry {:#} {} ", state.run, step.command.0);
+            let command = self.run.watched.hints.complete(&command);
             let option = options.iter().find(|option| option.starts_with(&command))?;
             let (_, effect) = option.split_once("    ")?;
             let effect = format!("Step {} ({}): {effect}.", step.command, step.summary);

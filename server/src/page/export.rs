@@ -48,7 +48,7 @@ pub fn html_export(records: &[Record]) -> Option<String> {
                 @if !state.held.is_empty() {
                     section {
                         h2 { "Not reverted" }
-                        div.card { (widgets::temporary_changes(state, usize::MAX)) }
+                        div.card { (widgets::temporary_changes(state, &run.hints, usize::MAX)) }
                     }
                 }
                 section { h2 { "Timeline" } (timeline::whole(&time, &run, records)) }

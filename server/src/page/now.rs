@@ -72,7 +72,7 @@ pub(super) fn tab(
 fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
     // The evidence of `explain` would repeat gates, decisions and interference.
     let lines = if run.state().is_suspended() && details.fleet.is_none() {
-        parked::explain(run.state())
+        parked::explain(run.state(), details.hints)
     } else {
         details.evidence(usize::MAX)
     };
@@ -107,7 +107,9 @@ fn outcome(run: &TrackedRun) -> Markup {
             (run.watched.view.steps_done()) " steps in "
             (rough(state.last_at.since(state.started_at)))
         }
-        @for line in follow_up(state).iter().take(LISTED) { p { (text::shown(line)) } }
+        @for line in follow_up(state).iter().take(LISTED) {
+            p { (text::shown(&run.watched.hints.complete(line))) }
+        }
     }
 }
 
@@ -154,7 +156,7 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
         @if !view.state.held.is_empty() {
             section #reverts {
                 h2 { @if view.state.ended.is_some() { "Not reverted" } @else { "Still to revert" } }
-                (widgets::temporary_changes(&view.state, LISTED))
+                (widgets::temporary_changes(&view.state, &run.watched.hints, LISTED))
             }
         }
         @if !deadlines.is_empty() {

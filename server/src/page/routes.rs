@@ -114,7 +114,7 @@ fn refusal(
         div.refusal role="alert" data-address={ "/runs/" (run) } {
             strong { "Refused: " (text::shown(&failure.message)) }
             p { "The run is shown below as it is now." }
-            p { "Next: " (text::shown(&failure.next)) }
+            p { "Next: " (text::shown(&current.watched.hints.complete(&failure.next))) }
         }
     };
     Ok(content)

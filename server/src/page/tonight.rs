@@ -163,7 +163,8 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ma
                             small { "the run reverts these" }
                         }
                     }
-                    (widgets::temporary_changes(state, CHANGES_PER_RUN))
+                    @let hints = tracker.runner().hints(state);
+                    (widgets::temporary_changes(state, &hints, CHANGES_PER_RUN))
                 }
             }
             @if runs.len() > RUNS_WITH_CHANGES {

@@ -7,6 +7,7 @@ use windlass_engine::view::{StepKind, StepView};
 use windlass_engine::{OpenRun, RunStatus, Timestamp};
 use windlass_runner::report::cause::{TimeRemaining, rough};
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::{change, format, rollout};
 use windlass_runner::{Failure, local_time};
@@ -169,20 +170,20 @@ pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
 }
 
 /// Up to `limit` of the run's temporary changes.
-pub(super) fn temporary_changes(state: &OpenRun, limit: usize) -> Markup {
+pub(super) fn temporary_changes(state: &OpenRun, hints: &Hints, limit: usize) -> Markup {
     html! {
         ul.changes {
             @for (key, held) in state.held.iter().take(limit) {
                 li {
                     span title={ "since " (local_time::moment(held.since)) } {
                         @if key.starts_with(UNFINISHED) { "unfinished: " }
-                        (text::line(&change::describe(held), 4 * LINE_WIDTH))
+                        (text::line(&hints.complete(&change::describe(held)), 4 * LINE_WIDTH))
                     }
                     // An open run reverts it; a manual revert would interfere.
                     @if state.ended.is_some() {
                         @if let [_, how, typed] = change::with_revert_command(held).as_slice() {
                             small { (text::shown(how.trim())) }
-                            code.command { (text::verbatim(typed.trim())) }
+                            code.command { (text::verbatim(&hints.complete(typed.trim()))) }
                         }
                     }
                 }

@@ -10,7 +10,8 @@ impl Tracker {
     pub(crate) fn fleet_table(&self, run: &TrackedRun) -> Option<FleetTable> {
         let child = |child| Some(self.lock().open.get(&child)?.tracked.state().clone());
         let history = run.fleet.as_ref()?;
-        Some(FleetTable::of(run.state(), history, child, run.now()))
+        let table = FleetTable::of(run.state(), history, child, run.now());
+        Some(table.completed(&run.watched.hints))
     }
 }
 

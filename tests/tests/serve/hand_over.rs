@@ -52,7 +52,7 @@ fn resume_drives_every_known_cluster_unless_a_context_is_named() {
     });
     let status = served.succeed(&["status", &runs[0].to_string()]);
     assert!(
-        status.contains("not running; continue with `windlass resume"),
+        status.contains("not running; continue with `windlass --context sim-1 resume"),
         "{status}"
     );
     assert_eq!(counts()[0], before[0]);

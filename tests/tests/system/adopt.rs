@@ -324,7 +324,7 @@ async fn adoption_from_optional_replica_needs_manual_review() {
                 output_text(&adopted)
             );
             assert!(
-                output_text(&adopted).contains("windlass unpause"),
+                output_text(&adopted).contains(" unpause "),
                 "seed {seed}: {}",
                 output_text(&adopted)
             );
@@ -371,8 +371,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         let adopted = harness.run("c", &["adopt", "--from", "cluster"]).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
         assert!(
-            output_text(&adopted).contains(&mark)
-                && output_text(&adopted).contains("windlass unpause"),
+            output_text(&adopted).contains(&mark) && output_text(&adopted).contains(" unpause "),
             "{}",
             output_text(&adopted)
         );
@@ -476,10 +475,7 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             .await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let assert_suggests_adopt = |refused: &Output| {
-            let next = format!(
-                "take over its runs with `windlass adopt --from {}`",
-                harness.mirror()
-            );
+            let next = format!(" adopt --from {}`, or use another mirror", harness.mirror());
             assert_exit(refused, 1, &next);
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {

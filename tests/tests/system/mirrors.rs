@@ -379,7 +379,8 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
         let reported = harness.expect(1, &["resume"]).await;
         assert!(
             reported.contains("adopt the run from it first")
-                && reported.contains("next: take over its runs with `windlass adopt --from "),
+                && reported.contains("next: take over its runs with `windlass --journal ")
+                && reported.contains(" adopt --from "),
             "{place}: {reported}"
         );
         harness

@@ -73,7 +73,7 @@ impl LiveView<'_> {
             "{} {run:#} waits for your approval: gate {gate}",
             windlass_runner::report::list::subject(&board.view.state)
         ));
-        for line in &quoted(text) {
+        for line in &quoted(&board.hints.complete(text)) {
             self.info_wrapped(line);
         }
         self.prompt();
@@ -86,11 +86,12 @@ impl LiveView<'_> {
         if self.rejecting.is_none() {
             self.info_wrapped(QUESTION);
         } else {
-            self.info_wrapped(&format!(
+            let hints = self.boards.get(run).map(|board| board.hints.clone());
+            self.info_wrapped(&hints.unwrap_or_default().complete(&format!(
                 "This ends the run permanently: the remaining steps are not run, and pools whose \
                  nodes still have to reboot stay paused. `windlass explain {run:#}` then says \
                  how to continue. To decide later, answer l."
-            ));
+            )));
             self.info_wrapped(
                 "End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks \
                  again)",

@@ -220,7 +220,7 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
     expect(
         &cluster.run(&plan),
         0,
-        &format!("next: windlass start --plan {name}\n"),
+        &format!("/kubeconfig start --plan {name}\n"),
     );
     let mut theirs = cluster.cli.command(&[
         "--journal",
@@ -253,7 +253,7 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
         expect(
             &cluster.run(&format!("--journal theirs {command} 'x y;z'")),
             code,
-            "windlass verify 'x y;z' --signer",
+            " verify 'x y;z' --signer",
         );
     }
     expect(&cluster.run("adopt --from 'x y;z'"), 1, "/x y;z' exists");

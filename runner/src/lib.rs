@@ -36,6 +36,7 @@
 
 mod access;
 mod adopt;
+mod allowed;
 mod claim;
 mod connect;
 mod contexts;
@@ -79,7 +80,9 @@ pub use journal::{
     PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted, no_such_run, plan_in,
     short_ids,
 };
-pub use plan::{BlockingRun, Planner, PreparedRun, WorkflowInput, refuse_missing_programs};
+pub use plan::{
+    BlockingRun, Inheritance, Planner, PreparedRun, WorkflowInput, refuse_missing_programs,
+};
 pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, has_replica};
 pub use request::{Delivery, user_request};
 pub use resume::{ResumeOptions, Resumed};

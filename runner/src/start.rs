@@ -172,8 +172,9 @@ impl Starter {
             self.planner.open = self.runner.blocking_runs(cluster).await?;
             self.refuse_open_run(&input)?;
             self.runner.remember(&self.planner.cluster, access)?;
+            let uses = LocalUse::of(&prepared.plan.workflow, &prepared.input);
+            self.runner.remember_allowed(&uses.lines())?;
             let Some(mut session) = session else {
-                let uses = LocalUse::of(&prepared.plan.workflow, &prepared.input);
                 if uses.check_transport(&PlainHttp::default()).is_err() {
                     self.runner.report(RunnerEvent::WorkerNeedsPlainHttp);
                 }

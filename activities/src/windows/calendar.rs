@@ -76,6 +76,11 @@ impl Calendar {
         }
     }
 
+    /// Whether it has blackouts, and allows work at any other time.
+    pub fn has_only_blackouts(&self) -> bool {
+        !self.blackouts.is_empty() && self.slots == Self::always(&self.zone).slots
+    }
+
     /// Adds blackouts in `--blackout` syntax: `2026-12-24..2027-01-02 year end`.
     pub fn with_blackouts(mut self, blackouts: &[String]) -> Result<Self, CalendarError> {
         for text in blackouts {

@@ -12,7 +12,12 @@ use crate::render::essentials;
 pub(crate) struct LocalConsent {
     /// Allow what someone else's plan or run does on this machine, by the digest printed with that
     /// list; --yes does not
-    #[arg(long, value_name = "DIGEST", overrides_with = "allow_local")]
+    #[arg(
+        long,
+        value_name = "DIGEST",
+        overrides_with = "allow_local",
+        global = true
+    )]
     allow_local: Option<String>,
 }
 

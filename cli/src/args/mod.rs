@@ -5,6 +5,7 @@ pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod global;
 pub(crate) mod help;
+pub(crate) mod inherit;
 pub(crate) mod local_consent;
 pub(crate) mod notify_targets;
 pub(crate) mod replica;

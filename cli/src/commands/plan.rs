@@ -9,10 +9,10 @@ use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_u
 use windlass_workflows::PlanFile;
 
 use crate::app::App;
+use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::fleet::{self, CommandTarget, FleetArgs};
-use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render;
@@ -37,6 +37,8 @@ pub(crate) struct Args {
     /// List every step with its exact requests
     #[arg(long, global = true)]
     requests: bool,
+    #[command(flatten)]
+    inherit: InheritArgs,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -87,9 +89,8 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         Some(open) => open.with_next_step(failure),
         None => failure,
     };
-    let reading = ReadProgress::of(planner.cluster(), &app.ui);
-    let prepared = workflow.prepare(&planner).await.map_err(explained)?;
-    drop(reading);
+    let prepared = args.inherit.prepare(app, &planner, workflow).await;
+    let prepared = prepared.map_err(explained)?;
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
         Format::Table => {

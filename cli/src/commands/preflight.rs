@@ -5,6 +5,7 @@ use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
+use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
@@ -22,12 +23,18 @@ use crate::render;
 pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Procedure,
+    #[command(flatten)]
+    inherit: InheritArgs,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let (planner, open) = app.planner(&args.workflow).await?;
+    let (input, inherited) = args.inherit.input(app, &planner, &args.workflow).await?;
+    if let Some(inherited) = inherited {
+        app.ui.info(&format!("inherits the {inherited}"));
+    }
     let reading = ReadProgress::of(planner.cluster(), &app.ui);
-    let mut report = planner.preflight(args.workflow.input()?).await?;
+    let mut report = planner.preflight(input).await?;
     drop(reading);
     if let Some(open) = &open {
         open.annotate_checks(&mut report);

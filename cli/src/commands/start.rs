@@ -12,7 +12,7 @@ use windlass_runner::{
 use windlass_workflows::Plan;
 
 use crate::app::App;
-use crate::args::local_consent::LocalConsent;
+use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
@@ -42,8 +42,6 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEY", requires = "plan")]
     signer: Vec<String>,
     #[command(flatten)]
-    local: LocalConsent,
-    #[command(flatten)]
     consent: Consent,
 }
 
@@ -67,6 +65,8 @@ pub(crate) struct Consent {
     detach: bool,
     #[command(flatten)]
     replica: ReplicaArgs,
+    #[command(flatten)]
+    inherit: InheritArgs,
 }
 
 impl Args {
@@ -76,7 +76,6 @@ impl Args {
             workflow: Some(CommandTarget::Cluster(Box::new(workflow.procedure()))),
             plan: None,
             signer: Vec::new(),
-            local: LocalConsent::default(),
             consent: consent.clone(),
         }
     }
@@ -168,9 +167,8 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
     match (&args.plan, &args.workflow) {
         (None, Some(CommandTarget::Cluster(workflow))) => {
             starter.refuse_open_run(&workflow.input()?)?;
-            let _reading = ReadProgress::of(planner.cluster(), &app.ui);
             Ok(ProposedRun {
-                prepared: workflow.prepare(planner).await?,
+                prepared: args.consent.inherit.prepare(app, planner, workflow).await?,
                 drift: Vec::new(),
             })
         }
@@ -187,7 +185,9 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             // show it to their author.
             let uses = input.local_use()?.lines();
             if file.signer() != Some(&own) || file.plan.local != uses {
-                args.local
+                args.consent
+                    .inherit
+                    .local
                     .require(&app.ui, &format!("The plan in {}", path.display()), &uses)
                     .await?;
             }

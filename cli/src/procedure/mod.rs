@@ -220,7 +220,15 @@ fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
 
 impl Procedure {
     pub(crate) async fn prepare(&self, planner: &Planner) -> Result<PreparedRun, Failure> {
-        let prepared = planner.plan(self.input()?, !self.names_layered()).await?;
+        self.prepare_input(planner, self.input()?).await
+    }
+
+    pub(crate) async fn prepare_input(
+        &self,
+        planner: &Planner,
+        input: WorkflowInput,
+    ) -> Result<PreparedRun, Failure> {
+        let prepared = planner.plan(input, !self.names_layered()).await?;
         self.refuse_other_release(&prepared.outline)?;
         Ok(prepared)
     }

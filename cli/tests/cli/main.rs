@@ -9,6 +9,7 @@ mod damaged;
 mod gates;
 mod hints;
 mod hosted;
+mod inherit;
 mod journal;
 mod kube_ovn;
 mod newer;

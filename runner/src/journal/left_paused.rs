@@ -1,35 +1,35 @@
-//! Pools that ended runs left paused, for a follow-up run to take over.
+//! What ended runs left behind, for a follow-up run to take over.
 
 use windlass_cluster::{ClusterId, PoolName};
+use windlass_engine::OpenRun;
 use windlass_workflows::paused_pool;
 
 use super::view::JournalView;
 
-/// The pools that runs of this journal left paused and that no later run took over.
-pub(crate) fn left_paused(journal: &JournalView, cluster: &ClusterId) -> Vec<PoolName> {
+/// The ended runs of a cluster, oldest first, with the temporary changes that no later run took
+/// over. Those without any are left out.
+pub(crate) fn left_behind(journal: &JournalView, cluster: &ClusterId) -> Vec<OpenRun> {
     let runs = journal.runs().runs;
-    let cluster = cluster.to_string();
-    let has_left = |run: &&windlass_engine::OpenRun| {
-        run.ended.is_some()
-            && run.cluster.as_ref() == Some(&cluster)
-            && run.held.keys().any(|key| paused_pool(key).is_some())
-    };
-    let leaving: Vec<_> = runs.iter().filter(has_left).collect();
+    let cluster = Some(cluster.to_string());
+    let has_left =
+        |run: &&OpenRun| run.ended.is_some() && run.cluster == cluster && !run.held.is_empty();
+    let mut leaving: Vec<OpenRun> = runs.iter().filter(has_left).cloned().collect();
     if leaving.is_empty() {
-        return Vec::new();
+        return leaving;
     }
     let holders = journal.last_holders(&runs);
-    let mut pools = Vec::new();
-    for run in leaving {
-        let is_last =
-            |key: &&String| holders.get(&(Some(cluster.clone()), (*key).clone())) == Some(&run.run);
-        pools.extend(
-            run.held
-                .keys()
-                .filter(is_last)
-                .filter_map(|key| paused_pool(key))
-                .map(PoolName::new),
-        );
-    }
-    pools
+    leaving.retain_mut(|OpenRun { run, held, .. }| {
+        held.retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(run));
+        !held.is_empty()
+    });
+    leaving
+}
+
+/// The pools that runs of this journal left paused and that no later run took over.
+pub(crate) fn left_paused(journal: &JournalView, cluster: &ClusterId) -> Vec<PoolName> {
+    let runs = left_behind(journal, cluster);
+    let keys = runs.iter().flat_map(|run| run.held.keys());
+    keys.filter_map(|key| paused_pool(key))
+        .map(PoolName::new)
+        .collect()
 }

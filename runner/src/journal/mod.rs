@@ -14,7 +14,7 @@ mod workers;
 
 pub(crate) use etcd_connection::LazyEtcd;
 pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
-pub(crate) use left_paused::left_paused;
+pub(crate) use left_paused::{left_behind, left_paused};
 pub use location::{EtcdLocation, JournalLocation};
 pub(crate) use moved::{moved_event, moved_to};
 pub(crate) use open::open_for_writing;

@@ -5,6 +5,7 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::secrets::scrub;
@@ -40,13 +41,27 @@ pub enum WorkflowInput {
 
 impl WorkflowInput {
     pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
+        let input = Self::parse(workflow, json)?;
+        if let Some(terms) = input.terms() {
+            // A plan may have been made on another machine.
+            refuse_missing_programs(&terms.probes)?;
+            terms
+                .canary
+                .as_ref()
+                .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
+        }
+        Ok(input)
+    }
+
+    /// As [`read`](Self::read), for an input that is not going to run here.
+    pub(super) fn parse(workflow: &str, json: &Json) -> Result<Self, Failure> {
         let unreadable = |e: serde_json::Error| {
             Failure::usage(
                 format!("the input of {workflow} can't be read: {e}"),
                 "plan again with this build",
             )
         };
-        let input = match workflow {
+        match workflow {
             EUS_UPDATE => json.to().map(Self::Eus).map_err(unreadable),
             CLUSTER_UPDATE => json.to().map(Self::Cluster).map_err(unreadable),
             OVN_CENTRAL_REMOVE => json.to().map(Self::Remove).map_err(unreadable),
@@ -68,16 +83,7 @@ impl WorkflowInput {
                     "plan again with this build",
                 )),
             },
-        }?;
-        if let Some(terms) = input.terms() {
-            // A plan may have been made on another machine.
-            refuse_missing_programs(&terms.probes)?;
-            terms
-                .canary
-                .as_ref()
-                .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         }
-        Ok(input)
     }
 
     /// The workflow's registered name.
@@ -156,7 +162,20 @@ impl WorkflowInput {
         }
     }
 
-    fn terms_mut(&mut self) -> Option<&mut Terms> {
+    /// `None` for the workflows that never continue another run.
+    pub(super) fn calendar_mut(&mut self) -> Option<&mut Option<Calendar>> {
+        match self {
+            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
+                Some(&mut terms.windows)
+            }
+            Self::ToOvn(input) | Self::ToSdn(input) => Some(&mut input.windows),
+            Self::FromKuryr(input) => Some(&mut input.migration.windows),
+            Self::Hosted(_, input) => Some(&mut input.terms.windows),
+            Self::Remove(_) | Self::Add(_) | Self::Replace(_) => None,
+        }
+    }
+
+    pub(super) fn terms_mut(&mut self) -> Option<&mut Terms> {
         match self {
             Self::Eus(input) => Some(&mut input.terms),
             Self::Cluster(input) => Some(&mut input.terms),

@@ -1,5 +1,6 @@
 //! From a workflow's input to its plan. Nothing here changes a cluster.
 
+mod inherit;
 mod input;
 mod open_run;
 mod planner;
@@ -7,6 +8,7 @@ mod preflight;
 mod prepared;
 mod survey;
 
+pub use inherit::Inheritance;
 pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;
 pub use planner::Planner;

@@ -1,0 +1,70 @@
+//! Whether a run inherits from the run that it continues.
+
+use windlass_runner::{Failure, Inheritance, Planner, PreparedRun, WorkflowInput};
+
+use crate::app::App;
+use crate::args::local_consent::LocalConsent;
+use crate::output::progress::ReadProgress;
+use crate::output::ui::Format;
+use crate::procedure::Procedure;
+
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct InheritArgs {
+    /// Take no windows, probes or waves from an earlier run that this one continues
+    #[arg(long, global = true)]
+    no_inherit: bool,
+    #[command(flatten)]
+    pub(crate) local: LocalConsent,
+}
+
+impl InheritArgs {
+    /// The workflow's input, with what it inherits.
+    pub(crate) async fn input(
+        &self,
+        app: &App,
+        planner: &Planner,
+        workflow: &Procedure,
+    ) -> Result<(WorkflowInput, Option<Inheritance>), Failure> {
+        let mut input = workflow.input()?;
+        if self.no_inherit {
+            return Ok((input, None));
+        }
+        let inherited = app.runner.inherit(planner, &mut input).await?;
+        if let Some(inherited) = &inherited {
+            let source = format!(
+                "The probes of run {:#}, which this run continues,",
+                inherited.from
+            );
+            self.local
+                .require(&app.ui, &source, &inherited.new_local_use)
+                .await?;
+        }
+        Ok((input, inherited))
+    }
+
+    /// Plans that input. The plan says what is inherited.
+    pub(crate) async fn prepare(
+        &self,
+        app: &App,
+        planner: &Planner,
+        workflow: &Procedure,
+    ) -> Result<PreparedRun, Failure> {
+        let (input, inherited) = self.input(app, planner, workflow).await?;
+        if let Some(inherited) = inherited
+            .as_ref()
+            .filter(|_| app.ui.format != Format::Table)
+        {
+            app.ui.info(&format!("inherits the {inherited}"));
+        }
+        let _reading = ReadProgress::of(planner.cluster(), &app.ui);
+        let mut prepared = workflow.prepare_input(planner, input).await?;
+        let fact = |inherited| {
+            (
+                "inherits".to_owned(),
+                format!("{inherited} (--no-inherit drops them)"),
+            )
+        };
+        prepared.outline.facts.extend(inherited.map(fact));
+        Ok(prepared)
+    }
+}

@@ -1,0 +1,190 @@
+//! What a run takes from the earlier run that it continues: windows, probes and waves.
+
+use std::fmt;
+
+use serde::Deserialize as _;
+use windlass_activities::hosted::update::PoolChoice;
+use windlass_activities::update::health::HealthProbes;
+use windlass_activities::update::pool::ListPools;
+use windlass_activities::windows::Calendar;
+use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_workflows::hosted::update::HostedUpdate;
+use windlass_workflows::kuryr_to_ovn::KuryrMigration;
+use windlass_workflows::{HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN, paused_pool};
+
+use super::input::{WorkflowInput, refuse_missing_programs};
+use super::planner::Planner;
+use super::survey::Survey;
+use crate::failure::Failure;
+use crate::journal::{JournalView, left_behind};
+use crate::runner::{Runner, RunnerFuture};
+
+pub struct Inheritance {
+    pub from: RunId,
+    parts: Vec<&'static str>,
+    /// What the inherited probes do on this machine, unless a run that was started here did it too.
+    /// Planning already contacts what they name, so ask for consent first.
+    pub new_local_use: Vec<String>,
+}
+
+impl fmt::Display for Inheritance {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{} of run {:#}",
+            self.parts.join(", "),
+            self.from
+        )
+    }
+}
+
+impl Runner {
+    /// Fills in what `input` leaves out from the run that it continues. `None` if nothing changed.
+    pub fn inherit<'a>(
+        &'a self,
+        planner: &'a Planner,
+        input: &'a mut WorkflowInput,
+    ) -> RunnerFuture<'a, Option<Inheritance>> {
+        Box::pin(async move {
+            // No journal means no earlier run. Damage is reported when it is opened for writing.
+            let Ok(journal) = self.view() else {
+                return Ok(None);
+            };
+            planner.resolve_hosted(input).await?;
+            let Some(earlier) = continued_run(&journal, planner, input).await? else {
+                return Ok(None);
+            };
+            let advise = |failure: Failure| Failure {
+                message: format!("continuing run {:#}: {}", earlier.run, failure.message),
+                next: "give other windows, probes or waves, or add --no-inherit".to_owned(),
+                ..failure
+            };
+            let given = input.local_use()?.lines();
+            let parts = take_over(input, &earlier).map_err(advise)?;
+            if parts.contains(&WINDOWS)
+                && let Some(Some(calendar)) = input.calendar_mut()
+            {
+                let first = calendar.first_from(planner.now());
+                first.map_err(|error| advise(Failure::usage(error.to_string(), "")))?;
+            }
+            input.refuse_secrets().map_err(advise)?;
+            let mut new_local_use = input.local_use()?.lines();
+            new_local_use.retain(|line| !given.contains(line) && !self.was_allowed(line));
+            Ok((!parts.is_empty()).then_some(Inheritance {
+                from: earlier.run,
+                parts,
+                new_local_use,
+            }))
+        })
+    }
+}
+
+const WINDOWS: &str = "windows";
+const PROBES: &str = "probes";
+const WAVES: &str = "waves";
+
+async fn continued_run(
+    journal: &JournalView,
+    planner: &Planner,
+    input: &WorkflowInput,
+) -> Result<Option<OpenRun>, Failure> {
+    let Planner { cluster, clock, .. } = planner;
+    let newest_first = || left_behind(journal, cluster.id()).into_iter().rev();
+    let is_migration =
+        |run: &OpenRun| [KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN].contains(&run.workflow.as_str());
+    Ok(match input {
+        WorkflowInput::Eus(_) | WorkflowInput::Cluster(_) if !cluster.left_paused().is_empty() => {
+            // A pool that was unpaused by hand has nothing left to continue.
+            let pools = Survey { cluster, clock }.read(ListPools {}).await?;
+            let is_paused = |name: &str| {
+                pools
+                    .iter()
+                    .any(|pool| pool.paused && pool.name.as_str() == name)
+            };
+            newest_first().find(|run| {
+                run.held
+                    .keys()
+                    .filter_map(|key| paused_pool(key))
+                    .any(is_paused)
+            })
+        }
+        WorkflowInput::ToOvn(migration)
+        | WorkflowInput::ToSdn(migration)
+        | WorkflowInput::FromKuryr(KuryrMigration { migration, .. }) => {
+            newest_first().find(|run| migration.adopt && is_migration(run))
+        }
+        WorkflowInput::Hosted(HOSTED_UPDATE, _) => {
+            let update = input.json()?.to().ok();
+            update.and_then(|update| continued_update(journal, cluster.id().as_str(), &update))
+        }
+        WorkflowInput::Eus(_)
+        | WorkflowInput::Cluster(_)
+        | WorkflowInput::Remove(_)
+        | WorkflowInput::Add(_)
+        | WorkflowInput::Replace(_)
+        | WorkflowInput::Hosted(..) => None,
+    })
+}
+
+/// The hosted cluster's last update, if it went to the same minor release, and ended early or left
+/// node pools out.
+fn continued_update(journal: &JournalView, cluster: &str, new: &HostedUpdate) -> Option<OpenRun> {
+    let mut newest_first = journal.runs().runs.into_iter().rev();
+    let (old, run) = newest_first.find_map(|run| {
+        let is_here = run.workflow == HOSTED_UPDATE && run.cluster.as_deref() == Some(cluster);
+        let old: HostedUpdate = run.input.to().ok().filter(|_| is_here)?;
+        (old.terms.cluster == new.terms.cluster).then_some((old, run))
+    })?;
+    let has_left_work = match run.ended.as_ref()? {
+        RunEnd::Completed(_) => old.pools != PoolChoice::All,
+        RunEnd::Failed(_) | RunEnd::Cancelled(_) => true,
+    };
+    (has_left_work && old.query.to.minor() == new.query.to.minor()).then_some(run)
+}
+
+/// Returns the names of what it took.
+fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'static str>, Failure> {
+    let mut earlier = WorkflowInput::parse(&earlier.workflow, &earlier.input)?;
+    let mut parts = Vec::new();
+    if let Some((ours, Some(theirs))) = input.calendar_mut().zip(earlier.calendar_mut())
+        && take_windows(ours, theirs)
+    {
+        parts.push(WINDOWS);
+    }
+    if let Some((ours, theirs)) = input.terms_mut().zip(earlier.terms()) {
+        if ours.probes.is_empty() && !theirs.probes.is_empty() {
+            refuse_missing_programs(&theirs.probes)?;
+            ours.probes.clone_from(&theirs.probes);
+            parts.push(PROBES);
+        }
+        if let (None, Some(waves)) = (&ours.canary, &theirs.canary) {
+            refuse_missing_programs(&waves.probes)?;
+            ours.canary = Some(waves.clone());
+            parts.push(WAVES);
+        }
+    }
+    if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
+        && let (None, Some(probes)) = (ours.options.get(PROBES), theirs.options.get(PROBES))
+    {
+        let read = HealthProbes::deserialize(probes);
+        refuse_missing_programs(&read.map_err(|error| Failure::usage(error.to_string(), ""))?)?;
+        ours.options.insert(PROBES.to_owned(), probes.clone());
+        parts.push(PROBES);
+    }
+    Ok(parts)
+}
+
+/// Blackouts alone, such as those of the config file, name no windows: they are added.
+fn take_windows(ours: &mut Option<Calendar>, theirs: &Calendar) -> bool {
+    let blackouts = match ours {
+        Some(given) if given.has_only_blackouts() => given.blackouts.clone(),
+        Some(_) => return false,
+        None => Vec::new(),
+    };
+    let mut calendar = theirs.clone();
+    let is_new = |blackout: &_| !theirs.blackouts.contains(blackout);
+    calendar
+        .blackouts
+        .extend(blackouts.into_iter().filter(is_new));
+    ours.replace(calendar) != *ours
+}

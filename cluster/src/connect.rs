@@ -9,6 +9,7 @@ pub(crate) mod identity;
 pub(crate) mod kubeconfig;
 mod login;
 mod plugin;
+pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;
 

@@ -68,6 +68,7 @@ pub use client::{Cluster, Settings};
 pub use connect::error::ConnectError;
 pub use connect::hub::{HubEntry, HubInventory, HubLogin};
 pub use connect::kubeconfig::Connection;
+pub use connect::program::ProgramKubeconfig;
 pub use dynamic::UntypedObject;
 pub use error::{ApiCall, CallError, CallFailure, classify, retry_on_conflict};
 pub use external::ExternalTransport;

@@ -131,3 +131,27 @@ fn the_same_name_in_another_kubeconfig_is_another_cluster() {
     // Another name for the same cluster.
     assert_eq!(both.runs("--context sim-2"), list("sim-2"));
 }
+
+/// Catches: a probe checks the current context's cluster, and passes.
+#[test]
+fn a_probe_command_is_pointed_at_the_cluster_of_its_run() {
+    let both = TwoClusters::new();
+    let script = r#"first=${KUBECONFIG%%:*}
+        echo "$WINDLASS_CLUSTER $WINDLASS_RUN $WINDLASS_STEP $(stat -c %a "$first")" >> seen
+        echo "$first" > first
+        "$0" --journal other plan eus-update --to 4.18 -o json > plan || true"#;
+    let args = ["-c", script, env!("CARGO_BIN_EXE_windlass")];
+    let probes = serde_json::json!({"commands": [{"program": "/bin/sh", "args": args}]});
+    std::fs::write(both.cli.path("probes"), probes.to_string()).unwrap();
+    both.start("--context sim-2", "--probes probes");
+    let read = |name: &str| std::fs::read_to_string(both.cli.path(name)).unwrap();
+    let run = both.runs("").remove(0);
+    let seen = read("seen");
+    assert!(
+        seen.starts_with(&format!("sim-2 {run} before hop-1 600\n")),
+        "{seen}"
+    );
+    let plan: Value = serde_json::from_str(&read("plan")).unwrap();
+    assert_eq!(plan["cluster"], both.json("windlass status")["cluster"]);
+    assert!(!std::path::Path::new(read("first").trim()).exists());
+}

@@ -22,12 +22,13 @@ const HEALTHY_WITHIN: Duration = Duration::from_secs(10 * 60);
 pub(super) async fn check(
     reached: &ReachedCluster,
     input: &WorkflowInput,
+    fleet: RunId,
 ) -> Result<MemberHealth, ActivityError> {
     let last_seen = Arc::new(Mutex::new("the cluster does not answer".to_owned()));
     let seen = last_seen.clone();
     let report = move |text| *seen.lock().unwrap_or_else(PoisonError::into_inner) = text;
     let attempt = Attempt {
-        run: RunId::from_bytes([0; 16]),
+        run: fleet,
         command: CommandId(0),
         number: 1,
     };

@@ -72,7 +72,7 @@ impl FleetPort for WorkerPort {
             let checked = async {
                 let member = self.member(cluster)?;
                 let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
-                Ok(check(&self.reach(member).await?, &input).await)
+                Ok(check(&self.reach(member).await?, &input, self.fleet).await)
             };
             checked.await.map_err(|failure| transient(&failure))?
         })

@@ -3,17 +3,33 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
+use windlass_cluster::Cluster;
+use windlass_engine::RunId;
 
+use super::environment::ProbeEnvironment;
 use super::finding::ProbeFinding;
 use super::spec::CommandProbe;
 
 /// Runs a command and checks its exit status. Output is ignored: it may contain secrets, and
 /// findings are recorded.
-pub(super) async fn look(probe: &CommandProbe) -> ProbeFinding {
+pub(super) async fn look(
+    probe: &CommandProbe,
+    cluster: &Cluster,
+    run: RunId,
+    step: &str,
+) -> ProbeFinding {
     let who = format!("command {}", probe.program);
+    let environment = match ProbeEnvironment::new(cluster, run, step) {
+        Ok(environment) => environment,
+        Err(error) => {
+            let why = format!("its kubeconfig can't be written: {error}; check TMPDIR");
+            return ProbeFinding::unknown(who, why);
+        }
+    };
     let mut command = Command::new(&probe.program);
     command
         .args(&probe.args)
+        .envs(environment.variables.clone())
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
@@ -64,9 +80,14 @@ impl Drop for Group {
 mod tests {
     use super::*;
 
+    async fn finding(probe: &CommandProbe) -> ProbeFinding {
+        let run = RunId::from_bytes([1; 16]);
+        look(probe, &Cluster::absent(), run, "before hop-1").await
+    }
+
     async fn shell(script: &str, timeout_seconds: u32) -> String {
         let args = vec!["-c".to_owned(), script.to_owned()];
-        look(&CommandProbe {
+        finding(&CommandProbe {
             program: "/bin/sh".to_owned(),
             args,
             timeout_seconds,
@@ -104,7 +125,7 @@ mod tests {
             args: Vec::new(),
             timeout_seconds: 5,
         };
-        let text = look(&probe).await.to_string();
+        let text = finding(&probe).await.to_string();
         assert!(
             text.starts_with("command /nowhere/check: cannot be started: No such file"),
             "{text}"

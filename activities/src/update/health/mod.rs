@@ -4,6 +4,7 @@
 //! A spec is journaled verbatim, so it holds only references to secrets, such as a token file.
 
 mod command;
+mod environment;
 mod finding;
 mod http_probe;
 mod probe;

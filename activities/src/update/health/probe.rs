@@ -48,7 +48,7 @@ impl Activity for ProbeHealth {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesPassed, ActivityError> {
-        let mut findings = look(cx.world(), &self.probes).await;
+        let mut findings = look(&cx, &self).await;
         for _ in 1..TRIES {
             let troubles = describe(
                 findings
@@ -60,7 +60,7 @@ impl Activity for ProbeHealth {
             }
             cx.progress(format!("retrying: {troubles}"));
             cx.sleep(BETWEEN_TRIES).await;
-            findings = look(cx.world(), &self.probes).await;
+            findings = look(&cx, &self).await;
         }
         judge(&findings)
     }
@@ -80,7 +80,9 @@ impl ClusterActivity for ProbeHealth {
     }
 }
 
-async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<ProbeFinding> {
+async fn look(cx: &ActivityContext<Cluster>, step: &ProbeHealth) -> Vec<ProbeFinding> {
+    let ProbeHealth { probes, label } = step;
+    let cluster = cx.world();
     let alerts = async {
         match &probes.prometheus {
             Some(probe) => Some(prometheus::look(cluster, probe).await),
@@ -93,7 +95,8 @@ async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<ProbeFinding> {
             .iter()
             .map(|probe| http_probe::look(cluster, probe)),
     );
-    let commands = join_all(probes.commands.iter().map(command::look));
+    let command = |probe| command::look(probe, cluster, cx.attempt().run, label);
+    let commands = join_all(probes.commands.iter().map(command));
     let (alerts, answers, commands) = futures::join!(alerts, answers, commands);
     alerts.into_iter().chain(answers).chain(commands).collect()
 }

@@ -171,6 +171,13 @@ async fn a_rotated_token_is_read_from_the_hub_again() {
     let read = || cluster.get::<Namespace>(None, "kube-system");
     assert!(read().await.unwrap_err().is_unauthorized());
     assert!(read().await.unwrap().is_some());
+
+    // A probe command gets neither that login nor the hub's.
+    let for_probes = cluster.program_kubeconfig();
+    let first: Value = serde_json::from_str(&for_probes.first).unwrap();
+    assert_eq!(first["current-context"], "anchor");
+    assert_eq!(first["contexts"][0]["name"], "anchor");
+    assert!(first["users"].is_null() && first["contexts"][0]["context"]["user"].is_null());
 }
 
 #[tokio::test]

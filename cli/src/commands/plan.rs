@@ -102,8 +102,8 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
                 requests: args.requests,
                 open_run,
             };
-            let text = render::plan::text(plan, outline, layout);
-            app.ui.data(&app.ui.hints.complete(&text))?;
+            let plan = render::plan::with_hints(plan, &app.ui.hints);
+            app.ui.data(&render::plan::text(&plan, outline, layout))?;
         }
         Format::Json | Format::Yaml => app
             .ui

@@ -104,14 +104,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let ProposedRun { prepared, drift } = propose(app, args, &starter).await?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(
-        &prepared.plan,
+        &plan::with_hints(&prepared.plan, &app.ui.hints),
         &prepared.outline,
         Layout {
             width: width_of_stderr(),
             ..Layout::default()
         },
     );
-    app.ui.page(&app.ui.hints.complete(&shown));
+    app.ui.page(&shown);
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;

@@ -8,6 +8,7 @@ use windlass_engine::{Effect, RunId};
 use windlass_runner::local_time;
 use windlass_runner::report::calendar;
 use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::report::hints::Hints;
 use windlass_runner::report::printable::visible;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
@@ -36,6 +37,17 @@ pub(crate) struct Layout {
     pub(crate) requests: bool,
     /// The open run that causes the checks to fail.
     pub(crate) open_run: Option<RunId>,
+}
+
+/// Completes the commands in a plan's advice. What the run itself does stays verbatim.
+pub(crate) fn with_hints(plan: &Plan, hints: &Hints) -> Plan {
+    let complete = |lines: &[String]| lines.iter().map(|line| hints.complete(line)).collect();
+    Plan {
+        restores: complete(&plan.restores),
+        blockers: complete(&plan.blockers),
+        warnings: complete(&plan.warnings),
+        ..plan.clone()
+    }
 }
 
 /// The plan as shown for approval.

@@ -84,3 +84,14 @@ fn a_kubeconfig_is_named_where_a_command_needs_it() {
         assert!(hint.starts_with(&start), "{hint}");
     }
 }
+
+/// Catches: the plan shows another probe command than the one that runs.
+#[test]
+fn a_plan_completes_its_advice_and_shows_probes_verbatim() {
+    let both = TwoClusters::new();
+    let probes = "commands: [{program: /bin/sh, args: [-c, 'date; oc get nodes']}]";
+    std::fs::write(both.cli.path("probes"), probes).unwrap();
+    let plan = both.paste("windlass -v --context sim-2 plan eus-update --to 4.18 --probes probes");
+    expect(&plan, 0, "run /bin/sh -c 'date; oc get nodes'");
+    expect(&plan, 0, "oc --context sim-2 patch mcp/worker");
+}

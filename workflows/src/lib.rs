@@ -23,7 +23,6 @@ mod retry_or_ask;
 pub mod roles;
 mod run;
 mod steps;
-mod temporary_changes;
 mod terms;
 
 pub use catalogue::{CATALOGUE, register};

@@ -21,7 +21,7 @@ use super::inventory::{
     carries, tag_of,
 };
 use super::remains::{node_rules, unused_ips};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
 
@@ -70,6 +70,11 @@ impl ClusterActivity for CaptureKuryr {
 
     fn permissions() -> Vec<Permission> {
         READ_KURYR.to_vec()
+    }
+
+    /// A project with ten thousand ports is listed within minutes.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

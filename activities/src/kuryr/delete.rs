@@ -15,7 +15,7 @@ use windlass_engine::{
 
 use super::capture::{namespace_networks, needed_for, routed_by};
 use super::inventory::carries;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
@@ -219,6 +219,11 @@ impl ClusterActivity for DeleteCloudObject {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
+    }
+
+    /// A load balancer takes a minute or two; longer if another change is pending.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -10,7 +10,7 @@ use windlass_cluster::openstack::{
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::rbac::Permission;
 
 /// Detaches a Kuryr subnet from the router.
@@ -112,6 +112,10 @@ impl ClusterActivity for DetachSubnet {
     fn permissions() -> Vec<Permission> {
         Vec::new()
     }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
+    }
 }
 
 /// Removes Kuryr's ports from a node's trunk, keeping the trunk and the node's own port.
@@ -202,5 +206,9 @@ impl ClusterActivity for RemoveSubPorts {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }

@@ -9,7 +9,9 @@ use windlass_cluster::views::{
 use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::kuryr::rbac::{LIST_SERVICES, OPENSTACK};
 use crate::rbac::{Permission, on, within};
 
@@ -155,6 +157,11 @@ impl ClusterActivity for RemoveFinalizers {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    /// Ten thousand pods, at five per second.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(2 * 60))
     }
 }
 

@@ -9,7 +9,7 @@ use windlass_cluster::openstack::{CloudError, Network, Port, Resource as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::rbac::Permission;
 use crate::text::list;
 
@@ -119,6 +119,11 @@ impl ClusterActivity for DeletePorts {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
+    }
+
+    /// A few hundred ports, at five per second.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -13,7 +13,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::exposed::{ExposedService, exposed};
 use super::inventory::{CloudObjectRef, KuryrRemains, carries, tag_of};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
 use crate::rbac::Permission;
 
@@ -116,6 +118,10 @@ impl ClusterActivity for ReportRemains {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::capture::{InCloud, InCluster, judge};
 use super::inventory::{KuryrInventory, tag_of};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
 use crate::text::list;
@@ -86,6 +86,10 @@ impl ClusterActivity for SweepKuryr {
 
     fn permissions() -> Vec<Permission> {
         READ_KURYR.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }
 

@@ -11,6 +11,7 @@ pub mod egress;
 pub mod infer;
 pub mod live;
 mod machines;
+pub mod nodes;
 pub mod operator;
 mod plugin;
 pub mod policies;
@@ -23,9 +24,33 @@ pub mod stranded;
 pub mod switch;
 pub mod tunnels;
 
+use std::time::Duration;
+
+use windlass_engine::RetryPolicy;
+
+use crate::card::{ActivityOptions, minutes, slow};
+
 pub use plugin::NetworkPlugin;
 
 pub use rbac::narrowed;
 
 /// The name of both network objects.
 const CLUSTER: &str = "cluster";
+
+/// The operator applies a network change within a minute or two.
+const OPERATOR_LIMIT: Duration = minutes(20);
+
+/// Retries unattended for two hours until the API is back, since reboots were already requested.
+pub const THROUGH_OUTAGE: RetryPolicy = RetryPolicy {
+    initial: Duration::from_secs(2),
+    factor: 2.0,
+    longest: minutes(1),
+    attempts: 120,
+};
+
+fn through_outage(timeout: Duration) -> ActivityOptions {
+    ActivityOptions {
+        retry: THROUGH_OUTAGE,
+        ..slow(timeout)
+    }
+}

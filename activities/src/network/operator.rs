@@ -14,7 +14,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::egress::EgressObjects;
 use super::settings::{Features, OvnSettings};
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
+use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::{LIST_EGRESS, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -417,6 +418,10 @@ impl ClusterActivity for AwaitNetworkOperator {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(OPERATOR_LIMIT)
     }
 }
 

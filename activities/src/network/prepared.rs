@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::network::rbac::READ_OPERATOR;
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::list;
@@ -98,6 +98,10 @@ impl ClusterActivity for CheckPrepared {
             on("list", "", "nodes"),
             on("get", MACHINE_CONFIG, "machineconfigs"),
         ]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(60))
     }
 }
 

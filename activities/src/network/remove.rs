@@ -11,7 +11,9 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::network::rbac::{PATCH_OPERATOR, READ_OPERATOR};
 use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -232,5 +234,10 @@ impl ClusterActivity for AwaitNamespaceGone {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    /// A plugin's namespace has a few hundred objects.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(30))
     }
 }

@@ -9,7 +9,8 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes};
+use crate::network::through_outage;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
@@ -98,6 +99,10 @@ impl ClusterActivity for AwaitPods {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        through_outage(minutes(30))
     }
 }
 

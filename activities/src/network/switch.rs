@@ -13,7 +13,8 @@ use windlass_engine::{
 
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, slow};
+use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
@@ -209,6 +210,10 @@ impl ClusterActivity for AwaitMultus {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(OPERATOR_LIMIT)
     }
 }
 

@@ -13,7 +13,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::network::check::{NETWORK_CHECKS, TUNNELS};
 use crate::preflight::PlanFindings;
 use crate::rbac::{Permission, on};
@@ -111,6 +111,10 @@ impl ClusterActivity for CheckTunnels {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(30))
     }
 }
 

@@ -13,7 +13,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::observe::look;
 use super::{Database, OvnNamespace, Raft, RaftMember, RaftMemberState};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
 use crate::ovn::central::CONTAINER;
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
@@ -105,6 +107,11 @@ impl ClusterActivity for BackUpDatabase {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::COPY
+    }
+
+    /// Half a gigabyte over a slow link.
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(30))
     }
 }
 

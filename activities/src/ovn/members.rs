@@ -14,7 +14,9 @@ use windlass_engine::{
 use super::guard::counts;
 use super::observe::{PAUSE, look_at};
 use super::{Database, OvnNamespace, Raft, RaftProblem, RaftProblemKind};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
 
@@ -106,6 +108,11 @@ impl ClusterActivity for AwaitMembers {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    /// A new member is sent the whole database first: hundreds of megabytes at most.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
     }
 }
 

@@ -307,11 +307,10 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
             let Proof {
                 workflow,
                 input,
-                mut approvals,
+                approvals,
                 shape,
                 ..
             } = proof();
-            approvals.push("reboot-again".to_owned());
             let stranded = WorldFault::PodsStranded {
                 when: When::default(),
                 node: "worker-0".to_owned(),
@@ -332,6 +331,23 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
                 .start(&input, &approvals, crash_after, Some(looked.clone()))
                 .await
                 .expect("the stage works");
+            let gate = "reboot-again".to_owned();
+            let is_asked = || cluster.ending() == RunOutcome::AtGates(vec![gate.clone()]);
+            if !is_asked() {
+                cluster.resume(None).await.unwrap();
+            }
+            let approval = Action::Approve {
+                gate,
+                in_advance: false,
+                seen: None,
+                plan: None,
+            };
+            cluster.send(approval).unwrap().unwrap();
+            let journal = cluster.journal.reopen();
+            if let Some(left) = crash_after.and_then(|it| it.checked_sub(journal.appends())) {
+                journal.fail_after(left);
+            }
+            cluster.drive(Box::new(journal), None, None).await.unwrap();
             if cluster.ending() != RunOutcome::Completed {
                 cluster.resume(None).await.expect("the stage works");
             }

@@ -1,246 +1,195 @@
 //! The clean-up, in dependency order: resources are deleted before the cluster objects that
 //! reference them.
 
-use std::time::Duration;
-
-use windlass_activities::kuryr::delete::{CloudKind, CloudObjectGone, DeleteCloudObject};
+use windlass_activities::kuryr::delete::{CloudKind, DeleteCloudObject};
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
 use windlass_activities::kuryr::finalizers::{DeleteGatewayService, Finalized, RemoveFinalizers};
 use windlass_activities::kuryr::ports::DeletePorts;
+use windlass_activities::kuryr::remains::ReportRemains;
 use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::kuryr::{CloudObjectRef, KuryrInventory, KuryrNet};
-use windlass_engine::{Approval, WorkflowContext, WorkflowResult};
+use windlass_engine::{Approval, WorkflowResult};
 
-use super::report::router_stays;
-use crate::limits::WAIT_RETRIES;
-use crate::network_migration::MigrationRun;
-use crate::retry_or_ask::retry_or_ask;
+use super::CLEAN_UP_GATE;
+use super::report::{follow_up, left_alone, question, router_stays, router_to_delete};
+use crate::run::{Run, Step};
 
-/// Deleting a load balancer takes a minute or two; longer if another change is pending.
-const BALANCER_LIMIT: Duration = Duration::from_secs(30 * 60);
+/// Concurrent deletions. The cloud has only a few workers to tear load balancers down.
+const AT_A_TIME: usize = 4;
 
-/// Concurrent load balancer deletions. The cloud has only a few workers to tear them down.
-const BALANCERS_AT_A_TIME: usize = 4;
-
-/// A few hundred ports, at five per second.
-const NETWORK_LIMIT: Duration = Duration::from_secs(30 * 60);
-
-/// Ten thousand pods, at five per second.
-const FINALIZERS_LIMIT: Duration = Duration::from_secs(2 * 3600);
-
-/// A clean-up in progress.
+/// An approved clean-up.
 pub(super) struct CleanUp<'a> {
-    pub(super) ctx: &'a WorkflowContext,
-    pub(super) cloud: &'a str,
-    pub(super) inventory: &'a KuryrInventory,
-    pub(super) approval: &'a Approval,
+    run: &'a Run,
+    cloud: String,
+    inventory: KuryrInventory,
+    approval: Approval,
 }
 
-impl CleanUp<'_> {
-    /// Deletes everything; returns the reason if the router is kept.
-    pub(super) async fn execute(
-        &self,
-        run: &mut MigrationRun<'_>,
-        namespace: Option<String>,
-    ) -> WorkflowResult<Option<String>> {
-        self.services(run, namespace).await?;
-        self.pods().await?;
-        for net in &self.inventory.networks {
-            self.network(net).await?;
-        }
-        self.all(CloudKind::SecurityGroup, &self.inventory.groups)
-            .await?;
-        self.all(CloudKind::SubnetPool, &self.inventory.pools)
-            .await?;
-        // Delete the objects that reference the networks only after the networks.
-        let sweep = SweepKuryr {
-            cloud: self.cloud.to_owned(),
-        };
-        let swept = retry_or_ask(self.ctx, "sweep", |_| {
-            self.ctx
-                .run(sweep.clone())
-                .timeout(NETWORK_LIMIT)
-                .retry(WAIT_RETRIES)
+impl<'a> CleanUp<'a> {
+    /// Asks about what Kuryr had before the migration or has after it. Its ports, networks and load
+    /// balancers come and go with the workloads, but a router to delete is news.
+    pub(super) async fn approve(
+        run: &'a Run,
+        cloud: &str,
+        before: KuryrInventory,
+        after: KuryrInventory,
+    ) -> WorkflowResult<Self> {
+        let shown = router_to_delete(&before).map(|router| router.id);
+        let inventory = before.and(after);
+        let router = router_to_delete(&inventory).filter(|it| shown.as_ref() != Some(&it.id));
+        let news = router.map(|router| format!("router {} was not to be deleted", router.id));
+        let question = question(cloud, &inventory);
+        let approval = run.ask_with_news(CLEAN_UP_GATE, question, news.as_slice());
+        Ok(Self {
+            run,
+            cloud: cloud.to_owned(),
+            approval: approval.await?,
+            inventory,
         })
-        .await?;
-        self.strip(Finalized::Networks).await?;
-        run.evidence.push(swept.evidence);
-        self.router().await
     }
 
-    /// Cleans up services, their load balancers, Kuryr's namespace and the service network.
-    async fn services(
-        &self,
-        run: &MigrationRun<'_>,
-        namespace: Option<String>,
-    ) -> WorkflowResult<()> {
-        self.ctx
-            .status("deleting Kuryr's load balancers and service network");
-        self.strip(Finalized::Services).await?;
-        retry_or_ask(self.ctx, "gateway-service", |_| {
-            self.ctx.run(DeleteGatewayService {})
-        })
-        .await?;
-        self.all(CloudKind::LoadBalancer, &self.inventory.balancers)
+    pub(super) async fn delete_load_balancers(&self) -> WorkflowResult<()> {
+        let run = self.run;
+        run.status("deleting Kuryr's load balancers and service network");
+        self.remove_finalizers(Finalized::Services).await?;
+        let gateway = run.step(DeleteGatewayService {});
+        gateway.or_ask("gateway-service").await?;
+        self.delete_all(CloudKind::LoadBalancer, &self.inventory.balancers)
             .await?;
-        self.strip(Finalized::LoadBalancers).await?;
-        run.delete_namespace(namespace).await?;
+        self.remove_finalizers(Finalized::LoadBalancers).await
+    }
+
+    pub(super) async fn delete_service_network(&self) -> WorkflowResult<()> {
         match &self.inventory.services {
-            Some(net) => self.network(net).await,
+            Some(net) => self.delete_network(net).await,
             None => Ok(()),
         }
     }
 
     /// Removes Kuryr's state from pods and policies, and its ports from the nodes' trunks.
-    async fn pods(&self) -> WorkflowResult<()> {
-        self.ctx
-            .status("removing Kuryr's finalizers, and its ports from the nodes");
+    pub(super) async fn release_pods_and_trunks(&self) -> WorkflowResult<()> {
+        let run = self.run;
+        run.status("removing Kuryr's finalizers, and its ports from the nodes");
         for kind in [
             Finalized::Pods,
             Finalized::Ports,
             Finalized::NetworkPolicies,
             Finalized::KuryrNetworkPolicies,
         ] {
-            self.strip(kind).await?;
+            self.remove_finalizers(kind).await?;
         }
         for trunk in &self.inventory.trunks {
-            let step = RemoveSubPorts {
-                cloud: self.cloud.to_owned(),
+            let remove = run.step(RemoveSubPorts {
+                cloud: self.cloud.clone(),
                 tag: self.inventory.tag(),
                 trunk: trunk.id.clone(),
                 name: trunk.name.clone(),
                 ports: trunk.ports.clone(),
-            };
-            let run = |_| {
-                self.ctx
-                    .run(step.clone())
-                    .timeout(NETWORK_LIMIT)
-                    .retry(WAIT_RETRIES)
-            };
-            retry_or_ask(self.ctx, &format!("trunk-{}", trunk.id), run).await?;
+            });
+            remove.or_ask(format!("trunk-{}", trunk.id)).await?;
         }
         Ok(())
     }
 
-    /// Deletes a network's ports, then its router interface, then the network and its subnets.
-    async fn network(&self, net: &KuryrNet) -> WorkflowResult<()> {
-        let ctx = self.ctx;
-        ctx.status(format!(
-            "deleting network {} in cloud {}",
-            net.name, self.cloud
-        ));
-        let ports = DeletePorts {
-            cloud: self.cloud.to_owned(),
+    pub(super) async fn delete_networks_and_groups(&self) -> WorkflowResult<()> {
+        let Self { run, inventory, .. } = self;
+        for net in &inventory.networks {
+            self.delete_network(net).await?;
+        }
+        self.delete_all(CloudKind::SecurityGroup, &inventory.groups)
+            .await?;
+        self.delete_all(CloudKind::SubnetPool, &inventory.pools)
+            .await?;
+        let cloud = self.cloud.clone();
+        let swept = run.step(SweepKuryr { cloud }).or_ask("sweep").await?;
+        run.add_evidence(swept.evidence);
+        self.remove_finalizers(Finalized::Networks).await
+    }
+
+    /// Deletes a router that only Kuryr used, or returns why it is kept.
+    pub(super) async fn delete_unused_router(&self) -> WorkflowResult<Option<String>> {
+        let Some(router) = router_to_delete(&self.inventory) else {
+            return Ok(router_stays(&self.inventory));
+        };
+        let gone = self.delete(CloudKind::Router, &router.id, &router.name);
+        let gone = gone.await?;
+        Ok(gone.kept.then_some(gone.evidence))
+    }
+
+    /// Returns the services' addresses and what stays in the cloud, one line each.
+    pub(super) async fn report_remains(
+        &self,
+        kept_router: Option<String>,
+    ) -> WorkflowResult<Vec<String>> {
+        let Self { run, inventory, .. } = self;
+        let mut lines = Vec::new();
+        if run.patched("kuryr-remains-reported") {
+            run.status("checking the addresses of services of type LoadBalancer");
+            let report = run.step(ReportRemains {
+                cloud: self.cloud.clone(),
+                cluster: inventory.cluster.clone(),
+                addresses: inventory.remains.addresses_before(),
+                pod_ranges: inventory.pod_ranges.clone(),
+            });
+            lines = follow_up(&self.cloud, &report.or_ask("remains").await?);
+        }
+        lines.extend(kept_router.into_iter().chain(left_alone(inventory)));
+        Ok(lines)
+    }
+
+    /// Deletes a network's ports, then its router interfaces, then the network and its subnets.
+    async fn delete_network(&self, net: &KuryrNet) -> WorkflowResult<()> {
+        let Self { run, cloud, .. } = self;
+        run.status(format!("deleting network {} in cloud {cloud}", net.name));
+        let ports = run.step(DeletePorts {
+            cloud: cloud.clone(),
             tag: self.inventory.tag(),
             network: net.id.clone(),
             name: net.name.clone(),
             ports: net.ports.len(),
-        };
-        retry_or_ask(ctx, &format!("ports-{}", net.id), |_| {
-            ctx.run(ports.clone())
-                .timeout(NETWORK_LIMIT)
-                .retry(WAIT_RETRIES)
-        })
-        .await?;
+        });
+        ports.or_ask(format!("ports-{}", net.id)).await?;
         if let Some(router) = &self.inventory.router {
-            self.detach(net, &router.id).await?;
+            for subnet in &net.subnets {
+                let detach = run.step(DetachSubnet {
+                    cloud: cloud.clone(),
+                    tag: self.inventory.tag(),
+                    router: router.id.clone(),
+                    subnet: subnet.clone(),
+                    network: net.id.clone(),
+                });
+                detach.or_ask(format!("subnet-{subnet}")).await?;
+            }
         }
-        self.delete(
-            CloudKind::Network,
-            &CloudObjectRef {
-                id: net.id.clone(),
-                name: net.name.clone(),
-            },
-        )
-        .await
-        .map(drop)
+        let network = self.delete(CloudKind::Network, &net.id, &net.name);
+        network.await.map(drop)
     }
 
-    async fn detach(&self, net: &KuryrNet, router: &str) -> WorkflowResult<()> {
-        for subnet in &net.subnets {
-            let step = DetachSubnet {
-                cloud: self.cloud.to_owned(),
-                tag: self.inventory.tag(),
-                router: router.to_owned(),
-                subnet: subnet.clone(),
-                network: net.id.clone(),
-            };
-            let run = |_| {
-                self.ctx
-                    .run(step.clone())
-                    .timeout(NETWORK_LIMIT)
-                    .retry(WAIT_RETRIES)
-            };
-            retry_or_ask(self.ctx, &format!("subnet-{subnet}"), run).await?;
+    async fn delete_all(&self, kind: CloudKind, objects: &[CloudObjectRef]) -> WorkflowResult<()> {
+        for few in objects.chunks(AT_A_TIME) {
+            let delete = |it: &CloudObjectRef| self.delete(kind, &it.id, &it.name);
+            let deletions: Vec<_> = few.iter().map(delete).collect();
+            self.run.side_by_side(deletions).await?;
         }
         Ok(())
     }
 
-    /// Deletes a router that only Kuryr used, or returns why it is kept.
-    async fn router(&self) -> WorkflowResult<Option<String>> {
-        match &self.inventory.router {
-            Some(router) if router.stays.is_none() => {
-                let outcome = self
-                    .delete(
-                        CloudKind::Router,
-                        &CloudObjectRef {
-                            id: router.id.clone(),
-                            name: router.name.clone(),
-                        },
-                    )
-                    .await?;
-                Ok(outcome.kept.then_some(outcome.evidence))
-            }
-            Some(_) | None => Ok(router_stays(self.inventory)),
-        }
-    }
-
-    async fn all(&self, kind: CloudKind, objects: &[CloudObjectRef]) -> WorkflowResult<()> {
-        for few in objects.chunks(BALANCERS_AT_A_TIME) {
-            let mut deletions = Vec::with_capacity(few.len());
-            for object in few {
-                deletions.push(self.delete(kind, object));
-            }
-            self.ctx
-                .all(deletions)
-                .await
-                .into_iter()
-                .collect::<WorkflowResult<Vec<_>>>()?;
-        }
-        Ok(())
-    }
-
-    async fn delete(
-        &self,
-        kind: CloudKind,
-        object: &CloudObjectRef,
-    ) -> WorkflowResult<CloudObjectGone> {
-        let step = DeleteCloudObject {
-            cloud: self.cloud.to_owned(),
+    fn delete(&self, kind: CloudKind, id: &str, name: &str) -> Step<'_, DeleteCloudObject> {
+        let delete = self.run.step(DeleteCloudObject {
+            cloud: self.cloud.clone(),
             tag: self.inventory.tag(),
             kind,
-            id: object.id.clone(),
-            name: object.name.clone(),
-        };
-        let run = |_| {
-            self.ctx
-                .run(step.clone())
-                .approved(self.approval)
-                .timeout(BALANCER_LIMIT)
-                .retry(WAIT_RETRIES)
-        };
-        retry_or_ask(self.ctx, &format!("delete-{}", object.id), run).await
+            id: id.to_owned(),
+            name: name.to_owned(),
+        });
+        delete
+            .approved(&self.approval)
+            .or_ask(format!("delete-{id}"))
     }
 
-    async fn strip(&self, of: Finalized) -> WorkflowResult<()> {
-        let run = |_| {
-            self.ctx
-                .run(RemoveFinalizers { of })
-                .timeout(FINALIZERS_LIMIT)
-                .retry(WAIT_RETRIES)
-        };
-        retry_or_ask(self.ctx, &format!("finalizers-{}", of.plural()), run)
-            .await
-            .map(drop)
+    async fn remove_finalizers(&self, of: Finalized) -> WorkflowResult<()> {
+        let remove = self.run.step(RemoveFinalizers { of });
+        let name = format!("finalizers-{}", of.plural());
+        remove.or_ask(name).await.map(drop)
     }
 }

@@ -5,9 +5,8 @@
 mod clean_up;
 pub(crate) mod report;
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
+use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::kuryr::delete::DeleteCloudObject;
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
@@ -15,16 +14,56 @@ use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinaliz
 use windlass_activities::kuryr::ports::DeletePorts;
 use windlass_activities::kuryr::remains::ReportRemains;
 use windlass_activities::kuryr::sweep::SweepKuryr;
-use windlass_activities::kuryr::{KuryrInventory, KuryrRemains};
-use windlass_activities::network::NetworkPlugin;
-use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
+use windlass_activities::network::NetworkPlugin::{Kuryr, OvnKubernetes};
+use windlass_engine::WorkflowResult;
 
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::network_migration::{AdoptionOutcome, MigrationRun, NetworkMigrated, NetworkMigration};
-use crate::retry_or_ask::retry_or_ask;
-use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
+use crate::network_migration::{Migration, NetworkMigrated, NetworkMigration, catch_up};
+use crate::run::Run;
+use crate::steps::health_checks::{self, resume_health_checks};
 use clean_up::CleanUp;
+
+/// Migrates a cluster from Kuryr to OVN-Kubernetes.
+pub async fn kuryr_to_ovn(run: Run, input: KuryrMigration) -> WorkflowResult<KuryrMigrated> {
+    let cloud = input.cloud.as_str();
+    let mut migration = Migration::new(&run, &input.migration, Kuryr, OvnKubernetes);
+    migration.cloud.get_or_insert(cloud);
+
+    // The inventory comes before any change: only Kuryr's own objects have the ids.
+    let (before, namespace) = if input.migration.adopt {
+        let before = take_inventory(&run, cloud, "before").await?;
+        let found = Box::pin(catch_up(&migration)).await?;
+        (before, found.and_then(|found| found.old_namespace))
+    } else {
+        let found = migration.preflight().await?;
+        let before = take_inventory(&run, cloud, "before").await?;
+        migration.confirm_etcd_backup().await?;
+        let copy = migration.back_up_network(Some(&found)).await?;
+        migration.end_earlier_migration(&found).await?;
+        migration.delete_host_policies(&found).await?;
+        migration.prepare_switch_and_reboot(&found).await?;
+        resume_health_checks(&run).await?;
+        migration.compare_egress(&found, &copy).await?;
+        (before, found.old_namespace)
+    };
+    record_unfinished(&run, cloud, &before)?;
+    migration.end_migration().await?;
+
+    let after = take_inventory(&run, cloud, "after").await?;
+    let clean_up = CleanUp::approve(&run, cloud, before, after).await?;
+    clean_up.delete_load_balancers().await?;
+    migration.delete_old_namespace(namespace).await?;
+    clean_up.delete_service_network().await?;
+    clean_up.release_pods_and_trunks().await?;
+    clean_up.delete_networks_and_groups().await?;
+    let kept_router = clean_up.delete_unused_router().await?;
+    run.mark_reverted(UNFINISHED_KEY);
+
+    Ok(KuryrMigrated {
+        follow_up: clean_up.report_remains(kept_router).await?,
+        migrated: migration.verify().await?,
+    })
+}
 
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     CaptureKuryr,
@@ -37,9 +76,6 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     ReportRemains,
     SweepKuryr
 ])];
-
-/// A project with ten thousand ports is listed within minutes.
-const CAPTURE_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// The key that records Kuryr's cloud clean-up as pending.
 pub(crate) const UNFINISHED_KEY: &str = "kuryr-clean-up";
@@ -74,125 +110,28 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
          cloud",
     activities: &[
         crate::network_migration::ACTIVITIES,
-        HEALTH_CHECK_ACTIVITIES,
+        health_checks::ACTIVITIES,
         ACTIVITIES,
     ],
     scope: RoleScope::Migration {
-        from: NetworkPlugin::Kuryr,
-        to: NetworkPlugin::OvnKubernetes,
+        from: Kuryr,
+        to: OvnKubernetes,
     },
     options: |input| Ok(input.to::<KuryrMigration>()?.into()),
     register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
 };
 
-/// Migrates a cluster from Kuryr to OVN-Kubernetes.
-pub async fn kuryr_to_ovn(
-    ctx: WorkflowContext,
-    input: KuryrMigration,
-) -> WorkflowResult<KuryrMigrated> {
-    let mut changes = TemporaryChanges::default();
-    let run = MigrationRun::new(
-        &ctx,
-        &input.migration,
-        NetworkPlugin::Kuryr,
-        NetworkPlugin::OvnKubernetes,
-    );
-    let mut run = run.on_cloud(&input.cloud);
-    let done = execute(&ctx, &mut run, &input, &mut changes).await;
-    let mut follow_up = Vec::new();
-    let migrated = run
-        .end(changes, done.map(|lines| follow_up = lines))
-        .await?;
-    Ok(KuryrMigrated {
-        migrated,
-        follow_up,
-    })
+async fn take_inventory(run: &Run, cloud: &str, when: &str) -> WorkflowResult<KuryrInventory> {
+    run.status(format!("listing what Kuryr has in cloud {cloud}"));
+    let cloud = cloud.to_owned();
+    let capture = run.step(CaptureKuryr { cloud });
+    capture.or_ask(format!("capture-{when}")).await
 }
 
-async fn execute(
-    ctx: &WorkflowContext,
-    run: &mut MigrationRun<'_>,
-    input: &KuryrMigration,
-    changes: &mut TemporaryChanges,
-) -> WorkflowResult<Vec<String>> {
-    let cloud = &input.cloud;
-    // Capture before any change: the cluster objects that reference these resources are eventually
-    // deleted.
-    let (before, namespace) = if input.migration.adopt {
-        let before = capture(ctx, cloud, "before").await?;
-        match run.catch_up(changes).await? {
-            AdoptionOutcome::Over(namespace) => (before, namespace),
-            AdoptionOutcome::Done => (before, None),
-        }
-    } else {
-        let report = run.preflight().await?;
-        let before = capture(ctx, cloud, "before").await?;
-        run.cut_over(&report, changes).await?;
-        (before, report.old_namespace)
-    };
-    ctx.hold(UNFINISHED_KEY, unfinished_text(cloud), &before.cluster)?;
-    run.end_migration().await?;
-    // Pods and services have changed since.
-    let inventory = before.and(capture(ctx, cloud, "after").await?);
-    let approval = ctx
-        .gate(Gate::new(
-            CLEAN_UP_GATE,
-            report::question(cloud, &inventory),
-        ))
-        .await?;
-    let clean_up = CleanUp {
-        ctx,
-        cloud,
-        inventory: &inventory,
-        approval: &approval,
-    };
-    let router = clean_up.execute(run, namespace).await?;
-    ctx.mark_reverted(UNFINISHED_KEY);
-    let mut follow_up = Vec::new();
-    if ctx.patched("kuryr-remains-reported") {
-        follow_up = report::follow_up(cloud, &remains(ctx, cloud, &inventory).await?);
-    }
-    follow_up.extend(router.into_iter().chain(report::left_alone(&inventory)));
-    run.healthy("at-the-end").await?;
-    Ok(follow_up)
-}
-
-async fn remains(
-    ctx: &WorkflowContext,
-    cloud: &str,
-    inventory: &KuryrInventory,
-) -> WorkflowResult<KuryrRemains> {
-    ctx.status("checking the addresses of services of type LoadBalancer");
-    let report = ReportRemains {
-        cloud: cloud.to_owned(),
-        cluster: inventory.cluster.clone(),
-        addresses: inventory.remains.addresses_before(),
-        pod_ranges: inventory.pod_ranges.clone(),
-    };
-    retry_or_ask(ctx, "remains", |_| {
-        ctx.run(report.clone())
-            .timeout(CAPTURE_LIMIT)
-            .retry(WAIT_RETRIES)
-    })
-    .await
-}
-
-async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResult<KuryrInventory> {
-    ctx.status(format!("listing what Kuryr has in cloud {cloud}"));
-    let capture = CaptureKuryr {
-        cloud: cloud.to_owned(),
-    };
-    retry_or_ask(ctx, &format!("capture-{when}"), |_| {
-        ctx.run(capture.clone())
-            .timeout(CAPTURE_LIMIT)
-            .retry(WAIT_RETRIES)
-    })
-    .await
-}
-
-fn unfinished_text(cloud: &str) -> String {
-    format!(
+fn record_unfinished(run: &Run, cloud: &str, inventory: &KuryrInventory) -> WorkflowResult<()> {
+    let text = format!(
         "what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue \
          deleting it: windlass resume"
-    )
+    );
+    run.hold(UNFINISHED_KEY, text, &inventory.cluster)
 }

@@ -1,7 +1,7 @@
 //! User-facing text about Kuryr's resources: in the plan, at the gate, and at the end.
 
 use windlass_activities::kuryr::exposed::{AddressSource, ExposedService};
-use windlass_activities::kuryr::{KuryrInventory, KuryrRemains};
+use windlass_activities::kuryr::{CloudObjectRef, KuryrInventory, KuryrRemains};
 use windlass_cluster::shell::{join, quote};
 
 use super::CLEAN_UP_GATE;
@@ -39,15 +39,8 @@ pub(crate) fn warnings(inventory: &KuryrInventory) -> Vec<String> {
 
 /// The text of the gate before the clean-up.
 pub(super) fn question(cloud: &str, inventory: &KuryrInventory) -> String {
-    let router = inventory
-        .router
-        .as_ref()
-        .filter(|router| router.stays.is_none());
-    let router = router.map(|router| {
-        format!(
-            ", and router {} ({}) unless it is in use",
-            router.id, router.name
-        )
+    let router = router_to_delete(inventory).map(|CloudObjectRef { id, name }| {
+        format!(", and router {id} ({name}) unless it is in use")
     });
     let mut lines = vec![format!(
         "Delete what Kuryr created in cloud {cloud}?\nThese are {}{}. Each is deleted by its id, \
@@ -131,6 +124,15 @@ fn not_deleted(inventory: &KuryrInventory) -> Vec<String> {
             .chain(left_alone(inventory)),
     );
     lines
+}
+
+/// The router, if only Kuryr uses it.
+pub(super) fn router_to_delete(inventory: &KuryrInventory) -> Option<CloudObjectRef> {
+    let router = inventory.router.as_ref()?;
+    router.stays.is_none().then(|| CloudObjectRef {
+        id: router.id.clone(),
+        name: router.name.clone(),
+    })
 }
 
 pub(super) fn router_stays(inventory: &KuryrInventory) -> Option<String> {

@@ -1,107 +1,136 @@
-//! Adopts a manually started migration: detects completed steps, shows them for approval, and skips
-//! them.
+//! Adopts an offline migration that was started by hand, or by a run that has ended: finds the
+//! completed steps, shows them for approval, and skips them.
 
 use windlass_activities::network::infer::{InferStep, Inferred, MigrationStep};
-use windlass_engine::{Gate, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::MigrationRun;
-use crate::temporary_changes::TemporaryChanges;
+use super::steps::Unfinished;
+use super::{Migration, NetworkMigrated};
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
 
-/// The gate before adoption.
-pub(super) const ADOPT_GATE: &str = "adopt";
+pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<NetworkMigrated> {
+    if let Some(found) = catch_up(migration).await? {
+        migration.end_migration().await?;
+        migration.delete_old_namespace(found.old_namespace).await?;
+    }
+    migration.verify().await
+}
+
+/// Continues until the cluster is healthy on the new plugin. Returns `None` if nothing of the old
+/// plugin is left.
+pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option<Inferred>> {
+    let found = approve_findings(migration).await?;
+    let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
+        return Ok(None);
+    };
+    let mut before_switch = None;
+    if step <= MigrationStep::Prepared {
+        before_switch = Some(migration.refuse_blockers().await?);
+        migration.confirm_etcd_backup().await?;
+    }
+    let copy = migration.back_up_network(before_switch.as_ref()).await?;
+    if let Some(report) = &before_switch {
+        migration.delete_host_policies(report).await?;
+    }
+    if step == MigrationStep::Switched {
+        migration.on_early_end(Unfinished::Reboots);
+    } else if step == MigrationStep::Preparing && !migration.to.is_prepared_after_switch() {
+        migration.on_early_end(Unfinished::Rollouts);
+    }
+    pause_health_checks(migration.run, Reboots::Adopted).await?;
+    migration.record_unfinished()?;
+
+    if migration.is_rollback() {
+        continue_rollback(migration, &found, step).await?;
+    } else {
+        continue_forward(migration, &found, step).await?;
+    }
+
+    resume_health_checks(migration.run).await?;
+    if let Some(report) = &before_switch {
+        migration.compare_egress(report, &copy).await?;
+    }
+    Ok(Some(found))
+}
+
+async fn continue_forward(
+    migration: &Migration<'_>,
+    found: &Inferred,
+    step: MigrationStep,
+) -> WorkflowResult<()> {
+    if step <= MigrationStep::Prepared {
+        migration.await_preparation(found, "adopted").await?;
+        migration.switch_and_reboot().await
+    } else if step == MigrationStep::Switched {
+        migration.reboot_remaining_nodes(&found.left).await?;
+        migration.reboot_again_where_pods_fail().await?;
+        migration.await_health_after_outage().await
+    } else {
+        migration.await_health("after-reboots").await
+    }
+}
+
+async fn continue_rollback(
+    migration: &Migration<'_>,
+    found: &Inferred,
+    step: MigrationStep,
+) -> WorkflowResult<()> {
+    let paused = migration.adopt_paused_pools(found).await?;
+    if step <= MigrationStep::Prepared {
+        migration.await_request_accepted("accepted").await?;
+        let approval = migration.approve_switch("the pools stay paused").await?;
+        // No health check: nodes of a pool that was not paused in time need the switch to return.
+        let outage = migration.outage();
+        outage.ready().await?;
+        migration.switch_plugin(&approval, &outage).await?;
+        migration.reboot_all_nodes().await?;
+    } else if step == MigrationStep::Switched {
+        migration.reboot_remaining_nodes(&found.left).await?;
+    }
+    if step <= MigrationStep::Switched {
+        migration.reboot_again_where_pods_fail().await?;
+    }
+    migration.approve_and_unpause_pools(&paused).await?;
+    migration.await_found_rollouts(found, "").await?;
+    migration.verify_nodes_migrated().await
+}
+
+pub(super) const GATE: &str = "adopt";
 
 /// A cluster that keeps changing during approval should not be adopted.
-const MAX_CHECKS: u32 = 5;
+const MAX_APPROVALS: u32 = 5;
 
-/// The state of an adopted migration once the cluster is healthy.
-pub(crate) enum AdoptionOutcome {
-    /// The nodes run the new plugin. The old plugin's namespace, if any, still has to be deleted.
-    Over(Option<String>),
-    /// Nothing of the old plugin is left in the cluster.
-    Done,
-}
-
-impl MigrationRun<'_> {
-    /// Continues from the migration's current step.
-    pub(super) async fn take_over(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
-        match self.catch_up(changes).await? {
-            AdoptionOutcome::Done => self.healthy("at-the-end").await,
-            AdoptionOutcome::Over(old_namespace) => self.clean_up(old_namespace).await,
-        }
-    }
-
-    /// Continues from the current step until the cluster is healthy on the new plugin.
-    pub(crate) async fn catch_up(
-        &mut self,
-        changes: &mut TemporaryChanges,
-    ) -> WorkflowResult<AdoptionOutcome> {
-        let found = self.confirm_step().await?;
-        self.evidence
-            .extend(found.evidence.iter().map(|line| format!("found: {line}")));
-        let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
-            return Ok(AdoptionOutcome::Done);
-        };
-        let report = if step <= MigrationStep::Prepared {
-            Some(self.check().await?)
-        } else {
-            None
-        };
-        if report.is_some() {
-            self.ask_for_etcd_backup().await?;
-        }
-        let copy = self.back_up(report.as_ref()).await?;
-        if let Some(report) = &report {
-            self.delete_host_policies(report).await?;
-        }
-        changes.adopt_health_checks(self.ctx).await?;
-        self.record_unfinished()?;
-        if self.is_rollback() {
-            self.continue_rollback(&found, changes).await?;
-        } else if step <= MigrationStep::Prepared {
-            self.pools_prepared(&found, "adopted").await?;
-            self.verify_prepared().await?;
-            let boots = self.switch().await?;
-            self.reboot(&boots).await?;
-        } else if step == MigrationStep::Switched {
-            self.check_logins().await?;
-            let boots = self.request_reboots(found.left).await?;
-            self.reboot(&boots).await?;
-        } else {
-            self.healthy("after-reboots").await?;
-        }
-        changes.resume_health_checks(self.ctx).await?;
-        if let Some(report) = &report {
-            self.compare_egress(report, &copy).await?;
-        }
-        Ok(AdoptionOutcome::Over(found.old_namespace))
-    }
-
-    /// Requests approval of the findings, repeating until they still hold afterwards.
-    async fn confirm_step(&self) -> WorkflowResult<Inferred> {
-        let check = InferStep {
-            from: self.from,
-            to: self.to,
-        };
-        self.ctx.status("checking how far the migration has come");
-        let mut found = refuse(self.ctx.run(check.clone()).await?)?;
-        for _ in 0..MAX_CHECKS {
-            self.ctx
-                .gate(Gate::new(ADOPT_GATE, question(&found)))
-                .await?;
-            // Approval may take days, and the manual migration may have advanced.
-            let now = refuse(self.ctx.run(check.clone()).await?)?;
-            if found.covers(&now) {
-                return Ok(now);
+/// Asks until the findings still hold after their approval, which may take days.
+async fn approve_findings(migration: &Migration<'_>) -> WorkflowResult<Inferred> {
+    let run = migration.run;
+    run.status("checking how far the migration has come");
+    let mut shown = find_progress(migration).await?;
+    for _ in 0..MAX_APPROVALS {
+        let question = format!(
+            "Continue this migration from here?\nFound:\n- {}\nAlready done, not repeated:\n- {}\n\
+             Next:\n- {}\nRejecting ends the run; nothing was changed.",
+            shown.evidence.join("\n- "),
+            shown.done.join("\n- "),
+            shown.next.join("\n- ")
+        );
+        run.ask(GATE, question).await?;
+        let now = find_progress(migration).await?;
+        if shown.covers(&now) {
+            for line in &now.evidence {
+                run.add_evidence(format!("found: {line}"));
             }
-            found = now;
+            return Ok(now);
         }
-        let message = "the migration kept changing while it was being approved; wait until no one \
-             else works on it, then adopt it again";
-        Err(WorkflowError::Failed(message.to_owned()))
+        shown = now;
     }
+    let message = "the migration kept changing while it was being approved; wait until no one else \
+         works on it, then adopt it again";
+    Err(WorkflowError::Failed(message.to_owned()))
 }
 
-fn refuse(found: Inferred) -> WorkflowResult<Inferred> {
+async fn find_progress(migration: &Migration<'_>) -> WorkflowResult<Inferred> {
+    let Migration { run, from, to, .. } = *migration;
+    let found = run.step(InferStep { from, to }).await?;
     if found.refusals.is_empty() {
         return Ok(found);
     }
@@ -109,15 +138,4 @@ fn refuse(found: Inferred) -> WorkflowResult<Inferred> {
         "the migration can't be taken over: {}",
         found.refusals.join("; ")
     )))
-}
-
-fn question(found: &Inferred) -> String {
-    let list = |lines: &[String]| lines.join("\n- ");
-    format!(
-        "Continue this migration from here?\nFound:\n- {}\nAlready done, not repeated:\n- {}\n\
-         Next:\n- {}\nRejecting ends the run; nothing was changed.",
-        list(&found.evidence),
-        list(&found.done),
-        list(&found.next)
-    )
 }

@@ -1,20 +1,43 @@
 //! The limited live migration, in either direction: the network operator drives it, and the run
 //! follows its phases.
 
+use std::sync::{Mutex, PoisonError};
+
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::live::{
     AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
 };
 use windlass_activities::network::operator::ConfigurePlugin;
-use windlass_engine::{Gate, WorkflowError, WorkflowResult};
+use windlass_activities::update::pool::rollout_limit;
+use windlass_engine::{Approval, WorkflowResult};
 
-use super::adopt::ADOPT_GATE;
-use super::waits::{OPERATOR_LIMIT, rollout_limit};
-use super::{MigrationRun, OutageState, UNFINISHED_KEY};
+use super::steps::{Unfinished, count_nodes};
+use super::{Migration, NetworkMigrated, UNFINISHED_KEY, adopt};
 use crate::declaration::{Activities, cards};
-use crate::limits::WAIT_RETRIES;
-use crate::retry_or_ask::retry_or_ask;
-use crate::temporary_changes::TemporaryChanges;
+use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+
+pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<NetworkMigrated> {
+    let (found, copy) = if migration.input.adopt {
+        adopt(migration).await?
+    } else {
+        let found = migration.preflight().await?;
+        migration.confirm_etcd_backup().await?;
+        migration.end_earlier_migration(&found).await?;
+        migration.delete_host_policies(&found).await?;
+
+        // The point of no return. Each node drains and reboots twice.
+        let approval = approve(migration, &found).await?;
+        back_up_and_start(migration, &approval).await?
+    };
+    follow_phases(migration, &found).await?;
+    migration.verify_nodes_migrated().await?;
+
+    resume_health_checks(migration.run).await?;
+    migration.compare_egress(&found, &copy).await?;
+    end_migration(migration).await?;
+    migration.delete_old_namespace(found.old_namespace).await?;
+    migration.verify().await
+}
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     AwaitLivePhase,
@@ -23,138 +46,101 @@ pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     StartLiveMigration
 ])];
 
-/// The gate before the network operator takes over.
-const START_GATE: &str = "start-live-migration";
+/// The cluster before the migration, and where its backup is.
+type Before = (MigrationReport, String);
 
-impl MigrationRun<'_> {
-    pub(super) async fn go_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
-        let ctx = self.ctx;
-        let (report, copy) = if self.input.adopt {
-            self.adopt_live(changes).await?
-        } else {
-            self.start_live(changes).await?
-        };
-        let largest = report
-            .pools
-            .iter()
-            .map(|pool| pool.nodes)
-            .max()
-            .unwrap_or_default();
-        for phase in LivePhase::ALL {
-            ctx.status(format!(
-                "live migration to {}: phase {} of {}",
-                self.to,
-                phase.number(),
-                LivePhase::ALL.len()
-            ));
-            let wait = AwaitLivePhase {
-                from: self.from,
-                to: self.to,
-                phase,
-            };
-            // The other phases restart the plugins' pods, a tenth of the nodes at a time.
-            let limit = if phase.reboots() {
-                rollout_limit(largest)
-            } else {
-                OPERATOR_LIMIT * 3
-            };
-            let name = format!("phase-{}", phase.number());
-            retry_or_ask(ctx, &name, |_| {
-                ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)
-            })
-            .await?;
+async fn check_and_back_up(migration: &Migration<'_>) -> WorkflowResult<Before> {
+    let found = migration.refuse_blockers().await?;
+    let copy = migration.back_up_network(Some(&found)).await?;
+    Ok((found, copy))
+}
+
+async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<Approval> {
+    let Migration { run, from, to, .. } = *migration;
+    let when = match &migration.input.windows {
+        Some(_) => " It starts in the next maintenance window, and does not stop when that closes.",
+        None => "",
+    };
+    let question = format!(
+        "Start the live migration from {from} to {to}?\nEach of the {} nodes drains and reboots \
+         twice; pods keep their network, but egress IPs and multicast don't work until the \
+         end.{when}\nIt can't be stopped, and can be rolled back only after it has finished. \
+         Rejecting ends the run.",
+        count_nodes(&found.pools)
+    );
+    run.ask("start-live-migration", question).await
+}
+
+/// The checks and the backup come last, and are repeated after a delay: the operator deletes the
+/// old plugin's objects without asking.
+async fn back_up_and_start(
+    migration: &Migration<'_>,
+    approval: &Approval,
+) -> WorkflowResult<Before> {
+    let Migration { run, from, to, .. } = *migration;
+    let rollouts = migration.await_time_for_rollouts().await?;
+    let before = Mutex::new(check_and_back_up(migration).await?);
+    let latest = || before.lock().unwrap_or_else(PoisonError::into_inner);
+    let rollouts = rollouts.checking(|_| async {
+        migration.await_health("in-first-window").await?;
+        let now = check_and_back_up(migration).await?;
+        *latest() = now;
+        Ok(())
+    });
+    pause_health_checks(run, Reboots::AtOnce).await?;
+    run.status(format!("starting the live migration to {to}"));
+    let settings = migration.input.settings.clone();
+    if !settings.is_default() {
+        let plugin = to;
+        run.step(ConfigurePlugin { plugin, settings }).await?;
+    }
+    migration.record_unfinished()?;
+    let start = run.step(StartLiveMigration { from, to });
+    let started = start.approved(approval).starts(&rollouts).await;
+    if rollouts.may_have_begun() {
+        migration.on_early_end(Unfinished::Live);
+    } else {
+        run.mark_reverted(UNFINISHED_KEY);
+    }
+    started.map(|_| latest().clone())
+}
+
+async fn adopt(migration: &Migration<'_>) -> WorkflowResult<Before> {
+    let Migration { run, from, to, .. } = *migration;
+    let before = check_and_back_up(migration).await?;
+    let question = format!(
+        "Follow the live migration to {to} from here?\nThe network operator continues either way. \
+         The run pauses the health checks until it has finished, then removes the settings of \
+         {from} and namespace {}. Rejecting ends the run; nothing was changed.",
+        from.namespace()
+    );
+    run.ask(adopt::GATE, question).await?;
+    migration.on_early_end(Unfinished::Live);
+    pause_health_checks(run, Reboots::Adopted).await?;
+    migration.record_unfinished()?;
+    Ok(before)
+}
+
+async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> WorkflowResult<()> {
+    let Migration { run, from, to, .. } = *migration;
+    let largest = found.pools.iter().map(|pool| pool.nodes).max();
+    for phase in LivePhase::ALL {
+        let (number, all) = (phase.number(), LivePhase::ALL.len());
+        run.status(format!("live migration to {to}: phase {number} of {all}"));
+        let mut wait = run.step(AwaitLivePhase { from, to, phase });
+        if phase.reboots() {
+            wait = wait.timeout(rollout_limit(largest.unwrap_or_default()));
         }
-        self.outage = OutageState::None;
-        self.evidence
-            .push("the network operator has finished the live migration".to_owned());
-        self.arrived().await?;
-        changes.resume_health_checks(ctx).await?;
-        self.compare_egress(&report, &copy).await?;
-        ctx.status(format!("removing what is left of {}", self.from));
-        retry_or_ask(ctx, "end", |_| ctx.run(EndLiveMigration { to: self.to })).await?;
-        ctx.mark_reverted(UNFINISHED_KEY);
-        self.clear_settings().await?;
-        self.delete_namespace(report.old_namespace).await?;
-        self.healthy("at-the-end").await
+        wait.or_ask(format!("phase-{number}")).await?;
     }
+    migration.nodes_are_back();
+    run.add_evidence("the network operator has finished the live migration");
+    Ok(())
+}
 
-    /// Returns the pre-migration report and the backup location.
-    async fn start_live(
-        &mut self,
-        changes: &mut TemporaryChanges,
-    ) -> WorkflowResult<(MigrationReport, String)> {
-        let ctx = self.ctx;
-        let report = self.preflight().await?;
-        self.ask_for_etcd_backup().await?;
-        self.end_leftover(&report, changes).await?;
-        self.delete_host_policies(&report).await?;
-        let approval = ctx
-            .gate(Gate::new(START_GATE, self.live_question()))
-            .await?;
-        self.first_window().await?;
-        // Days may have passed, and the operator deletes the old plugin's objects without asking.
-        let report = self.check().await?;
-        let copy = self.back_up(Some(&report)).await?;
-        changes.pause_health_checks_for_reboot(ctx).await?;
-        ctx.status(format!("starting the live migration to {}", self.to));
-        if !self.input.settings.is_default() {
-            ctx.run(ConfigurePlugin {
-                plugin: self.to,
-                settings: self.input.settings.clone(),
-            })
-            .await?;
-        }
-        self.record_unfinished()?;
-        let started = ctx
-            .run(StartLiveMigration {
-                from: self.from,
-                to: self.to,
-            })
-            .approved(&approval)
-            .await;
-        // A request cancelled in flight may still have been applied.
-        if matches!(started, Err(WorkflowError::Activity { .. })) {
-            ctx.mark_reverted(UNFINISHED_KEY);
-        } else {
-            self.outage = OutageState::Rolling;
-        }
-        started.map(|_| (report, copy))
-    }
-
-    async fn adopt_live(
-        &mut self,
-        changes: &mut TemporaryChanges,
-    ) -> WorkflowResult<(MigrationReport, String)> {
-        let report = self.check().await?;
-        let copy = self.back_up(Some(&report)).await?;
-        let question = format!(
-            "Follow the live migration to {} from here?\nThe network operator continues either \
-             way. The run pauses the health checks until it has finished, then removes the \
-             settings of {} and namespace {}. Rejecting ends the run; nothing was changed.",
-            self.to,
-            self.from,
-            self.from.namespace()
-        );
-        self.ctx.gate(Gate::new(ADOPT_GATE, question)).await?;
-        self.outage = OutageState::Rolling;
-        changes.adopt_health_checks(self.ctx).await?;
-        self.record_unfinished()?;
-        Ok((report, copy))
-    }
-
-    fn live_question(&self) -> String {
-        let when = match &self.input.windows {
-            Some(_) => {
-                " It starts in the next maintenance window, and does not stop when that closes."
-            }
-            None => "",
-        };
-        format!(
-            "Start the live migration from {} to {}?\nEach of the {} nodes drains and reboots \
-             twice; pods keep their network, but egress IPs and multicast don't work until the \
-             end.{when}\nIt can't be stopped, and can be rolled back only after it has finished. \
-             Rejecting ends the run.",
-            self.from, self.to, self.nodes
-        )
-    }
+async fn end_migration(migration: &Migration<'_>) -> WorkflowResult<()> {
+    let Migration { run, from, to, .. } = *migration;
+    run.status(format!("removing what is left of {from}"));
+    run.step(EndLiveMigration { to }).or_ask("end").await?;
+    migration.remove_old_settings().await
 }

@@ -2,14 +2,43 @@
 //! other way round.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn::check::CheckCentral;
 use windlass_cluster::NodeName;
-use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::add::joining;
-use super::remove::leaving;
-use super::{CentralChanged, CentralTerms, MembershipChange, preflight};
+use super::central::Central;
+use super::{CentralChanged, CentralTerms};
 use crate::declaration::{Declaration, RoleScope};
+use crate::run::Run;
+
+/// Replaces a member.
+pub async fn ovn_central_replace(
+    run: Run,
+    input: OvnCentralReplace,
+) -> WorkflowResult<CentralChanged> {
+    let mut central = Central::preflight(&run, &input.terms, input.change()?).await?;
+    central.approve_label_switch().await?;
+    let (old, new) = (central.leaving()?, central.joining(&input.with)?);
+    // A node that rejoins loses its files when it leaves.
+    let has_old_files = input.node != input.with && central.find_old_files(&new).await?;
+    central.approve_removal(&old).await?;
+
+    central.await_window_and_check_again().await?;
+    central.back_up_databases().await?;
+    central.record_unfinished()?;
+    if has_old_files {
+        central.move_files_aside(&new).await?;
+    }
+
+    if input.add_first {
+        central.add_member(&new).await?;
+        central.remove_member(&old).await?;
+    } else {
+        central.remove_member(&old).await?;
+        central.add_member(&new).await?;
+    }
+    central.verify().await
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvnCentralReplace {
@@ -35,59 +64,18 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };
 
-/// Replaces a member.
-pub async fn ovn_central_replace(
-    ctx: WorkflowContext,
-    input: OvnCentralReplace,
-) -> WorkflowResult<CentralChanged> {
-    if input.is_same() && input.add_first {
-        return Err(WorkflowError::Failed(format!(
-            "{} can't join before it leaves; plan again without --add-first",
-            input.node
-        )));
-    }
-    let check = CheckCentral {
-        remove: Some(input.node.clone()),
-        add: Some(input.with.clone()),
-        add_first: input.add_first,
-    };
-    let report = preflight(&ctx, &input.terms, check.clone()).await?;
-    let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
-    let outcome = replace(&mut change, &input, &report, check).await;
-    change.end(outcome).await
-}
-
-async fn replace(
-    change: &mut MembershipChange<'_>,
-    input: &OvnCentralReplace,
-    report: &CentralReport,
-    check: CheckCentral,
-) -> WorkflowResult<CentralChanged> {
-    let old = leaving(report.leaving.as_ref())?;
-    let address = joining(report.joining)?;
-    let stale = !input.is_same() && change.clear(&input.with, address).await?;
-    change.approve_removal(old).await?;
-    change
-        .ready(
-            check,
-            &format!("replace {} with {} in ovn-central", input.node, input.with),
-            report.nodes,
-        )
-        .await?;
-    change.move_stale_aside(stale, &input.with, address).await?;
-    if input.add_first {
-        change.add_member(&input.with, address).await?;
-        change.remove_member(old).await?;
-    } else {
-        change.remove_member(old).await?;
-        change.add_member(&input.with, address).await?;
-    }
-    change.finish(report.central.node_ips.clone()).await
-}
-
 impl OvnCentralReplace {
-    /// Whether the node that leaves is the one that joins.
-    fn is_same(&self) -> bool {
-        self.node == self.with
+    fn change(&self) -> WorkflowResult<CheckCentral> {
+        if self.node == self.with && self.add_first {
+            return Err(WorkflowError::Failed(format!(
+                "{} can't join before it leaves; plan again without --add-first",
+                self.node
+            )));
+        }
+        Ok(CheckCentral {
+            remove: Some(self.node.clone()),
+            add: Some(self.with.clone()),
+            add_first: self.add_first,
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! The decision to start something that drains, reboots or interrupts: inside a window, after its
 //! checks, and with the run's temporary changes in force. The decision expires.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ pub(crate) struct Disruption<'a> {
     window: Option<(&'a Calendar, Duration)>,
     check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
     decision: Mutex<Option<Decision>>,
+    may_have_begun: AtomicBool,
 }
 
 #[derive(Clone, Copy)]
@@ -54,6 +56,7 @@ impl Run {
             window: None,
             check: Box::new(|_| Box::pin(async { Ok(()) })),
             decision: Mutex::default(),
+            may_have_begun: AtomicBool::default(),
         }
     }
 
@@ -145,6 +148,24 @@ impl<'a> Disruption<'a> {
         self.set(Some(self.decision_now(latest_start)));
     }
 
+    /// For a window and checks of an earlier time. Waits and checks again if they no longer hold.
+    pub(crate) async fn ready_since(
+        &self,
+        latest_start: Option<Timestamp>,
+        checked_at: Timestamp,
+    ) -> WorkflowResult<()> {
+        self.set(Some(Decision {
+            checked_at,
+            ..self.decision_now(latest_start)
+        }));
+        self.renew().await.map(drop)
+    }
+
+    /// Whether its step has succeeded, or was cancelled in flight.
+    pub(crate) fn may_have_begun(&self) -> bool {
+        self.may_have_begun.load(Ordering::Relaxed)
+    }
+
     async fn renew(&self) -> WorkflowResult<Decision> {
         loop {
             self.run.judge_undone().await?;
@@ -226,6 +247,8 @@ pub(super) trait Decides: Sync {
     fn current_decision(&self) -> Boxed<'_, Decision>;
 
     fn expire(&self);
+
+    fn begin(&self);
 }
 
 impl Decides for Disruption<'_> {
@@ -235,6 +258,10 @@ impl Decides for Disruption<'_> {
 
     fn expire(&self) {
         self.set(None);
+    }
+
+    fn begin(&self) {
+        self.may_have_begun.store(true, Ordering::Relaxed);
     }
 }
 

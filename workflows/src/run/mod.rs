@@ -15,6 +15,7 @@ use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowRe
 
 pub(crate) use disruption::Disruption;
 pub(crate) use revert::{Change, Rank, Reverted};
+pub(crate) use step::Step;
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = WorkflowResult<T>> + Send + 'a>>;
 
@@ -39,6 +40,8 @@ struct State {
     left: Vec<Rank>,
     /// For the person who reads why the run ended early.
     notes: Vec<String>,
+    /// For the person who reads its result.
+    evidence: Vec<String>,
     /// A cancellation that reached only a task beside the procedure.
     is_cancel_due: bool,
     /// How many of the changes that others undid have been judged, and how many gates that took.
@@ -83,6 +86,26 @@ impl Run {
     /// Never held across an await, so never contended.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a line to [`Self::evidence`].
+    pub(crate) fn add_evidence(&self, line: impl Into<String>) {
+        self.state().evidence.push(line.into());
+    }
+
+    /// What the run has seen and saved so far, for its result.
+    pub(crate) fn evidence(&self) -> Vec<String> {
+        self.state().evidence.clone()
+    }
+
+    /// Runs steps side by side. Each of them ends before the first error is returned.
+    pub(crate) async fn side_by_side<T>(
+        &self,
+        steps: impl IntoIterator<Item = impl IntoFuture<Output = WorkflowResult<T>>>,
+    ) -> WorkflowResult<()> {
+        let steps: Vec<_> = steps.into_iter().map(IntoFuture::into_future).collect();
+        let outcomes = self.all(steps).await;
+        outcomes.into_iter().try_for_each(|it| it.map(drop))
     }
 
     /// Waits for a person's approval. A rejection is an error.

@@ -17,6 +17,8 @@ pub(crate) enum Rank {
     Request,
     /// Before the pools, or it would refuse their unpause.
     PausePolicy,
+    /// Finds out what a migration that ends early must leave paused.
+    Migration,
     Pool,
     /// After the pools: nodes can only return to a pool that accepts them.
     Wave,
@@ -38,6 +40,8 @@ pub(crate) enum Rank {
     HostedPause,
     /// The copy that a move has made.
     Copy,
+    /// Pods that reach the disks of nodes.
+    HostPods,
     /// Says how to continue.
     Advice,
 }
@@ -59,6 +63,8 @@ impl Rank {
             | Self::Replicas
             | Self::HostedPause
             | Self::Copy
+            | Self::Migration
+            | Self::HostPods
             | Self::Reboots
             | Self::Advice => Ordering::Equal,
         }

@@ -115,7 +115,11 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
                 {
                     disruption.expire();
                 }
-                outcome => return outcome,
+                Err(refused @ WorkflowError::Activity { .. }) => return Err(refused),
+                outcome => {
+                    disruption.begin();
+                    return outcome;
+                }
             }
         }
     }

@@ -5,8 +5,9 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Egress, EgressObjects};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::network::NetworkPlugin;
+use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::LIST_EGRESS;
 use crate::rbac::Permission;
 
@@ -75,5 +76,9 @@ impl ClusterActivity for AwaitEgress {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(OPERATOR_LIMIT)
     }
 }

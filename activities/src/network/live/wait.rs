@@ -14,8 +14,9 @@ use super::super::operator::{NetworkApplied, OPERATOR_LOG};
 use super::super::{CLUSTER, NetworkPlugin};
 use super::phase::{LivePhase, is_in_progress};
 use super::{ANNOTATION, is_annotated};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
+use crate::network::OPERATOR_LIMIT;
 use crate::network::rbac::READ_CONFIG;
 use crate::rbac::{CONFIG, Permission, WAIT, on};
 use crate::text::requests::ASSUMED;
@@ -96,6 +97,11 @@ impl ClusterActivity for AwaitLivePhase {
         } else {
             Spread::DAEMON_ROLLOUT
         }
+    }
+
+    /// For a phase that restarts the plugins' pods, a tenth of the nodes at a time.
+    fn limits(&self) -> ActivityOptions {
+        waits(OPERATOR_LIMIT * 3)
     }
 }
 

@@ -13,8 +13,9 @@ use super::Boot;
 use super::boots::BootComparison;
 use super::daemon::{DAEMON, NAMESPACE};
 use super::host::RebootHost;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes};
 use crate::network::rbac::EXEC_ON_HOSTS;
+use crate::network::through_outage;
 use crate::rbac::Permission;
 
 /// The delay for a reboot that is already due, so the response can arrive first.
@@ -128,6 +129,11 @@ impl ClusterActivity for ArmReboot {
 
     fn permissions() -> Vec<Permission> {
         EXEC_ON_HOSTS.to_vec()
+    }
+
+    /// Requests queue up; hundreds are sent within minutes.
+    fn limits(&self) -> ActivityOptions {
+        through_outage(minutes(10))
     }
 }
 

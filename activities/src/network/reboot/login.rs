@@ -12,7 +12,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::Boot;
 use super::ssh::BOOT_ID;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::network::check::{NETWORK_CHECKS, REBOOTS};
 use crate::preflight::PlanFindings;
 use crate::rbac::{Permission, on};
@@ -84,6 +84,11 @@ impl ClusterActivity for CheckLogins {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
+    }
+
+    /// An unreachable host times out after a minute; eight are checked at a time.
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(30))
     }
 }
 

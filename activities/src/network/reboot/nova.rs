@@ -15,7 +15,8 @@ use windlass_engine::{
 
 use super::HostServer;
 use super::server_status::ServerObservation;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes};
+use crate::network::through_outage;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
@@ -143,6 +144,11 @@ impl ClusterActivity for RebootServer {
 
     fn permissions() -> Vec<Permission> {
         vec![on("get", "", "nodes")]
+    }
+
+    /// A request that is in doubt is watched for two minutes.
+    fn limits(&self) -> ActivityOptions {
+        through_outage(minutes(15))
     }
 }
 

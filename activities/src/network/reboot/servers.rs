@@ -11,7 +11,8 @@ use windlass_engine::{
 use super::login::by_cause;
 use super::server_status::ServerObservation;
 use super::{Boot, Boots, Logins};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::network::through_outage;
 use crate::rbac::{Permission, on};
 
 /// Maximum concurrent reads: cloud services handle a few dozen requests per second.
@@ -69,6 +70,10 @@ impl ClusterActivity for CheckServers {
 
     fn permissions() -> Vec<Permission> {
         vec![on("list", "", "nodes")]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(30))
     }
 }
 
@@ -150,6 +155,10 @@ impl ClusterActivity for ReadServers {
 
     fn permissions() -> Vec<Permission> {
         Vec::new()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        through_outage(minutes(15))
     }
 }
 

@@ -9,7 +9,9 @@ use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Boot, reachability};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::condition::{Reason, Verdict};
 use crate::rbac::{Permission, WAIT};
 use crate::text::list;
@@ -94,6 +96,11 @@ impl ClusterActivity for AwaitReboots {
         let interval = Spread::seconds(plan.reboot_interval_seconds.into());
         let intervals = self.boots.len().saturating_sub(1) as u64;
         Spread::REBOOT_ALL.plus(interval.times(intervals))
+    }
+
+    /// For nodes that all reboot at once.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(3 * 60))
     }
 }
 

@@ -7,7 +7,9 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::ovn::rbac::{LIST_PODS, READ_DEPLOYMENT};
 use crate::ovn::rollout::{WorkloadProgress, of_deployment, troubles};
 use crate::ovn::template::AddressVariable;
@@ -95,6 +97,11 @@ impl ClusterActivity for AwaitCentralRollout {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    /// The pods restart in turn, each within a minute or two; images may have to be pulled.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(20))
     }
 }
 

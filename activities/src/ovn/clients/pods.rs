@@ -12,7 +12,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::rollout::ClientObservation;
 use super::workload::{ClientPods, ClientWorkload};
 use super::{ClientKind, OVN_DB_IPS, OvnClient, unreadable};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
 use crate::ovn::central::PodRemoved;
 use crate::ovn::rbac::{DELETE_POD, READ_CLIENT};
 use crate::ovn::rollout::troubles;
@@ -190,6 +192,10 @@ impl ClusterActivity for RestartOvsPod {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_RESTART
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(15))
     }
 }
 

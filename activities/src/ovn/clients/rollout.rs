@@ -11,7 +11,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::workload::{ClientPods, ClientWorkload};
 use super::{OVN_DB_IPS, OvnClient, changed, unreadable};
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::ovn::rbac::READ_CLIENT;
 use crate::ovn::rollout::{WorkloadProgress, is_observed, of_daemon_set, of_deployment, troubles};
 use crate::ovn::template::AddressVariable;
@@ -113,6 +115,11 @@ impl ClusterActivity for AwaitClient {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::POD_ROLLOUT
+    }
+
+    /// Nodes update one at a time, within minutes each; a thousand take a working day.
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(12 * 60))
     }
 }
 

@@ -10,7 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::DatabaseDirectory;
 use super::host::HostDisk;
 use super::location::DiskLocation;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
 use crate::ovn::central::permitted;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::ovn::{CentralPod, DisruptiveAction, OvnNamespace};
@@ -96,6 +98,10 @@ impl ClusterActivity for MoveDirectoryAside {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::COPY
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(10))
     }
 }
 

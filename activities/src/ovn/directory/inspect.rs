@@ -8,7 +8,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::DatabaseDirectory;
 use super::host::HostDisk;
 use super::location::DiskLocation;
-use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
 use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::rbac::Permission;
@@ -79,6 +81,11 @@ impl ClusterActivity for LookAtDirectory {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::COPY
+    }
+
+    /// The pod's image may have to be pulled.
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(10))
     }
 }
 

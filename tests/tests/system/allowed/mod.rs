@@ -3,6 +3,7 @@
 
 mod decisions;
 mod endings;
+mod network;
 mod others;
 mod served;
 

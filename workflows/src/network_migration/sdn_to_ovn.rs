@@ -1,0 +1,59 @@
+//! `sdn-to-ovn`: the offline migration from OpenShift SDN to OVN-Kubernetes.
+
+use windlass_activities::network::NetworkPlugin::{OpenShiftSdn, OvnKubernetes};
+use windlass_engine::WorkflowResult;
+
+use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
+use crate::declaration::{Declaration, RoleScope};
+use crate::run::Run;
+use crate::steps::health_checks::{self, resume_health_checks};
+
+/// Migrates a cluster from OpenShift SDN to OVN-Kubernetes.
+pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
+    let migration = Migration::new(&run, &input, OpenShiftSdn, OvnKubernetes);
+    if input.live {
+        return Box::pin(live::migrate(&migration)).await;
+    } else if input.adopt {
+        return Box::pin(adopt::migrate(&migration)).await;
+    }
+    let found = migration.preflight().await?;
+    migration.confirm_etcd_backup().await?;
+    let copy = migration.back_up_network(Some(&found)).await?;
+    migration.end_earlier_migration(&found).await?;
+    migration.delete_host_policies(&found).await?;
+
+    // The first reboot: node by node, each after a drain. Workloads keep running.
+    migration.approve_preparation(&found).await?;
+    migration.pause_health_checks_and_prepare_nodes().await?;
+    migration.verify_nodes_prepared().await?;
+
+    // The point of no return. Pods have no network until the second reboot, of all nodes at once.
+    let approval = migration.approve_switch("the nodes stay prepared").await?;
+    migration.switch_plugin_in_window(&approval).await?;
+    migration.reboot_all_nodes().await?;
+    migration.reboot_again_where_pods_fail().await?;
+    migration.await_health_after_outage().await?;
+
+    resume_health_checks(&run).await?;
+    migration.compare_egress(&found, &copy).await?;
+    migration.end_migration().await?;
+    migration.delete_old_namespace(found.old_namespace).await?;
+    migration.verify().await
+}
+
+pub(crate) const SDN_TO_OVN: Declaration = Declaration {
+    name: "sdn-to-ovn",
+    revision: 1,
+    summary: "migrate the network from OpenShift SDN to OVN-Kubernetes, rebooting all nodes at once",
+    activities: &[
+        super::ACTIVITIES,
+        health_checks::ACTIVITIES,
+        live::ACTIVITIES,
+    ],
+    scope: RoleScope::Migration {
+        from: OpenShiftSdn,
+        to: OvnKubernetes,
+    },
+    options: |input| Ok(input.to::<NetworkMigration>()?.into()),
+    register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
+};

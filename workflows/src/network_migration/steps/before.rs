@@ -1,0 +1,194 @@
+//! Before either method: checks, backups, and what others have left in the way.
+
+use std::time::Duration;
+
+use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::backup::BackUpNetwork;
+use windlass_activities::network::check::{CheckMigration, MigrationReport};
+use windlass_activities::network::operator::EndMigration;
+use windlass_activities::network::policies::{
+    BackUpHostPolicies, DeleteHostPolicy, HostPolicyDeleted,
+};
+use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMethod};
+use windlass_activities::network::tunnels::CheckTunnels;
+use windlass_activities::update::verify::CheckHealth;
+use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
+
+use super::{Migration, count_nodes};
+use crate::steps::health_checks::{Reboots, pause_health_checks};
+
+/// The vendor's timeout for the initial operator check, `OVN_SDN_MIGRATION_TIMEOUT`.
+const HEALTH_SECONDS: u64 = 1200;
+
+const LEFTOVER_GATE: &str = "take-back-migration";
+
+impl Migration<'_> {
+    /// Checks for anything that would stop the migration midway, and waits for a healthy cluster.
+    pub(crate) async fn preflight(&self) -> WorkflowResult<MigrationReport> {
+        let found = self.refuse_blockers().await?;
+        let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
+        let health = self.run.step(CheckHealth::default());
+        health.timeout(limit).retry(RetryPolicy::default()).await?;
+        self.seen().healthy_at = self.run.now();
+        Ok(found)
+    }
+
+    pub(crate) async fn refuse_blockers(&self) -> WorkflowResult<MigrationReport> {
+        let Self { run, input, .. } = *self;
+        run.status("checking the cluster before anything is changed");
+        let check = CheckMigration {
+            from: self.from,
+            to: self.to,
+            features: input.features,
+            settings: input.settings.clone(),
+            cluster_network: input.cluster_network.clone(),
+            adopt: input.adopt,
+            live: input.live,
+        };
+        let found = run.step(check).await?;
+        self.seen().nodes = count_nodes(&found.pools);
+        let mut blockers = found.findings().blockers(&input.accepted_checks);
+        blockers.extend(self.login_blockers().await?);
+        if let Some(cloud) = self.cloud.map(str::to_owned)
+            && self.to == NetworkPlugin::OvnKubernetes
+            && run.patched("tunnels-looked-at")
+        {
+            let port = input.settings.geneve_port;
+            let tunnels = run.step(CheckTunnels { cloud, port }).await?;
+            blockers.extend(tunnels.findings().blockers(&input.accepted_checks));
+        }
+        refuse(&blockers).map(|()| found)
+    }
+
+    /// The hosts that could not be sent a reboot request. After the switch it is too late to grant
+    /// access.
+    pub(super) async fn login_blockers(&self) -> WorkflowResult<Vec<String>> {
+        let found = match self.input.reboot_by.clone() {
+            RebootMethod::Daemon => return Ok(Vec::new()),
+            RebootMethod::Ssh { user } => self.run.step(CheckLogins { user }).await?,
+            RebootMethod::OpenStack { cloud } => self.run.step(CheckServers { cloud }).await?,
+        };
+        Ok(found.findings().blockers(&self.input.accepted_checks))
+    }
+
+    /// A cluster keeps no record of its backups, so the user must confirm.
+    pub(crate) async fn confirm_etcd_backup(&self) -> WorkflowResult<()> {
+        if !self.run.patched("etcd-backup-gate") {
+            return Ok(());
+        }
+        let question = "Is there a recent backup of etcd, outside the cluster?\nThe vendor \
+             requires one before the network is migrated. To take it on a control-plane node:\n  \
+             oc debug --as-root node/NODE -- chroot /host /usr/local/bin/cluster-backup.sh \
+             /home/core/assets/backup\nCopy that directory off the node, then approve. Rejecting \
+             ends the run; nothing was changed.";
+        self.run.ask("etcd-backup", question).await.map(drop)
+    }
+
+    /// Returns where the backup is.
+    pub(crate) async fn back_up_network(
+        &self,
+        found: Option<&MigrationReport>,
+    ) -> WorkflowResult<String> {
+        let Self { run, from, .. } = *self;
+        let has_egress = match found {
+            Some(found) => found.egress.is_some(),
+            // Adopted after the switch: the old plugin's objects exist until the migration is
+            // ended.
+            None => from != NetworkPlugin::Kuryr && run.patched("egress-copied-after-switch"),
+        };
+        let back_up = BackUpNetwork {
+            folder: run.run_id().to_string(),
+            egress_of: has_egress.then_some(from),
+        };
+        let copy = run.step(back_up).or_ask("backup").await?;
+        run.add_evidence(format!(
+            "copy of the network's configuration: {} (sha256 {})",
+            copy.path, copy.sha256
+        ));
+        Ok(copy.path)
+    }
+
+    /// After approval, removes a migration that was requested before this run.
+    pub(crate) async fn end_earlier_migration(
+        &self,
+        found: &MigrationReport,
+    ) -> WorkflowResult<()> {
+        let Self { run, from, to, .. } = *self;
+        let Some(leftover) = &found.leftover else {
+            return Ok(());
+        };
+        let end = EndMigration { applied: from };
+        // Common before a rollback.
+        if leftover == from.name() && run.patched("finished-leftover") {
+            let question = format!(
+                "End the earlier migration to {from} first?\nIt was carried out, but is still \
+                 requested. No node reboots for this; the network operator deletes the objects \
+                 that {to} had before it. Rejecting ends the run."
+            );
+            run.ask(LEFTOVER_GATE, question).await?;
+            self.await_first_window().await?;
+            run.step(end).or_ask("end-leftover").await?;
+            return self.await_operator(from, None, "taken-back").await;
+        }
+        let question = format!(
+            "Cancel the earlier migration to {leftover} first?\nIt was requested before this run \
+             and never finished; find out by whom, and why. Cancelling it drains and reboots \
+             every node that was prepared for it. Rejecting ends the run."
+        );
+        run.ask(LEFTOVER_GATE, question).await?;
+        let rollouts = self.await_time_for_rollouts().await?;
+        pause_health_checks(run, Reboots::AtOnce).await?;
+        run.status("cancelling the earlier migration");
+        let pools = self.list_pools().await?;
+        let end = run.step(end).or_ask("end-leftover");
+        self.start_rollouts(end, &rollouts).await?;
+        self.await_operator(from, None, "taken-back").await?;
+        self.await_rollouts(&pools, "taken-back").await
+    }
+
+    /// After approval, deletes node network policies that would block the new plugin's bridge. The
+    /// hosts are unchanged.
+    pub(crate) async fn delete_host_policies(&self, found: &MigrationReport) -> WorkflowResult<()> {
+        let (run, policies) = (self.run, &found.host_policies);
+        if policies.is_empty() {
+            return Ok(());
+        }
+        let back_up = BackUpHostPolicies {
+            folder: run.run_id().to_string(),
+            policies: policies.clone(),
+        };
+        let copy = run.step(back_up).or_ask("policies-backup").await?;
+        let each = policies.iter().map(|it| format!("{}: {}", it.name, it.why));
+        let question = format!(
+            "Delete these host network policies?\n- {}\nThey manage the default route, and \
+             OVN-Kubernetes can't create its bridge br-ex on such a host. The hosts' network \
+             stays as it is. The policies are not restored; a copy is in {}. Rejecting ends the \
+             run.",
+            each.collect::<Vec<_>>().join("\n- "),
+            copy.path
+        );
+        run.ask("delete-host-policies", question).await?;
+        self.await_first_window().await?;
+        for policy in policies.iter().cloned() {
+            let name = policy.name.clone();
+            let delete = run.step(DeleteHostPolicy { policy });
+            if delete.or_ask(format!("policy-{name}")).await? == HostPolicyDeleted::Another {
+                run.add_evidence(format!(
+                    "policy {name} was replaced in the meantime and left alone"
+                ));
+            }
+        }
+        run.add_evidence(copy.evidence);
+        Ok(())
+    }
+}
+
+pub(super) fn refuse(blockers: &[String]) -> WorkflowResult<()> {
+    if blockers.is_empty() {
+        return Ok(());
+    }
+    Err(WorkflowError::Failed(format!(
+        "the network can't be migrated now: {}",
+        blockers.join("; ")
+    )))
+}

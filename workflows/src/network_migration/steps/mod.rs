@@ -1,0 +1,96 @@
+//! The steps that the migrations share, in the order of the manual.
+
+mod after;
+mod before;
+mod early_end;
+mod prepare;
+mod reboot;
+mod rollback;
+mod switch;
+mod waits;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::check::MigrationReport;
+use windlass_activities::network::reboot::RebootMethod;
+use windlass_activities::update::pool::PoolState;
+use windlass_engine::{Timestamp, WorkflowResult};
+
+pub(super) use early_end::Unfinished;
+
+use super::NetworkMigration;
+use crate::run::Run;
+
+/// One run's migration from one plugin to another.
+pub(crate) struct Migration<'a> {
+    pub(super) run: &'a Run,
+    pub(super) input: &'a NetworkMigration,
+    pub(super) from: NetworkPlugin,
+    pub(super) to: NetworkPlugin,
+    /// The cluster's cloud, if known.
+    pub(crate) cloud: Option<&'a str>,
+    seen: Mutex<Seen>,
+}
+
+/// What earlier steps have found out for later ones.
+#[derive(Default)]
+struct Seen {
+    nodes: u32,
+    healthy_at: Timestamp,
+    /// Whether the migration is on record as unfinished.
+    is_recorded: bool,
+    has_first_window: bool,
+    /// The latest start in the first window.
+    latest_start: Option<Timestamp>,
+}
+
+impl<'a> Migration<'a> {
+    pub(crate) fn new(
+        run: &'a Run,
+        input: &'a NetworkMigration,
+        from: NetworkPlugin,
+        to: NetworkPlugin,
+    ) -> Self {
+        let cloud = match &input.reboot_by {
+            RebootMethod::OpenStack { cloud } => Some(cloud.as_str()),
+            RebootMethod::Daemon | RebootMethod::Ssh { .. } => None,
+        };
+        Self {
+            run,
+            input,
+            from,
+            to,
+            cloud,
+            seen: Mutex::default(),
+        }
+    }
+
+    /// Never held across an await.
+    fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The middle of `sdn_to_ovn`, for the procedures that share it.
+    pub(crate) async fn prepare_switch_and_reboot(
+        &self,
+        found: &MigrationReport,
+    ) -> WorkflowResult<()> {
+        self.approve_preparation(found).await?;
+        self.pause_health_checks_and_prepare_nodes().await?;
+        self.switch_and_reboot().await
+    }
+
+    pub(super) async fn switch_and_reboot(&self) -> WorkflowResult<()> {
+        self.verify_nodes_prepared().await?;
+        let approval = self.approve_switch("the nodes stay prepared").await?;
+        self.switch_plugin_in_window(&approval).await?;
+        self.reboot_all_nodes().await?;
+        self.reboot_again_where_pods_fail().await?;
+        self.await_health_after_outage().await
+    }
+}
+
+pub(super) fn count_nodes(pools: &[PoolState]) -> u32 {
+    pools.iter().map(|pool| pool.nodes).sum()
+}

@@ -1,0 +1,146 @@
+//! Node preparation: each drains and reboots once, pool by pool, while workloads keep running.
+
+use std::time::Duration;
+
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::network::check::MigrationReport;
+use windlass_activities::network::infer::{InferStep, Inferred};
+use windlass_activities::network::operator::PrepareMigration;
+use windlass_activities::network::prepared::CheckPrepared;
+use windlass_engine::{Timestamp, WorkflowResult};
+
+use super::{Migration, Unfinished, count_nodes};
+use crate::run::{Disruption, Step};
+use crate::steps::health_checks::{Reboots, pause_health_checks};
+
+/// P90 for the first node to drain and reboot on bare metal. A large cluster's full rollout fits no
+/// window, and is best left to finish once started.
+pub(super) const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
+
+pub(super) const PREPARE_GATE: &str = "prepare-nodes";
+
+impl Migration<'_> {
+    pub(crate) async fn approve_preparation(&self, found: &MigrationReport) -> WorkflowResult<()> {
+        let pools = self.list_pools().await?;
+        let when = match &self.input.windows {
+            Some(_) => {
+                " This starts in the next maintenance window, and continues after it if the pools \
+                 need longer."
+            }
+            None => "",
+        };
+        let question = format!(
+            "Prepare {} nodes for {}?\nEach drains and reboots once, pool by pool; workloads keep \
+             running.{when}\nThe network itself is switched later, after another approval. \
+             Rejecting ends the run; nothing was changed yet.",
+            count_nodes(&pools),
+            self.to
+        );
+        let news: Vec<String> = (pools.iter())
+            .filter(|pool| found.pools.iter().all(|known| known.name != pool.name))
+            .map(|pool| format!("pool {} is new, and its nodes reboot too", pool.name))
+            .collect();
+        let approved = self.run.ask_with_news(PREPARE_GATE, question, &news);
+        approved.await.map(drop)
+    }
+
+    pub(crate) async fn pause_health_checks_and_prepare_nodes(&self) -> WorkflowResult<()> {
+        let run = self.run;
+        let rollouts = self.await_time_for_rollouts().await?;
+        pause_health_checks(run, Reboots::AtOnce).await?;
+        self.record_unfinished()?;
+        run.status(format!("preparing all nodes for {}", self.to));
+        // Read right before the change: approval may take days, so an older status proves nothing.
+        let pools = self.list_pools().await?;
+        let request = run.step(self.request());
+        self.start_rollouts(request, &rollouts).await?;
+        self.await_request_accepted("accepted").await?;
+        self.await_rollouts(&pools, "prepared").await
+    }
+
+    pub(crate) async fn verify_nodes_prepared(&self) -> WorkflowResult<()> {
+        self.check_nodes_or_prepare_again("prepared").await?;
+        self.await_health("before-switch").await
+    }
+
+    /// An approved retry requests the migration again, in case it was withdrawn.
+    pub(super) async fn check_nodes_or_prepare_again(&self, name: &str) -> WorkflowResult<()> {
+        let Self { run, from, to, .. } = *self;
+        let check = |asked| async move {
+            if asked > 0 {
+                let rollouts = self.rollouts_in_window();
+                let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
+                rollouts.ready_since(None, Timestamp::default()).await?;
+                let request = run.step(self.request());
+                self.start_rollouts(request, &rollouts).await?;
+                let found = run.step(InferStep { from, to }).await?;
+                let name = format!("{name}-{asked}");
+                self.await_preparation(&found, &name).await?;
+            }
+            run.step(CheckPrepared { to }).await
+        };
+        run.retry_or_ask(name, check).await.map(drop)
+    }
+
+    /// Waits for a preparation that is under way.
+    pub(crate) async fn await_preparation(
+        &self,
+        found: &Inferred,
+        name: &str,
+    ) -> WorkflowResult<()> {
+        let accepted = format!("accepted-{name}");
+        self.await_request_accepted(&accepted).await?;
+        self.await_found_rollouts(found, &format!("-{name}")).await
+    }
+
+    pub(super) fn request(&self) -> PrepareMigration {
+        PrepareMigration {
+            to: self.to,
+            features: self.input.features,
+            settings: self.input.settings.clone(),
+        }
+    }
+
+    /// Waits for the window of the first change, and for a healthy cluster when it opens. An
+    /// adopted migration does not wait: its nodes may already be rebooting.
+    pub(super) async fn await_first_window(&self) -> WorkflowResult<()> {
+        let is_due = self.input.windows.is_some() && !self.seen().has_first_window;
+        if is_due && !self.input.adopt && self.run.patched("window-before-first-change") {
+            let latest_start = self.rollouts_in_window().ready().await?;
+            self.await_health("in-first-window").await?;
+            let mut seen = self.seen();
+            (seen.has_first_window, seen.latest_start) = (true, latest_start);
+        }
+        Ok(())
+    }
+
+    /// Waits until the pools may begin to roll out: inside a window, on a healthy cluster.
+    pub(crate) async fn await_time_for_rollouts(&self) -> WorkflowResult<Disruption<'_>> {
+        self.await_first_window().await?;
+        let rollouts = self.rollouts_in_window();
+        let rollouts = rollouts.checking(|_| self.await_health("in-first-window"));
+        let latest_start = self.seen().latest_start;
+        let healthy_at = self.seen().healthy_at;
+        rollouts.ready_since(latest_start, healthy_at).await?;
+        Ok(rollouts)
+    }
+
+    fn rollouts_in_window(&self) -> Disruption<'_> {
+        let what = format!("prepare the nodes for {}", self.to);
+        let rollouts = self.run.disruption("prepare", what);
+        rollouts.within(self.input.windows.as_ref(), FIRST_NODE_P90)
+    }
+
+    /// Runs a step after which the operator gives every pool a new configuration.
+    pub(super) async fn start_rollouts<'s>(
+        &self,
+        step: Step<'s, impl ClusterActivity>,
+        rollouts: &'s Disruption<'_>,
+    ) -> WorkflowResult<()> {
+        let started = step.starts(rollouts).await;
+        if rollouts.may_have_begun() {
+            self.on_early_end(Unfinished::Rollouts);
+        }
+        started.map(drop)
+    }
+}

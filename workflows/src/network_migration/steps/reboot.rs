@@ -1,0 +1,195 @@
+//! Reboots every host once, and waits through the API outage. These reboots end the outage, so they
+//! wait for no window and never expire.
+
+use std::time::Duration;
+
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::network::THROUGH_OUTAGE;
+use windlass_activities::network::reboot::{
+    ArmReboot, AwaitReboots, Boot, Boots, ReadBoots, ReadServers, RebootMethod, RebootServer,
+};
+use windlass_activities::network::stranded::AwaitPods;
+use windlass_cluster::hosts::HostAccess;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::before::refuse;
+use super::prepare::FIRST_NODE_P90;
+use super::{Migration, Unfinished};
+use crate::run::Disruption;
+
+/// The vendor cites a 20-minute API outage; one bare-metal boot takes 20.
+const OUTAGE_MINUTES: u32 = 60;
+
+/// Lead time from the first request to the first reboot, plus a per-node allowance: each request
+/// takes a second or two.
+const LEAD: Duration = Duration::from_secs(60);
+const LEAD_A_NODE: Duration = Duration::from_secs(3);
+
+/// Delays the control plane's reboot, so that all requests are sent before the API goes down.
+const CONTROL_PLANE_AFTER: Duration = Duration::from_secs(180);
+
+/// Concurrent reboot requests: enough for any control plane with a sensible etcd size.
+const SERVERS_AT_A_TIME: usize = 8;
+
+/// Pods start within a few minutes of their node; missing images are pulled again.
+const PODS_MINUTES: u32 = 15;
+
+const AGAIN: &str = "reboot-again";
+
+impl Migration<'_> {
+    pub(crate) async fn reboot_all_nodes(&self) -> WorkflowResult<()> {
+        // Read only now: a node that rebooted before the switch was applied runs the old plugin.
+        let boots = self.run.step(ReadBoots {}).await?;
+        self.reboot_and_wait(&boots, None).await
+    }
+
+    pub(crate) async fn reboot_remaining_nodes(&self, left: &Boots) -> WorkflowResult<()> {
+        refuse(&self.login_blockers().await?)?;
+        self.reboot_and_wait(left, None).await
+    }
+
+    /// After approval, reboots nodes whose pods don't start. That is a disruption of its own.
+    pub(crate) async fn reboot_again_where_pods_fail(&self) -> WorkflowResult<()> {
+        let Self { run, input, .. } = *self;
+        if !run.patched("pods-after-reboots") {
+            return Ok(());
+        }
+        let look = |minutes| run.step(AwaitPods { minutes }).or_ask("pods");
+        let mut seen = look(PODS_MINUTES).await?;
+        if seen.stranded.is_empty() {
+            return Ok(());
+        }
+        let news: Vec<String> = seen.evidence.split("; ").map(str::to_owned).collect();
+        let when = input.windows.as_ref().map(|_| " in a maintenance window");
+        let question = format!(
+            "Reboot these nodes once more{}?\nPods there have not started for {PODS_MINUTES} \
+             minutes; the vendor recommends another reboot. Reject to continue without it.\n- {}",
+            when.unwrap_or_default(),
+            news.join("\n- ")
+        );
+        match run.ask_with_news(AGAIN, question, &news).await {
+            Err(WorkflowError::Rejected { .. }) => {
+                run.add_evidence(format!("not rebooted a second time: {}", seen.evidence));
+                return Ok(());
+            }
+            answer => answer?,
+        };
+        let again = run.disruption(AGAIN, "reboot nodes once more");
+        let again = again.within(input.windows.as_ref(), FIRST_NODE_P90);
+        let again = Some(&again).filter(|_| run.patched_onward("reboot-again-expires"));
+        if let Some(again) = again {
+            again.ready().await?;
+            let still = look(0).await?.stranded;
+            (seen.stranded).retain(|one| still.iter().any(|it| it.node == one.node));
+            if seen.stranded.is_empty() {
+                return Ok(());
+            }
+        }
+        let mut boots = run.step(ReadBoots {}).retry(THROUGH_OUTAGE).await?;
+        let is_stranded = |boot: &Boot| seen.stranded.iter().any(|one| one.node == boot.node);
+        boots.workers.retain(is_stranded);
+        boots.control_plane.retain(is_stranded);
+        self.on_early_end(Unfinished::Reboots);
+        self.reboot_and_wait(&boots, again).await
+    }
+
+    /// Requests the reboots, and waits until every node is ready with a new boot id.
+    async fn reboot_and_wait(
+        &self,
+        boots: &Boots,
+        starts: Option<&Disruption<'_>>,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        run.status("telling nodes to reboot");
+        match self.input.reboot_by.clone() {
+            RebootMethod::Daemon => self.arm_hosts(boots, HostAccess::Daemon, starts).await,
+            RebootMethod::Ssh { user } => {
+                let way = HostAccess::Ssh { user };
+                self.arm_hosts(boots, way, starts).await
+            }
+            RebootMethod::OpenStack { cloud } => self.reboot_servers(boots, cloud, starts).await,
+        }?;
+        // An older build recorded no servers.
+        let has_servers = boots.all().any(|boot| boot.server.is_some());
+        let wait = AwaitReboots {
+            boots: boots.all().cloned().collect(),
+            outage_minutes: OUTAGE_MINUTES,
+            cloud: self.cloud.filter(|_| has_servers).map(str::to_owned),
+        };
+        let limit = wait.limits().timeout + self.reboot_intervals(wait.boots.len());
+        self.on_early_end(Unfinished::Boots(wait.clone(), limit));
+        run.status("nodes are rebooting; the API may be unavailable for a while");
+        let seen = run.step(wait).timeout(limit).or_ask("reboots").await?;
+        run.add_evidence(seen.evidence);
+        self.nodes_are_back();
+        Ok(())
+    }
+
+    /// Schedules the reboots, control plane last. Requests run concurrently, so a failing host
+    /// delays no others, unless each may have to wait for a window.
+    async fn arm_hosts(
+        &self,
+        boots: &Boots,
+        way: HostAccess,
+        starts: Option<&Disruption<'_>>,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        let count = u32::try_from(boots.all().count()).unwrap_or(u32::MAX);
+        let first = run.now().plus(LEAD + LEAD_A_NODE * count);
+        let arm = |(place, boot): (usize, &Boot)| {
+            let mut at = first.plus(self.reboot_intervals(place));
+            if place >= boots.workers.len() {
+                at = at.plus(CONTROL_PLANE_AFTER);
+            }
+            let step = run.step(ArmReboot {
+                boot: boot.clone(),
+                at,
+                unit: format!("windlass-reboot-{}-{}", run.run_id(), boot.node),
+                way: way.clone(),
+            });
+            step.or_ask(format!("arm-{}", boot.node))
+        };
+        let requests: Vec<_> = boots.all().enumerate().map(arm).collect();
+        if run.patched("hosts-told-side-by-side") && starts.is_none() {
+            return run.side_by_side(requests).await;
+        }
+        for request in requests {
+            request.starts_if(starts).await?;
+        }
+        Ok(())
+    }
+
+    /// Reboots through the cloud. Control-plane nodes go last and concurrently: the second one
+    /// takes down the API, and with it the lease check that every request needs.
+    async fn reboot_servers(
+        &self,
+        boots: &Boots,
+        cloud: String,
+        starts: Option<&Disruption<'_>>,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        let read = ReadServers {
+            cloud: cloud.clone(),
+            boots: boots.clone(),
+        };
+        let servers = run.step(read).or_ask("servers").await?;
+        let at_a_time = starts.map_or(SERVERS_AT_A_TIME, |_| 1);
+        let workers = servers.workers.chunks(at_a_time);
+        for few in workers.chain(servers.control_plane.chunks(at_a_time)) {
+            let mut reboots = Vec::new();
+            for host in few.iter().cloned() {
+                let (name, cloud) = (format!("reboot-{}", host.node), cloud.clone());
+                let reboot = run.step(RebootServer { cloud, host });
+                reboots.push(reboot.or_ask(name).starts_if(starts));
+            }
+            run.side_by_side(reboots).await?;
+        }
+        Ok(())
+    }
+
+    /// The extra time for this many staggered reboots.
+    pub(super) fn reboot_intervals(&self, hosts: usize) -> Duration {
+        let each = u64::from(self.input.reboot_interval_seconds.unwrap_or(0));
+        Duration::from_secs(each * hosts as u64)
+    }
+}

@@ -1,0 +1,84 @@
+//! Waits for the network operator, the pools and the cluster's health.
+
+use windlass_activities::network::infer::Inferred;
+use windlass_activities::network::operator::AwaitNetworkOperator;
+use windlass_activities::network::{NetworkPlugin, THROUGH_OUTAGE};
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::verify::CheckHealth;
+use windlass_engine::WorkflowResult;
+
+use super::Migration;
+use crate::steps::pools::await_pool;
+
+impl Migration<'_> {
+    /// Waits until the operator reports this plugin and this migration.
+    pub(super) async fn await_operator(
+        &self,
+        applied: NetworkPlugin,
+        migration: Option<NetworkPlugin>,
+        name: &str,
+    ) -> WorkflowResult<()> {
+        let wait = self.run.step(AwaitNetworkOperator { applied, migration });
+        wait.or_ask(format!("operator-{name}")).await.map(drop)
+    }
+
+    pub(crate) async fn await_request_accepted(&self, name: &str) -> WorkflowResult<()> {
+        self.await_operator(self.from, Some(self.to), name).await
+    }
+
+    /// The pools that have nodes, and their current configurations.
+    pub(super) async fn list_pools(&self) -> WorkflowResult<Vec<PoolState>> {
+        let mut pools = self.run.step(ListPools {}).await?;
+        pools.retain(|pool| pool.nodes > 0);
+        Ok(pools)
+    }
+
+    /// Waits until each pool has got a new target, and has rolled it out.
+    pub(crate) async fn await_rollouts(
+        &self,
+        pools: &[PoolState],
+        name: &str,
+    ) -> WorkflowResult<()> {
+        self.await_pools(pools, true, name).await?;
+        self.nodes_are_back();
+        self.seen().healthy_at = self.run.now();
+        Ok(())
+    }
+
+    /// The same for pools of which some have their target already.
+    pub(crate) async fn await_found_rollouts(
+        &self,
+        found: &Inferred,
+        suffix: &str,
+    ) -> WorkflowResult<()> {
+        let (prepared, settled) = (format!("prepared{suffix}"), format!("settled{suffix}"));
+        self.await_rollouts(&found.unrendered, &prepared).await?;
+        self.await_pools(&found.rendered, false, &settled).await
+    }
+
+    async fn await_pools(
+        &self,
+        pools: &[PoolState],
+        moves: bool,
+        name: &str,
+    ) -> WorkflowResult<()> {
+        let waits = pools.iter().map(|pool| async move {
+            let was = moves.then_some(&pool.target);
+            await_pool(self.run, pool, was, &format!("{name}-{}", pool.name)).await
+        });
+        self.run.side_by_side(waits).await
+    }
+
+    pub(crate) async fn await_health(&self, name: &str) -> WorkflowResult<()> {
+        let wait = self.run.step(CheckHealth::default());
+        wait.or_ask(format!("health-{name}")).await?;
+        self.seen().healthy_at = self.run.now();
+        Ok(())
+    }
+
+    /// The API may go down again while operators and API servers settle.
+    pub(crate) async fn await_health_after_outage(&self) -> WorkflowResult<()> {
+        let wait = self.run.step(CheckHealth::default()).retry(THROUGH_OUTAGE);
+        wait.or_ask("health-after-reboots").await.map(drop)
+    }
+}

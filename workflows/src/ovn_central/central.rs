@@ -1,0 +1,276 @@
+//! The steps before and after a change of members, and those that adding and removing share.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use uuid::Uuid;
+use windlass_activities::ovn::backup::BackUpDatabase;
+use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
+use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn::clients::OvnClient;
+use windlass_activities::ovn::members::AwaitMembers;
+use windlass_activities::ovn::{Database, MemberPlacement};
+use windlass_cluster::shell::quote;
+use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
+
+use super::clients::list_clients;
+use super::{CentralChanged, CentralTerms, Pins, UNFINISHED_KEY};
+use crate::run::{Disruption, Run, Step};
+
+/// P90 for a member to leave or join.
+const CHANGE_P90: Duration = Duration::from_secs(45 * 60);
+
+/// P90 per ovs-ovn pod, if they are restarted one by one.
+const OVS_POD_P90: Duration = Duration::from_secs(60);
+
+/// ovn-central, as one run has found and changed it.
+pub(super) struct Central<'a> {
+    pub(super) run: &'a Run,
+    pub(super) terms: &'a CentralTerms,
+    pub(super) found: CentralReport,
+    pub(super) placement: MemberPlacement,
+    /// The current members.
+    pub(super) node_ips: Vec<IpAddr>,
+    pub(super) clients: Vec<OvnClient>,
+    /// How many members have left or joined so far.
+    pub(super) changes_made: u32,
+    /// The change that was checked, and when.
+    wanted: CheckCentral,
+    checked_at: Timestamp,
+    /// The latest start of the whole change in its window.
+    latest_start: Option<Timestamp>,
+}
+
+impl<'a> Central<'a> {
+    /// Runs all checks before any change.
+    pub(super) async fn preflight(
+        run: &'a Run,
+        terms: &'a CentralTerms,
+        wanted: CheckCentral,
+    ) -> WorkflowResult<Self> {
+        let found = refuse_blockers(run, terms, &wanted).await?;
+        let node_ips = found.central.node_ips.clone();
+        let installation = found.installation.as_ref();
+        Ok(Self {
+            run,
+            terms,
+            checked_at: run.now(),
+            clients: list_clients(run, found.namespace(), &node_ips).await?,
+            placement: installation
+                .map(|it| it.placement.clone())
+                .unwrap_or_default(),
+            node_ips,
+            found,
+            changes_made: 0,
+            latest_start: None,
+            wanted,
+        })
+    }
+
+    /// Waits for a window that fits the whole change. Days may pass until then, or until an
+    /// approval, so the checks run again.
+    pub(super) async fn await_window_and_check_again(&mut self) -> WorkflowResult<()> {
+        let change = self.in_window().checking(|_| self.check_again());
+        let latest_start = match self.terms.windows {
+            Some(_) => change.ready().await?,
+            None => change
+                .ready_since(None, self.checked_at)
+                .await
+                .map(|()| None)?,
+        };
+        drop(change);
+        self.latest_start = latest_start;
+        Ok(())
+    }
+
+    /// The decision for the first write of a member's leaving or joining. Later writes don't
+    /// expire: a change that is half made tolerates fewer failures than a finished one. Each asks
+    /// the quorum guard itself.
+    pub(super) async fn await_time_for_change(
+        &self,
+        is_untouched: bool,
+    ) -> WorkflowResult<Disruption<'_>> {
+        let change = self.in_window().checking(move |_| async move {
+            if is_untouched {
+                self.check_again().await?;
+            }
+            self.back_up_databases().await
+        });
+        let spent = self.needs_per_change() * self.changes_made;
+        let latest_start = self.latest_start.map(|latest| latest.plus(spent));
+        change.ready_since(latest_start, self.run.now()).await?;
+        Ok(change)
+    }
+
+    fn in_window(&self) -> Disruption<'_> {
+        let CheckCentral { remove, add, .. } = &self.wanted;
+        let member = self.found.leaving.as_ref().map(|leaving| &leaving.node);
+        let what = match (remove, add, member) {
+            (Some(old), Some(new), _) => format!("replace {old} with {new} in ovn-central"),
+            (None, Some(new), _) => format!("add {new} to ovn-central"),
+            (_, None, Some(old)) => format!("remove {old} from ovn-central"),
+            (_, None, None) => "change ovn-central".to_owned(),
+        };
+        let changes = u32::from(remove.is_some()) + u32::from(add.is_some());
+        let needs = self.needs_per_change() * (changes - self.changes_made);
+        let change = self.run.disruption(UNFINISHED_KEY, what);
+        change.within(self.terms.windows.as_ref(), needs)
+    }
+
+    fn needs_per_change(&self) -> Duration {
+        let restarts_pods = self.clients.iter().any(|client| client.on_delete);
+        CHANGE_P90 + OVS_POD_P90 * self.found.nodes * u32::from(restarts_pods)
+    }
+
+    async fn check_again(&self) -> WorkflowResult<()> {
+        let found = refuse_blockers(self.run, self.terms, &self.wanted);
+        found.await.map(drop)
+    }
+
+    pub(super) async fn back_up_databases(&self) -> WorkflowResult<()> {
+        let run = self.run;
+        for (database, _) in self.clusters(&Database::BOTH) {
+            let back_up = run.step(BackUpDatabase {
+                database,
+                folder: run.run_id().to_string(),
+                namespace: self.found.namespace(),
+            });
+            let copy = back_up.or_ask(format!("backup-{database}")).await?;
+            run.add_evidence(format!(
+                "{database} database: {} ({} bytes, sha256 {})",
+                copy.path, copy.bytes, copy.sha256
+            ));
+        }
+        Ok(())
+    }
+
+    /// Between the first and last write, the databases, `NODE_IPS`, labels and clients are
+    /// inconsistent.
+    pub(super) fn record_unfinished(&self) -> WorkflowResult<()> {
+        let text = "the change of ovn-central's members is not finished: its databases, NODE_IPS, \
+             labels and clients may differ. To continue: windlass resume. By hand: see \
+             docs/ovn-central.md";
+        self.run.hold(UNFINISHED_KEY, text, &self.node_ips)
+    }
+
+    /// Sets replicas and `NODE_IPS` in one patch.
+    pub(super) fn set_members(
+        &self,
+        name: &str,
+        members: &[IpAddr],
+    ) -> Step<'a, SetCentralMembers> {
+        let set = self.run.step(SetCentralMembers {
+            node_ips: members.to_vec(),
+            was: self.node_ips.clone(),
+            namespace: self.found.namespace(),
+            switch_to: self.placement.switch_to().cloned(),
+        });
+        set.or_ask(format!("set-{name}"))
+    }
+
+    /// Waits until every pod has the new members, and both databases are healthy.
+    pub(super) async fn await_rollout(
+        &mut self,
+        name: &str,
+        members: Vec<IpAddr>,
+    ) -> WorkflowResult<()> {
+        let wait = self.run.step(AwaitCentralRollout {
+            node_ips: members.clone(),
+            namespace: self.found.namespace(),
+        });
+        wait.or_ask(format!("rollout-{name}")).await?;
+        self.await_members(name, &Database::BOTH, &members).await?;
+        self.node_ips = members;
+        Ok(())
+    }
+
+    /// Waits until these databases agree on exactly these members. Returns the evidence.
+    pub(super) async fn await_members(
+        &self,
+        name: &str,
+        databases: &[Database],
+        members: &[IpAddr],
+    ) -> WorkflowResult<Vec<String>> {
+        let mut evidence = Vec::new();
+        for (database, cluster) in self.clusters(databases) {
+            let wait = self.run.step(AwaitMembers {
+                database,
+                cluster,
+                members: members.to_vec(),
+                namespace: self.found.namespace(),
+            });
+            let agreed = wait.or_ask(format!("members-{database}-{name}")).await?;
+            evidence.push(format!("{database} database: {}", agreed.evidence));
+        }
+        Ok(evidence)
+    }
+
+    fn clusters(&self, databases: &[Database]) -> Vec<(Database, Uuid)> {
+        let id = |&database| Some((database, self.found.central.raft(database)?.cluster?));
+        databases.iter().filter_map(id).collect()
+    }
+
+    /// The final check: both databases are healthy, with exactly the expected members.
+    pub(super) async fn verify(&self) -> WorkflowResult<CentralChanged> {
+        self.run.status("checking the result");
+        let seen = self.await_members("at-the-end", &Database::BOTH, &self.node_ips);
+        let seen = seen.await?;
+        self.run.mark_reverted(UNFINISHED_KEY);
+        Ok(CentralChanged {
+            from: self.found.central.node_ips.clone(),
+            to: self.node_ips.clone(),
+            evidence: [self.run.evidence(), seen].concat(),
+            follow_up: self.follow_up(),
+        })
+    }
+
+    fn follow_up(&self) -> Vec<String> {
+        let Some(advice) = self.found.upgrade_advice() else {
+            return Vec::new();
+        };
+        let left = self
+            .found
+            .leaving
+            .iter()
+            .filter(|left| !left.gone && !self.node_ips.contains(&left.address));
+        let retire = left.map(|left| {
+            let node = quote(&left.node);
+            format!(
+                "if {node} should leave the cluster too: `kubectl drain {node} \
+                 --ignore-daemonsets`, stop its kubelet and its ovs-ovn container, `kubectl \
+                 delete node {node}`, then check that `kubectl ko sbctl show` has no chassis for \
+                 it; see \"Taking the node out of the cluster\" in docs/ovn-central.md"
+            )
+        });
+        [advice].into_iter().chain(retire).collect()
+    }
+}
+
+/// Also stops at any difference from the plan.
+async fn refuse_blockers(
+    run: &Run,
+    terms: &CentralTerms,
+    wanted: &CheckCentral,
+) -> WorkflowResult<CentralReport> {
+    run.status("checking ovn-central before anything is changed");
+    let report = run.step(wanted.clone()).await?;
+    let blockers = report.findings().blockers(&terms.accepted_checks);
+    if !blockers.is_empty() {
+        return Err(WorkflowError::Failed(format!(
+            "ovn-central can't be changed now:\n{}",
+            blockers.join("\n")
+        )));
+    }
+    let moved = terms
+        .planned
+        .as_ref()
+        .map(|planned| planned.moved(&Pins::of(&report)))
+        .unwrap_or_default();
+    if moved.is_empty() {
+        return Ok(report);
+    }
+    Err(WorkflowError::Failed(format!(
+        "ovn-central has changed since the plan: {}; plan again",
+        moved.join("; ")
+    )))
+}

@@ -1,0 +1,124 @@
+//! The database files on a node's disk. Those of an earlier membership keep it from joining.
+
+use std::net::IpAddr;
+
+use windlass_activities::ovn::check::Leaving;
+use windlass_activities::ovn::directory::{
+    DatabaseDirectory, LookAtDirectory, MoveDirectoryAside, SweepHostPods,
+};
+use windlass_cluster::NodeName;
+use windlass_cluster::hosts::HostAccess;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::central::Central;
+use crate::run::{Change, Rank, Reverted};
+
+/// The key that records the pods that reach disks.
+const HOST_PODS: &str = "host-pods";
+
+pub(super) struct Host {
+    pub(super) node: NodeName,
+    pub(super) address: IpAddr,
+}
+
+impl Central<'_> {
+    /// Old files stop the run, unless it may move them. Returns whether they are still to be moved,
+    /// once the window opens.
+    pub(super) async fn find_old_files(&self, host: &Host) -> WorkflowResult<bool> {
+        let (run, node) = (self.run, &host.node);
+        run.status(format!("checking the disk of {node} for old databases"));
+        let look = run.step(LookAtDirectory {
+            node: node.clone(),
+            address: host.address,
+            access: self.reach_disks()?,
+            namespace: self.found.namespace(),
+            directory: self.directory(),
+        });
+        let found = look.or_ask(format!("look-{node}")).await?;
+        if found.stale.is_empty() {
+            return Ok(false);
+        }
+        if self.terms.move_stale {
+            if self.terms.windows.is_some() && run.patched("window-before-first-change") {
+                return Ok(true);
+            }
+            return self.move_files_aside(host).await.map(|()| false);
+        }
+        let directory = self.directory().unwrap_or_default();
+        let owner = if found.belongs_to.is_empty() {
+            String::new()
+        } else {
+            format!(" (of {})", found.belongs_to.join(", "))
+        };
+        Err(WorkflowError::Failed(format!(
+            "{node} has databases of an earlier membership in {directory}: {}{owner}. A member \
+             that starts with them can't join. Plan again with --move-stale to have them moved \
+             aside, or move them by hand. Nothing was changed",
+            found.stale.join(", "),
+        )))
+    }
+
+    pub(super) async fn move_files_of_former_member(&self, old: &Leaving) -> WorkflowResult<()> {
+        let (node, address) = (old.node.clone(), old.address);
+        // Pods can't reach a machine that is not a node. If it rejoins, its disk is checked first.
+        if old.gone && matches!(self.access(), HostAccess::Pod { .. }) {
+            let directory = self.directory().unwrap_or_default();
+            self.run.add_evidence(format!(
+                "{address} is no longer a node: the files in {directory} on its disk were left \
+                 there"
+            ));
+            return Ok(());
+        }
+        self.move_files_aside(&Host { node, address }).await
+    }
+
+    pub(super) async fn move_files_aside(&self, host: &Host) -> WorkflowResult<()> {
+        let (run, node) = (self.run, &host.node);
+        run.status(format!("moving the databases on {node} aside"));
+        let aside = run.step(MoveDirectoryAside {
+            node: node.clone(),
+            address: host.address,
+            access: self.reach_disks()?,
+            marker: run.run_id().to_string(),
+            namespace: self.found.namespace(),
+            directory: self.directory(),
+        });
+        if let Some(to) = aside.or_ask(format!("directory-{node}")).await?.to {
+            run.add_evidence(format!(
+                "the databases of {node} were moved to {to} on its disk"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Records that pods may exist, before the first is created. Every ending deletes them.
+    fn reach_disks(&self) -> WorkflowResult<HostAccess> {
+        let (access, namespace) = (self.access(), self.found.namespace());
+        if matches!(access, HostAccess::Pod { .. }) && self.run.pending(Rank::HostPods).is_empty() {
+            let change = Change {
+                key: HOST_PODS.to_owned(),
+                text: format!(
+                    "pods windlass-host-… in {namespace} read the disks of nodes, each for one \
+                     step. To delete them by hand: kubectl delete pod -n {namespace} -l \
+                     app.kubernetes.io/managed-by=windlass"
+                ),
+                prior: None::<String>,
+                rank: Rank::HostPods,
+            };
+            self.run.change(change, |run| async move {
+                let sweep = run.step(SweepHostPods { namespace });
+                sweep.or_ask(HOST_PODS).await.map(|_| Reverted::Done)
+            })?;
+        }
+        Ok(access)
+    }
+
+    fn access(&self) -> HostAccess {
+        let image = self.found.central.image.clone();
+        (self.terms.access.clone()).unwrap_or(HostAccess::Pod { image })
+    }
+
+    fn directory(&self) -> Option<DatabaseDirectory> {
+        Some(self.found.installation.as_ref()?.directory.clone())
+    }
+}

@@ -177,6 +177,11 @@ impl Change {
         *self.resource == resources::MACHINECONFIGPOOLS
     }
 
+    /// Once the run has reverted it, the meddler's write would be a change of its own.
+    pub(super) fn has_other_values(&self) -> bool {
+        self.field.name == "replicas"
+    }
+
     /// Returns once the change is in force.
     pub(super) async fn in_force(&self) {
         let is_set = || {

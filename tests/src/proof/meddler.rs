@@ -95,6 +95,10 @@ async fn cases(proof: &Proof) -> Vec<(String, Case)> {
     let mut cases = Vec::new();
     for (attempt, step) in steps.iter().enumerate() {
         for (index, change) in step.changes.iter().enumerate() {
+            let next = steps.get(attempt + 1);
+            if change.has_other_values() && next.is_none_or(|next| !next.changes.contains(change)) {
+                continue;
+            }
             let later = steps[attempt..].iter();
             let last = later
                 .take_while(|step| step.changes.contains(change))

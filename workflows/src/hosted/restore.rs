@@ -41,11 +41,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         super::terms::ACTIVITIES,
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
-        &[Activities::Always(cards![
-            AwaitOperatorPause,
-            CheckRestore,
-            DeleteHosted
-        ])],
+        &[Activities::Always(cards![CheckRestore, DeleteHosted])],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),

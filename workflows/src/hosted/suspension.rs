@@ -2,6 +2,7 @@
 //! record.
 
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause, SetHostedPause};
+use windlass_activities::hosted::restore::AwaitOperatorPause;
 use windlass_activities::hosted::scale::{
     AwaitPlaneStopped, PlaneWorkload, ReadPlaneReplicas, ScalePlaneWorkload,
 };
@@ -13,6 +14,7 @@ use crate::run::{Change, Disruption, Rank, Reverted, Run};
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     AwaitHostedPause,
+    AwaitOperatorPause,
     AwaitPlaneStopped,
     ReadHostedPause,
     ReadPlaneReplicas,
@@ -110,12 +112,7 @@ impl HostedRun {
             };
             tries += 1;
             if self.patched_onward("stopped-again") {
-                // The worker restores what is kept before any step that starts a disruption.
-                let kept = Run::disruption(self, name, "keep the control plane stopped");
-                kept.was_checked(None);
-                let (cluster, workloads) = (self.target(), workloads.to_vec());
-                let wait = self.step(AwaitPlaneStopped { cluster, workloads });
-                match wait.starts(&kept).await {
+                match self.await_stopped_again(workloads).await {
                     // The step's own failure says more.
                     Ok(_) | Err(WorkflowError::Activity { .. }) => {}
                     Err(ending) => return Err(ending),
@@ -125,6 +122,21 @@ impl HostedRun {
                 self.ask_to_retry(name, &mut asked, error).await?;
             }
         }
+    }
+
+    /// The worker restores what is kept before any step that starts a disruption. Until the operator
+    /// has seen the pause again, it would only scale the workloads up.
+    async fn await_stopped_again(&self, workloads: &[PlaneWorkload]) -> WorkflowResult<String> {
+        let paused = |_| async {
+            let cluster = self.target();
+            let wait = self.step(AwaitOperatorPause { cluster });
+            wait.fail_when_exhausted().await.map(drop)
+        };
+        let kept = Run::disruption(self, "stopped", "keep it stopped").checking(paused);
+        kept.was_checked(None);
+        let (cluster, workloads) = (self.target(), workloads.to_vec());
+        let wait = self.step(AwaitPlaneStopped { cluster, workloads });
+        wait.starts(&kept).await
     }
 
     /// Takes the pauses and these stopped workloads off the record: they are about to be deleted, or

@@ -77,6 +77,14 @@ fn proof() -> Proof {
                 .boxed_local()
             },
             effect: repeatable,
+            // An operator that runs between two Restores makes empty volumes for etcd.
+            gives_up: Some(("it has no copy of etcd's volume", |cluster| {
+                async {
+                    assert_eq!(pending(cluster), ["unfinished/hosted-restore"]);
+                    assert_eq!(hosted(cluster).ledger().destroyed, []);
+                }
+                .boxed_local()
+            })),
             ..Hooks::default()
         },
     }

@@ -136,8 +136,14 @@ pub(in super::super) fn note_update(
     if is_new && *r != MACHINECONFIGPOOLS {
         return;
     }
-    let before = fields::stated(r, old);
-    let after = fields::stated(r, new);
+    // The server drops the part that this endpoint does not write.
+    let written = |object: &Value| {
+        let mut all = fields::stated(r, object);
+        let of_status = manager.subresource.as_deref() == Some("status");
+        all.retain(|path| !r.status || (path[0] == "f:status") == of_status);
+        all
+    };
+    let (before, after) = (written(old), written(new));
     let changed: Fields = after
         .iter()
         .filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p))

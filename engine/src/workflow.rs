@@ -417,7 +417,7 @@ impl Registry {
 }
 
 /// A panic leaves the attempt's outcome unknown.
-pub(crate) async fn catching<T>(
+async fn catching<T>(
     attempt: impl Future<Output = Result<T, ActivityError>>,
 ) -> Result<T, ActivityError> {
     let ended = AssertUnwindSafe(attempt).catch_unwind().await;
@@ -486,4 +486,21 @@ pub(crate) struct RequestedActivity {
     pub(crate) summary: String,
     pub(crate) approval: Option<String>,
     pub(crate) options: crate::context::Policy,
+}
+
+/// Runs an attempt or an outcome check.
+pub(crate) async fn guarded<T, F>(
+    make: impl FnOnce() -> Result<F, serde_json::Error>,
+) -> Result<T, ActivityError>
+where
+    F: Future<Output = Result<T, ActivityError>>,
+{
+    catching(async { make().map_err(|e| unreadable(&e))?.await }).await
+}
+
+fn unreadable(error: &serde_json::Error) -> ActivityError {
+    ActivityError::permanent(
+        "unreadable-input",
+        format!("the recorded input can't be read by this build: {error}"),
+    )
 }

@@ -71,7 +71,8 @@ fn sample<T>(cases: Vec<T>, size: usize, seed: Option<u64>) -> Vec<T> {
     // Each test draws its own sample.
     let test = std::thread::current();
     let mut rng = Rng::new(seed.unwrap_or_default()).fork(test.name().unwrap_or_default());
-    let (total, size) = (cases.len() as u64, size as u64);
+    let total = cases.len() as u64;
+    let size = size as u64;
     let chosen: Vec<u64> = (0..size)
         .map(|part| rng.range(part * total / size..(part + 1) * total / size))
         .collect();

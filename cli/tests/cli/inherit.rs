@@ -13,7 +13,8 @@ use crate::support::{CliHarness, append, held, id, open};
 /// Open now. The longest window, which a plan's digest covers, is a later one and does not shrink.
 fn open_window() -> String {
     let day = |days| (chrono::Utc::now() + chrono::Days::new(days)).date_naive();
-    let (soon, late) = (day(30), day(600));
+    let soon = day(30);
+    let late = day(600);
     format!("--window 'Mon-Sun 00:00-24:00 Europe/Berlin' --blackout {soon} --blackout {late}")
 }
 

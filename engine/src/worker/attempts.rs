@@ -17,7 +17,7 @@ use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
 use crate::worker::keep::{Keeper, require_kept};
 use crate::worker::{Message, PostCommit, RunningAttempt, Worker, WorkerError};
-use crate::workflow::{ActivityEntry, AttemptSetting, catching};
+use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
 /// On stop, mutating attempts get this long to finish, which avoids an outcome check.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -352,21 +352,4 @@ impl StartGuard {
         require_kept(&self.keepers).await?;
         self.policy.expired(clock).map_or(Ok(()), expired)
     }
-}
-
-/// Runs an attempt or an outcome check.
-pub(super) async fn guarded<T, F>(
-    make: impl FnOnce() -> Result<F, serde_json::Error>,
-) -> Result<T, ActivityError>
-where
-    F: Future<Output = Result<T, ActivityError>>,
-{
-    catching(async { make().map_err(|e| unreadable(&e))?.await }).await
-}
-
-fn unreadable(error: &serde_json::Error) -> ActivityError {
-    ActivityError::permanent(
-        "unreadable-input",
-        format!("the recorded input can't be read by this build: {error}"),
-    )
 }

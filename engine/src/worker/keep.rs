@@ -11,9 +11,8 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::replay::Kept;
 use crate::time::Timestamp;
-use crate::worker::attempts::guarded;
 use crate::worker::{Worker, WorkerHandle};
-use crate::workflow::{ActivityEntry, AttemptSetting};
+use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
 /// The pause after a change was made again, so that two controllers don't race at full speed.
 const AFTER_RESTORE: Duration = Duration::from_secs(1);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::activity::ActivityError;
 use crate::event::Event;
 use crate::ids::RunId;
 use crate::view::RunStatus;
@@ -142,6 +143,8 @@ impl Worker {
         };
         self.measure(match event {
             Event::ActivityCompleted { command, .. } => step_ended(*command, true),
+            // It did not start.
+            Event::ActivityFailed { error, .. } if error.code == ActivityError::EXPIRED => return,
             Event::ActivityFailed { command, .. } => step_ended(*command, false),
             Event::ActivityRetryScheduled { command, error, attempt, .. } => {
                 tracing::info!(%run, workflow, step = name(*command), attempt, code = error.code, "attempt failed, retrying");

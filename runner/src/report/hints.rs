@@ -191,7 +191,8 @@ mod tests {
             context: Some("$(east)".to_owned()),
             with_run,
         });
-        let (mut bare, mut whole) = (expect.to_owned(), expect.to_owned());
+        let mut bare = expect.to_owned();
+        let mut whole = expect.to_owned();
         for (mark, option) in [
             (" J ", " --journal '/my journal' "),
             (" K ", " --kubeconfig /k "),

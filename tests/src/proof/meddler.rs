@@ -39,7 +39,7 @@ pub fn undo_every_change(proof: &Proof) {
         let meddler = async {
             cue.reached.notified().await;
             let change = cue.changes.lock().expect("no panic").remove(case.change);
-            // Nobody can meddle while the API is down.
+            // No actor can meddle while the API is down.
             clusters.undo(&change).await.ok()?;
             let restored = tokio::time::timeout(PATIENCE, change.in_force()).await;
             Some((change, restored.is_ok()))

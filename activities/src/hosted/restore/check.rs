@@ -231,7 +231,8 @@ impl CheckRestore {
         };
         let mut own = Vec::from_iter(paused("hosted cluster", "hostedcluster", hosted));
         for capi in &facts.capi_clusters {
-            let (oc, name) = (cluster.oc(), capi.name());
+            let oc = cluster.oc();
+            let name = capi.name();
             if capi.annotation(CAPI_PAUSED).is_some() {
                 own.push(format!(
                     "Cluster API's cluster {name} is paused: {oc} annotate \

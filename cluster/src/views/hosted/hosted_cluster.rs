@@ -155,7 +155,8 @@ impl HostedCluster {
 
     /// Whether the nodes reach the API through the cluster-wide proxy.
     pub fn has_proxied_nodes(&self) -> bool {
-        let (proxy, networking) = (&self.spec.configuration.proxy, &self.spec.networking);
+        let proxy = &self.spec.configuration.proxy;
+        let networking = &self.spec.networking;
         let networks = [&networking.service_network, &networking.cluster_network];
         let mut exceptions = proxy.no_proxy.split(',').map(str::trim);
         let exempts_api = |entry: &str| {

@@ -143,7 +143,8 @@ pub(in super::super) fn note_update(
         all.retain(|path| !r.status || (path[0] == "f:status") == of_status);
         all
     };
-    let (before, after) = (written(old), written(new));
+    let before = written(old);
+    let after = written(new);
     let changed: Fields = after
         .iter()
         .filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p))

@@ -81,7 +81,8 @@ pub use journal::{
     short_ids,
 };
 pub use plan::{
-    BlockingRun, Inheritance, Planner, PreparedRun, WorkflowInput, refuse_missing_programs,
+    BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,
+    refuse_missing_programs,
 };
 pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, has_replica};
 pub use request::{Delivery, user_request};

@@ -27,7 +27,7 @@ pub use catalogue::{CATALOGUE, register};
 pub use declaration::Declaration;
 pub use fleet::FLEET;
 pub use options::Options;
-pub use plan::{PlacedStep, Plan, PlanFile, PlanFileError, PlannedStep};
+pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{NEWS, Run};
 pub use steps::pools::paused_pool;

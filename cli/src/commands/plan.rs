@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
+use windlass_runner::PlanFile;
 use windlass_runner::report::format;
 use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_user};
-use windlass_workflows::PlanFile;
 
 use crate::app::App;
 use crate::args::inherit::InheritArgs;

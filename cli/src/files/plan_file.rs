@@ -14,7 +14,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
 use windlass_engine::{Json, Timestamp};
 use windlass_runner::{Failure, FailureClass, local_time};
-use windlass_workflows::{PlanFile, PlanFileError};
+use windlass_runner::{PlanFile, PlanFileError};
 
 use crate::files::text_file;
 

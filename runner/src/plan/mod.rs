@@ -1,5 +1,6 @@
 //! From a workflow's input to its plan. Nothing here changes a cluster.
 
+mod file;
 mod inherit;
 mod input;
 mod open_run;
@@ -8,6 +9,7 @@ mod preflight;
 mod prepared;
 mod survey;
 
+pub use file::{PlanFile, PlanFileError};
 pub use inherit::Inheritance;
 pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;

@@ -8,7 +8,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 use windlass_engine::{Json, Timestamp};
-use windlass_workflows::{Plan, PlanFile, PlanFileError};
+use windlass_runner::{PlanFile, PlanFileError};
+use windlass_workflows::Plan;
 
 use super::bounded;
 

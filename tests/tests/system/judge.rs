@@ -247,7 +247,7 @@ fn a_client_needs_a_window_for_each_deletion_and_after_a_long_pause() {
     drain(drain(begun(), 5), 5).breaks("node-3");
 }
 
-/// Catches: nobody looks at the cluster once the run has ended.
+/// Catches: the cluster is not watched once the run has ended.
 #[tokio::test(start_paused = true)]
 async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
     let cluster = TestCluster::new("cluster-update", ClusterShape::default(), Scenario::calm());

@@ -14,7 +14,7 @@ use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
 use super::oracle::is;
-use super::sources::{PlanSources, from_results, is_step, outage};
+use super::sources::{PlanSources, from_results, is_step, outage, predicted};
 use super::waits::{long_pause, wait_for_window};
 use super::{PlacedStep, Plan, PlannedStep};
 
@@ -110,22 +110,9 @@ fn ending(error: &WorkflowError) -> String {
 
 /// A step that fits no window blocks the plan, rather than the run on its second weekend.
 fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
-    let refused = sources
-        .draft
-        .dry_run
-        .deeds
-        .iter()
-        .filter_map(|deed| match &deed.what {
-            DryRunStep::Activity {
-                asked,
-                result: Err(error),
-            } if is::<FindWindow>(asked) => Some(error.message.as_str()),
-            DryRunStep::Activity { .. }
-            | DryRunStep::Gate { .. }
-            | DryRunStep::Sleep
-            | DryRunStep::Hold { .. }
-            | DryRunStep::GiveBack { .. } => None,
-        });
+    let refused = predicted(&sources.draft.dry_run)
+        .filter(|(asked, _)| is::<FindWindow>(asked))
+        .filter_map(|(_, result)| result.as_ref().err());
     let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
         "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of \
          a pool first (--canary)"
@@ -324,21 +311,15 @@ const UNFINISHED_KEY: [&str; 3] = [
 ];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
-    let held = sources
-        .draft
-        .dry_run
-        .deeds
-        .iter()
-        .filter_map(|deed| match &deed.what {
-            // An unfinished change stays pending; it is not reverted.
-            DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
-            DryRunStep::Hold { key, .. } if key.starts_with(crate::hosted::UNFINISHED) => None,
-            DryRunStep::Hold { text, .. } => Some(text.clone()),
-            DryRunStep::Activity { .. }
-            | DryRunStep::Gate { .. }
-            | DryRunStep::Sleep
-            | DryRunStep::GiveBack { .. } => None,
-        });
+    let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| {
+        let DryRunStep::Hold { key, text } = &deed.what else {
+            return None;
+        };
+        // An unfinished change stays pending; it is not reverted.
+        let is_unfinished =
+            UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
+        (!is_unfinished).then(|| text.clone())
+    });
     let mut held: Vec<String> = held.collect();
     // A hosted update pauses the same health checks for each disruptive step.
     if sources.draft.options.hosted.is_some() {
@@ -410,11 +391,8 @@ fn requests(sources: &PlanSources<'_>, asked: &ActivityRequest) -> Vec<String> {
 /// The windows that the steps are predicted to start in.
 fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
-    for deed in &sources.draft.dry_run.deeds {
-        if let DryRunStep::Activity {
-            asked,
-            result: Ok(output),
-        } = &deed.what
+    for (asked, result) in predicted(&sources.draft.dry_run) {
+        if let Ok(output) = result
             && is::<FindWindow>(asked)
             && let (Ok(find), Ok(placement)) =
                 (asked.input.to::<FindWindow>(), output.to::<Placement>())

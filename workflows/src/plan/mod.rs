@@ -4,7 +4,6 @@
 //! it up.
 
 mod describe;
-mod file;
 mod methods;
 mod oracle;
 mod outline;
@@ -18,7 +17,6 @@ use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::{Effect, Timestamp};
 
 pub use describe::plan;
-pub use file::{PlanFile, PlanFileError};
 pub use methods::MigrationMethod;
 pub use oracle::{Draft, DraftError, draft};
 pub use outline::{Canary, Outline, PlanSection, outline};

@@ -21,7 +21,7 @@ use windlass_engine::{Effect, Timestamp};
 use super::describe::{of_adoption, of_central};
 use super::methods::{self, MigrationMethod};
 use super::oracle::is;
-use super::sources::{PlanSources, activities, from_results, is_step, outage};
+use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted};
 use super::{Plan, PlannedStep};
 
 /// A plan's summary.
@@ -304,20 +304,8 @@ fn of_pool(pool: &PoolState) -> String {
 /// Groups an update by hop, then by pool. Each group ends with its wait.
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
-        let same = |deed: &&TimedStep| matches!(&deed.what, DryRunStep::Activity { asked, .. } if asked.summary == step.summary);
-        sources
-            .draft
-            .dry_run
-            .deeds
-            .iter()
-            .find(same)
-            .and_then(|deed| match &deed.what {
-                DryRunStep::Activity { asked, .. } => Some(asked),
-                DryRunStep::Gate { .. }
-                | DryRunStep::Sleep
-                | DryRunStep::Hold { .. }
-                | DryRunStep::GiveBack { .. } => None,
-            })
+        let mut all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
+        all.find(|asked| asked.summary == step.summary)
     };
     let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> =
         steps.iter().map(|step| (step, asked(step))).collect();

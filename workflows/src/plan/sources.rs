@@ -5,7 +5,7 @@ use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
-use windlass_engine::{Activity, Effect, Json, Registry};
+use windlass_engine::{Activity, ActivityError, Effect, Json, Registry};
 
 use super::oracle::{Draft, is};
 
@@ -40,11 +40,19 @@ pub(super) fn from_results<A: Activity, R>(
 
 /// An activity's predicted results, in order.
 pub(super) fn results<A: Activity>(dry_run: &DryRun) -> impl Iterator<Item = A::Output> {
+    let of_kind = predicted(dry_run).filter(|(asked, _)| is::<A>(asked));
+    of_kind.filter_map(|(_, result)| result.as_ref().ok()?.to().ok())
+}
+
+/// Every activity and its predicted result, in order.
+pub(super) fn predicted(
+    dry_run: &DryRun,
+) -> impl Iterator<Item = (&ActivityRequest, &Result<Json, ActivityError>)> {
     dry_run.deeds.iter().filter_map(|deed| {
         let DryRunStep::Activity { asked, result } = &deed.what else {
             return None;
         };
-        result.as_ref().ok().filter(|_| is::<A>(asked))?.to().ok()
+        Some((asked, result))
     })
 }
 
@@ -75,17 +83,6 @@ pub(super) fn is_step(asked: &ActivityRequest) -> bool {
 pub(super) fn activities<'a, A: Activity>(
     sources: &'a PlanSources<'_>,
 ) -> impl Iterator<Item = &'a ActivityRequest> {
-    let all = sources
-        .draft
-        .dry_run
-        .deeds
-        .iter()
-        .filter_map(|deed| match &deed.what {
-            DryRunStep::Activity { asked, .. } => Some(asked),
-            DryRunStep::Gate { .. }
-            | DryRunStep::Sleep
-            | DryRunStep::Hold { .. }
-            | DryRunStep::GiveBack { .. } => None,
-        });
+    let all = predicted(&sources.draft.dry_run).map(|(asked, _)| asked);
     all.filter(|asked| is::<A>(asked))
 }

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
+use windlass_runner::PlanFile;
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_workflows::PlanFile;
 
 use crate::borders::{MARK, TestCluster, expect, listen, run, stored};
 use crate::support::CommandOutput;

@@ -106,7 +106,7 @@ impl<'a> Update<'a> {
         run.on_end("advice", Rank::Advice, move |run| async move {
             if has_changed || run.has_left(Rank::Reboots) {
                 run.note(format!(
-                    "{left}. To continue, with the same windows and accepted risks: {command}"
+                    "{left}. To continue, with the same accepted risks: {command}"
                 ));
             }
             Ok(Reverted::Done)

@@ -6,8 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use windlass_engine::{Json, Timestamp, signed_by};
-
-use super::Plan;
+use windlass_workflows::Plan;
 
 /// The format that this build writes and reads.
 const FORMAT: u32 = 1;

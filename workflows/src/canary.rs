@@ -21,23 +21,12 @@ use crate::run::{Change, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Canary,
-    cards![
-        AdoptWave,
-        AwaitWaveDissolved,
-        AwaitWaveFormed,
-        AwaitWaveHealthy,
-        AwaitWaveRendered,
-        ChooseWaves,
-        CordonNode,
-        CreateWavePool,
-        DeleteWavePool,
-        DrainNode,
-        LabelWave,
-        ProbeHealth,
-        ReadWave,
-        UncordonNode,
-        UnlabelWave
-    ],
+    cards! {
+        update::canary::{AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy,
+            AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode,
+            LabelWave, ReadWave, UncordonNode, UnlabelWave},
+        update::health::{ProbeHealth},
+    },
 )];
 
 /// A trial of canary waves without an update.

@@ -42,7 +42,9 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
-        &[Activities::Always(cards![ResolveTarget])],
+        &[Activities::Always(
+            cards! { update::target::{ResolveTarget} },
+        )],
     ],
     scope: RoleScope::Cluster,
     options: |input| Ok(input.to::<ClusterUpdate>()?.terms.into()),

@@ -14,14 +14,10 @@ use windlass_engine::WorkflowResult;
 use crate::declaration::{Activities, cards};
 use crate::run::Run;
 
-pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
-    AwaitCredentialsUpgradeable,
-    CheckCredentialFiles,
-    ExtractRequests,
-    ReadCredentials,
-    RunCcoctl,
-    SetUpgradeableTo
-])];
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
+    update::credentials::{AwaitCredentialsUpgradeable, CheckCredentialFiles, ExtractRequests,
+        ReadCredentials, RunCcoctl, SetUpgradeableTo},
+})];
 
 /// Prepares the credentials for a hop, unless the cluster manages them or is already prepared. Runs
 /// the commands it can, and opens a gate for the rest. Does not change the cluster; returns the

@@ -74,7 +74,7 @@ impl Declaration {
             return Ok(());
         }
         Err(format!(
-            "activity {activity} is not declared: add its type to a `cards![]` list in the \
+            "activity {activity} is not declared: add its type to a `cards!` list in the \
              declaration of {}",
             self.name
         ))
@@ -108,11 +108,14 @@ impl Activities {
 
 type Cards = &'static [fn() -> Card];
 
-/// Lists activities by type: `cards![PausePool, AwaitPool]`.
+/// Lists activities by their paths in `windlass_activities`: `cards! { update::pool::{PausePool} }`.
+/// Generic ones follow a semicolon, and must be in scope.
 macro_rules! cards {
-    ($($activity:ty),+ $(,)?) => {
-        &[$(<$activity as windlass_activities::card::ClusterActivity>::card),+]
-    };
+    ($($($module:ident::)+{$($activity:ident),+}),+ $(,)? $(; $($generic:ty),+)?) => {{
+        use windlass_activities::card::ClusterActivity;
+        $(use windlass_activities::$($module::)+{$($activity),+};)+
+        &[$($(<$activity as ClusterActivity>::card,)+)+ $($(<$generic>::card),+)?]
+    }};
 }
 pub(crate) use cards;
 
@@ -193,7 +196,7 @@ impl Purpose {
 
 #[cfg(test)]
 mod tests {
-    use windlass_activities::update::pool::{ListPools, PausePool};
+    use windlass_activities::update::pool::ListPools;
 
     use windlass_engine::{Event, Record, RunId, Timestamp, replay};
 
@@ -207,13 +210,13 @@ mod tests {
         name: "example",
         revision: 1,
         summary: "",
-        activities: &[&[Activities::Always(cards![ListPools])]],
+        activities: &[&[Activities::Always(cards! { update::pool::{ListPools} })]],
         scope: RoleScope::Cluster,
         options: |_| Ok(Options::default()),
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };
     const INCOMPLETE: Declaration = Declaration {
-        activities: &[&[Activities::Always(cards![PausePool])]],
+        activities: &[&[Activities::Always(cards! { update::pool::{PausePool} })]],
         ..COMPLETE
     };
 

@@ -43,7 +43,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
-        &[Activities::Always(cards![ResolvePath])],
+        &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
     options: |input| Ok(input.to::<EusUpdate>()?.terms.into()),

@@ -8,7 +8,6 @@ use windlass_activities::hosted::backup::{
     BackupScope, CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope,
     object_name,
 };
-use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
@@ -46,12 +45,10 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
         super::terms::ACTIVITIES,
         BACKUP_ACTIVITIES,
         SNAPSHOT_ACTIVITIES,
-        &[Activities::Always(cards![
-            CheckBackup,
-            CheckEtcd,
-            ListPausedObjects,
-            UnpauseObjects
-        ])],
+        &[Activities::Always(cards! {
+            hosted::backup::{CheckBackup, ListPausedObjects, UnpauseObjects},
+            hosted::etcd::{CheckEtcd},
+        })],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedBackup>()?.terms.into()),

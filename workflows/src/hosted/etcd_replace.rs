@@ -49,12 +49,10 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
         suspension::ACTIVITIES,
         etcd_steps::ACTIVITIES,
         SNAPSHOT_ACTIVITIES,
-        &[Activities::Always(cards![
-            AddEtcdMember,
-            CheckEtcdReplace,
-            DeleteEtcdClaim,
-            DeleteEtcdPod
-        ])],
+        &[Activities::Always(cards! {
+            hosted::etcd::replace::{AddEtcdMember, CheckEtcdReplace, DeleteEtcdClaim,
+                DeleteEtcdPod},
+        })],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedEtcdReplace>()?.terms.into()),
@@ -113,7 +111,8 @@ struct Member<'a> {
 
 impl<'a> Member<'a> {
     fn new(run: &'a HostedRun, name: &str) -> Self {
-        let (cluster, name) = (run.target(), name.to_owned());
+        let cluster = run.target();
+        let name = name.to_owned();
         let id = MemberRef { cluster, name };
         Self { run, id }
     }
@@ -171,7 +170,8 @@ impl<'a> Member<'a> {
         disruption: &Disruption<'_>,
         snapshot: EtcdSnapshot,
     ) -> WorkflowResult<EtcdMemberReplaced> {
-        let (run, member) = (self.run, || self.id.clone());
+        let run = self.run;
+        let member = || self.id.clone();
         let MemberRef { cluster, name } = &self.id;
         let key = format!("unfinished/etcd-member/{cluster}/{name}");
         run.hold(&key, self.unfinished(), &None::<String>)?;
@@ -203,12 +203,14 @@ impl<'a> Member<'a> {
     /// Until the operators have resumed, they would not repair the next member. Returns a task if
     /// the pause stays.
     async fn resume_operator(&self) -> WorkflowResult<Option<String>> {
-        let (run, cluster) = (self.run, self.run.target());
+        let run = self.run;
+        let cluster = self.run.target();
         run.revert(Rank::HostedPause).await?;
         let task = format!("end the pause of {cluster} when the requested update may start");
         let found = run.step(ReadHostedPause { cluster }).await?;
         if found.cluster.is_none() {
-            let (cluster, paused) = (run.target(), false);
+            let cluster = run.target();
+            let paused = false;
             run.step(AwaitHostedPause { cluster, paused }).await?;
         }
         Ok(run.has_left(Rank::HostedPause).then_some(task))

@@ -10,8 +10,7 @@ use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, InspectEtcdVolumes, MemberVolume,
-    RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData, StagedData,
-    StopEtcdRepair, SwapEtcdData,
+    ResumeEtcdWriter, StageEtcdData, StagedData, StopEtcdRepair, SwapEtcdData,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
@@ -52,17 +51,11 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
         suspension::ACTIVITIES,
         etcd_steps::ACTIVITIES,
         RESTART_ACTIVITIES,
-        &[Activities::Always(cards![
-            CheckEtcdRestore,
-            CopyEtcdDatabase,
-            InspectEtcdVolumes,
-            RemoveEtcdVolumePods,
-            ResumeEtcdWriter,
-            RevertEtcdData,
-            StageEtcdData,
-            StopEtcdRepair,
-            SwapEtcdData
-        ])],
+        &[Activities::Always(cards! {
+            hosted::etcd::restore::{CheckEtcdRestore, CopyEtcdDatabase, InspectEtcdVolumes,
+                RemoveEtcdVolumePods, ResumeEtcdWriter, RevertEtcdData, StageEtcdData,
+                StopEtcdRepair, SwapEtcdData},
+        })],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedEtcdRestore>()?.into()),
@@ -91,7 +84,8 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let stopped = run.stop(&writers(), Some(&outage)).await?;
     run.stop(&[etcd()], None).await?;
 
-    let (run, report) = (run.clone(), report.get());
+    let run = run.clone();
+    let report = report.get();
     let restore = Restore { run, report };
     let old = restore.inspect_volumes().await?;
     let (source, from) = restore.choose_source(&old).await?;

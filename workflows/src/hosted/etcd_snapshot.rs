@@ -9,10 +9,9 @@ use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
 use crate::run::{Change, Rank};
 
-pub(super) const SNAPSHOT_ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    RemoveEtcdScratch,
-    SaveEtcdSnapshot
-])];
+pub(super) const SNAPSHOT_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    hosted::etcd::{RemoveEtcdScratch, SaveEtcdSnapshot},
+})];
 
 /// Saves a snapshot beside the journal, and deletes its temporary file on every ending.
 pub(super) async fn take_snapshot(run: &HostedRun) -> WorkflowResult<EtcdSnapshot> {

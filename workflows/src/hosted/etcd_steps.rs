@@ -10,8 +10,9 @@ use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
 use crate::run::Run;
 
-pub(super) const ACTIVITIES: &[Activities] =
-    &[Activities::Always(cards![AwaitEtcdRepair, AwaitEtcdWhole])];
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(
+    cards! { hosted::etcd::{AwaitEtcdRepair, AwaitEtcdWhole} },
+)];
 
 pub(super) async fn await_repair(run: &HostedRun) -> WorkflowResult<String> {
     let cluster = run.target();

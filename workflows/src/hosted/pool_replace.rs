@@ -46,18 +46,13 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
     summary: "replace a node pool of a hosted cluster with a changed one",
     activities: &[
         super::terms::ACTIVITIES,
-        &[Activities::Always(cards![
-            AwaitHostedHealthy,
-            AwaitNodePool,
-            AwaitNodePoolGone,
-            CheckPoolReplacement,
-            CreateNodePool,
-            DeleteNodePool,
-            DrainHostedNodes,
-            InHosted<CordonNode>,
-            InHosted<UncordonNode>,
-            ListPoolMachines
-        ])],
+        &[Activities::Always(cards! {
+            hosted::health::{AwaitHostedHealthy},
+            hosted::pools::{AwaitNodePool, ListPoolMachines},
+            hosted::replace::{AwaitNodePoolGone, CheckPoolReplacement, CreateNodePool,
+                DeleteNodePool, DrainHostedNodes};
+            InHosted<CordonNode>, InHosted<UncordonNode>
+        })],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedPoolReplace>()?.terms.into()),
@@ -153,7 +148,8 @@ impl PoolReplacement<'_> {
     }
 
     async fn create_new_pool(&self) -> WorkflowResult<String> {
-        let (run, name) = (self.run, &self.input.name);
+        let run = self.run;
+        let name = &self.input.name;
         run.status(format!("creating node pool {name}"));
         let create = CreateNodePool {
             cluster: self.run.target(),
@@ -221,7 +217,8 @@ impl PoolReplacement<'_> {
     }
 
     async fn cordon(&self, node: &NodeName) -> WorkflowResult<()> {
-        let (run, cluster) = (self.run, &self.run.cluster);
+        let run = self.run;
+        let cluster = &self.run.cluster;
         let key = format!("hosted/{cluster}/node/{node}/cordoned");
         let text = format!(
             "node {node} of {cluster} is cordoned. To uncordon it by hand: {} adm uncordon {node}",

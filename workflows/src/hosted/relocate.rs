@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::{UnpauseScope, object_name};
-use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::relocate::{
     AwaitBackupSynced, CheckCopyStopped, CheckMove, CheckSourceFence, DiscardCopy, ListNetworkPods,
     MoveSurvey, RestartNetworkPod, ResumeTarget, WithdrawRoutes,
@@ -48,16 +47,14 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         BACKUP_ACTIVITIES,
         RESTORE_ACTIVITIES,
         &[
-            Activities::Always(cards![
-                AwaitBackupSynced,
-                CheckCopyStopped,
-                CheckEtcd,
-                CheckMove,
-                CheckSourceFence,
-                DiscardCopy,
-                ResumeTarget
-            ]),
-            Activities::Conditional(cards![ListNetworkPods, RestartNetworkPod, WithdrawRoutes]),
+            Activities::Always(cards! {
+                hosted::etcd::{CheckEtcd},
+                hosted::relocate::{AwaitBackupSynced, CheckCopyStopped, CheckMove, CheckSourceFence,
+                    DiscardCopy, ResumeTarget},
+            }),
+            Activities::Conditional(cards! {
+                hosted::relocate::{ListNetworkPods, RestartNetworkPod, WithdrawRoutes},
+            }),
         ],
     ],
     scope: RoleScope::Hosted,
@@ -93,7 +90,8 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     run.stop(&writers(), Some(&outage)).await?;
 
     // The API is down, so nothing below waits for a window.
-    let (run, survey) = (run.clone(), survey.get());
+    let run = run.clone();
+    let survey = survey.get();
     let moving = Move { run, survey };
     let (fence, backup) = moving.back_up_behind_fence().await?;
     let mut evidence = vec![backup];
@@ -102,7 +100,8 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
 
     // The point of no return.
     moving.start_target(fence, &approval).await?;
-    let (run, target) = (&moving.run, &moving.survey.target);
+    let run = &moving.run;
+    let target = &moving.survey.target;
     // A pool's health check would delete machines whose nodes still call the source.
     velero::resume(run, target, UnpauseScope::ExceptPools).await?;
     evidence.push(velero::resume(run, target, UnpauseScope::All).await?);
@@ -162,7 +161,8 @@ struct Move {
 
 impl Move {
     async fn back_up_behind_fence(&self) -> WorkflowResult<(CheckSourceFence, String)> {
-        let (run, source) = (&self.run, &self.run.cluster);
+        let run = &self.run;
+        let source = &self.run.cluster;
         let mut fence = CheckSourceFence {
             source: source.clone(),
             since: None,
@@ -176,7 +176,8 @@ impl Move {
     }
 
     async fn restore_on_target(&self) -> WorkflowResult<Vec<String>> {
-        let (run, target) = (&self.run, &self.survey.target);
+        let run = &self.run;
+        let target = &self.survey.target;
         let backup = object_name(&target.name, run.run_id());
         let synced = AwaitBackupSynced {
             target: target.clone(),
@@ -187,7 +188,8 @@ impl Move {
             "{target} is a paused copy that shares its machines with the source. Do not unpause \
              it, and delete it only as docs/hosted-move.md describes"
         );
-        let (first, last) = (self.clone(), self.clone());
+        let first = self.clone();
+        let last = self.clone();
         run.on_end(COPY_MAY_RUN, Rank::Fence, |_| first.fence_copy());
         run.change(Change::new(COPY, text, Rank::Copy), |_| last.discard_copy())?;
         let mut parts = vec![
@@ -254,7 +256,8 @@ impl Move {
         fence: CheckSourceFence,
         approval: &Approval,
     ) -> WorkflowResult<()> {
-        let (run, target) = (&self.run, self.survey.target.clone());
+        let run = &self.run;
+        let target = self.survey.target.clone();
         let resume = ResumeTarget { target, fence };
         let resumed = run.step(resume).approved(approval).await;
         // Only a permanent failure proves that the request had no effect.
@@ -267,7 +270,8 @@ impl Move {
     /// The source starts again only if the copy has not. Asks if the target does not answer: that may
     /// be why the move is given up.
     async fn fence_copy(self) -> WorkflowResult<Reverted> {
-        let (run, target) = (&self.run, &self.survey.target);
+        let run = &self.run;
+        let target = &self.survey.target;
         let check = run.step(CheckCopyStopped {
             target: target.clone(),
         });
@@ -338,7 +342,8 @@ impl Move {
 
     /// It disrupts nothing, so it needs no window.
     async fn forget_source(&self) -> WorkflowResult<()> {
-        let (run, target) = (&self.run, &self.survey.target);
+        let run = &self.run;
+        let target = &self.survey.target;
         let question = format!(
             "Delete the stopped control plane of {} from the source, with its etcd volumes? Its \
              machines and OIDC documents stay.\nIt now runs as {target}. This gate can wait for \
@@ -364,7 +369,8 @@ impl Move {
         if !self.is_on_aws() {
             return Ok(None);
         }
-        let (run, cluster) = (&self.run, || self.survey.target.clone());
+        let run = &self.run;
+        let cluster = || self.survey.target.clone();
         run.status("restarting the nodes' OVN pods");
         let list = run.step(ListNetworkPods { cluster: cluster() });
         let pods = match list.fail_when_exhausted().await {

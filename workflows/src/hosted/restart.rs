@@ -1,7 +1,6 @@
 //! `hosted-restart`: restarts the pods of a hosted control plane, once.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::readiness::CheckHostedRestart;
 use windlass_activities::hosted::restart::{
     AwaitRestart, RESTART_TIME, ReadRestartValue, RestartControlPlane,
@@ -25,11 +24,9 @@ pub struct HostedRestartReport {
     pub evidence: Vec<String>,
 }
 
-pub(super) const RESTART_ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    AwaitRestart,
-    ReadRestartValue,
-    RestartControlPlane
-])];
+pub(super) const RESTART_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    hosted::restart::{AwaitRestart, ReadRestartValue, RestartControlPlane},
+})];
 
 pub(crate) const HOSTED_RESTART: Declaration = Declaration {
     name: "hosted-restart",
@@ -38,7 +35,10 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
     activities: &[
         super::terms::ACTIVITIES,
         RESTART_ACTIVITIES,
-        &[Activities::Always(cards![CheckEtcd, CheckHostedRestart])],
+        &[Activities::Always(cards! {
+            hosted::etcd::{CheckEtcd},
+            hosted::readiness::{CheckHostedRestart},
+        })],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedRestart>()?.terms.into()),

@@ -41,7 +41,9 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         super::terms::ACTIVITIES,
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
-        &[Activities::Always(cards![CheckRestore, DeleteHosted])],
+        &[Activities::Always(
+            cards! { hosted::restore::{CheckRestore, DeleteHosted} },
+        )],
     ],
     scope: RoleScope::Hosted,
     options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),

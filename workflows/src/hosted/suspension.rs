@@ -12,15 +12,11 @@ use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
 use crate::run::{Change, Disruption, Rank, Reverted, Run};
 
-pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    AwaitHostedPause,
-    AwaitOperatorPause,
-    AwaitPlaneStopped,
-    ReadHostedPause,
-    ReadPlaneReplicas,
-    ScalePlaneWorkload,
-    SetHostedPause
-])];
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    hosted::pause::{AwaitHostedPause, ReadHostedPause, SetHostedPause},
+    hosted::restore::{AwaitOperatorPause},
+    hosted::scale::{AwaitPlaneStopped, ReadPlaneReplicas, ScalePlaneWorkload},
+})];
 
 impl HostedRun {
     /// Pauses the hosted cluster, and its pools if asked, and waits until the operators have
@@ -68,7 +64,8 @@ impl HostedRun {
         workloads: &[PlaneWorkload],
         mut outage: Option<&Disruption<'_>>,
     ) -> WorkflowResult<Vec<(PlaneWorkload, i32)>> {
-        let (cluster, caveat) = (&self.cluster, self.caveat);
+        let cluster = &self.cluster;
+        let caveat = self.caveat;
         let read = ReadPlaneReplicas {
             cluster: cluster.clone(),
             workloads: workloads.to_vec(),
@@ -104,7 +101,9 @@ impl HostedRun {
         name: &str,
         step: impl Fn(u32) -> S,
     ) -> WorkflowResult<T> {
-        let (mut tries, mut asked, mut undone) = (0, 0, 0);
+        let mut tries = 0;
+        let mut asked = 0;
+        let mut undone = 0;
         loop {
             let error = match step(tries).await {
                 Err(error @ WorkflowError::Activity { .. }) => error,
@@ -134,7 +133,8 @@ impl HostedRun {
         };
         let kept = Run::disruption(self, "stopped", "keep it stopped").checking(paused);
         kept.was_checked(None);
-        let (cluster, workloads) = (self.target(), workloads.to_vec());
+        let cluster = self.target();
+        let workloads = workloads.to_vec();
         let wait = self.step(AwaitPlaneStopped { cluster, workloads });
         wait.starts(&kept).await
     }
@@ -142,10 +142,8 @@ impl HostedRun {
     /// Takes the pauses and these stopped workloads off the record: they are about to be deleted, or
     /// must never run again. They are still kept. Returns their keys.
     pub(super) fn never_resume(&self, workloads: &[PlaneWorkload]) -> Vec<String> {
-        let (stopped, paused) = (
-            self.pending(Rank::Replicas),
-            self.pending(Rank::HostedPause),
-        );
+        let stopped = self.pending(Rank::Replicas);
+        let paused = self.pending(Rank::HostedPause);
         self.forget(Rank::Replicas);
         self.forget(Rank::HostedPause);
         for workload in workloads {
@@ -162,7 +160,8 @@ impl HostedRun {
     }
 
     fn set_pause(&self, pool: Option<String>, until: Option<&str>) -> SetHostedPause {
-        let (cluster, until) = (self.target(), until.map(str::to_owned));
+        let cluster = self.target();
+        let until = until.map(str::to_owned);
         SetHostedPause {
             cluster,
             pool,
@@ -171,7 +170,8 @@ impl HostedRun {
     }
 
     fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> ScalePlaneWorkload {
-        let (cluster, workload) = (self.target(), workload.clone());
+        let cluster = self.target();
+        let workload = workload.clone();
         ScalePlaneWorkload {
             cluster,
             workload,

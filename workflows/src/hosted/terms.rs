@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::checks::HostedCheck;
-use windlass_activities::hosted::{HostedRef, ResolveHosted};
 use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
-use windlass_activities::windows::{Calendar, FindWindow};
+use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
@@ -15,8 +15,8 @@ use crate::declaration::{Activities, cards};
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards![FindWindow]),
-    Activities::Conditional(cards![ResolveHosted]),
+    Activities::Always(cards! { windows::{FindWindow} }),
+    Activities::Conditional(cards! { hosted::{ResolveHosted} }),
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

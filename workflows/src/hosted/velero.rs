@@ -7,7 +7,7 @@ use windlass_activities::hosted::backup::{
 use windlass_activities::hosted::etcd::AwaitEtcdWhole;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
-    AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore, TearDownHosted,
+    AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
 };
 use windlass_engine::WorkflowResult;
 
@@ -15,18 +15,16 @@ use super::etcd_steps::await_whole;
 use crate::declaration::{Activities, cards};
 use crate::run::{Disruption, Run};
 
-pub(super) const BACKUP_ACTIVITIES: &[Activities] =
-    &[Activities::Always(cards![AwaitBackup, CreateBackup])];
+pub(super) const BACKUP_ACTIVITIES: &[Activities] = &[Activities::Always(
+    cards! { hosted::backup::{AwaitBackup, CreateBackup} },
+)];
 
-pub(super) const RESTORE_ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    AwaitEtcdWhole,
-    AwaitHostedRemoved,
-    AwaitHostedServing,
-    AwaitRestore,
-    CreateRestore,
-    TearDownHosted,
-    UnpauseObjects
-])];
+pub(super) const RESTORE_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    hosted::backup::{UnpauseObjects},
+    hosted::etcd::{AwaitEtcdWhole},
+    hosted::restore::{AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
+        TearDownHosted},
+})];
 
 /// Takes this run's backup, and returns the evidence that it is complete.
 pub(super) async fn take_backup(

@@ -8,12 +8,6 @@ pub(crate) mod report;
 use serde::{Deserialize, Serialize};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
-use windlass_activities::kuryr::delete::DeleteCloudObject;
-use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
-use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers};
-use windlass_activities::kuryr::ports::DeletePorts;
-use windlass_activities::kuryr::remains::ReportRemains;
-use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::network::NetworkPlugin::{Kuryr, OvnKubernetes};
 use windlass_engine::WorkflowResult;
 
@@ -65,17 +59,15 @@ pub async fn kuryr_to_ovn(run: Run, input: KuryrMigration) -> WorkflowResult<Kur
     })
 }
 
-const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    CaptureKuryr,
-    DeleteCloudObject,
-    DeleteGatewayService,
-    DeletePorts,
-    DetachSubnet,
-    RemoveFinalizers,
-    RemoveSubPorts,
-    ReportRemains,
-    SweepKuryr
-])];
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    kuryr::capture::{CaptureKuryr},
+    kuryr::delete::{DeleteCloudObject},
+    kuryr::detach::{DetachSubnet, RemoveSubPorts},
+    kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers},
+    kuryr::ports::{DeletePorts},
+    kuryr::remains::{ReportRemains},
+    kuryr::sweep::{SweepKuryr},
+})];
 
 /// The key that records Kuryr's cloud clean-up as pending.
 pub(crate) const UNFINISHED_KEY: &str = "kuryr-clean-up";

@@ -39,12 +39,10 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
     migration.verify().await
 }
 
-pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
-    AwaitLivePhase,
-    ConfigurePlugin,
-    EndLiveMigration,
-    StartLiveMigration
-])];
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
+    network::live::{AwaitLivePhase, EndLiveMigration, StartLiveMigration},
+    network::operator::{ConfigurePlugin},
+})];
 
 /// The cluster before the migration, and where its backup is.
 type Before = (MigrationReport, String);
@@ -125,7 +123,8 @@ async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> Wo
     let Migration { run, from, to, .. } = *migration;
     let largest = found.pools.iter().map(|pool| pool.nodes).max();
     for phase in LivePhase::ALL {
-        let (number, all) = (phase.number(), LivePhase::ALL.len());
+        let number = phase.number();
+        let all = LivePhase::ALL.len();
         run.status(format!("live migration to {to}: phase {number} of {all}"));
         let mut wait = run.step(AwaitLivePhase { from, to, phase });
         if phase.reboots() {

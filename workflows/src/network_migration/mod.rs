@@ -9,31 +9,10 @@ mod steps;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::network::NetworkPlugin;
-use windlass_activities::network::backup::BackUpNetwork;
-use windlass_activities::network::check::CheckMigration;
-use windlass_activities::network::egress::AwaitEgress;
-use windlass_activities::network::infer::InferStep;
-use windlass_activities::network::operator::{
-    AwaitNetworkOperator, EndMigration, PrepareMigration,
-};
-use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
-use windlass_activities::network::prepared::CheckPrepared;
-use windlass_activities::network::reboot::{
-    ArmReboot, AwaitReboots, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootMethod,
-    RebootServer,
-};
-use windlass_activities::network::remove::{
-    AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace,
-};
+use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
-use windlass_activities::network::stranded::AwaitPods;
-use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
-use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::preflight::AcceptedCheck;
-use windlass_activities::update::estimate::ReadEstimates;
-use windlass_activities::update::pool::{AwaitPool, ListPools};
-use windlass_activities::update::verify::CheckHealth;
-use windlass_activities::windows::{Calendar, FindWindow};
+use windlass_activities::windows::Calendar;
 
 use crate::declaration::{Activities, Purpose, cards};
 
@@ -46,37 +25,29 @@ pub(crate) use steps::Migration;
 
 /// Activities used by every migration and its plan.
 pub(crate) const ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards![
-        AwaitEgress,
-        AwaitMultus,
-        AwaitNamespaceGone,
-        AwaitNetworkOperator,
-        AwaitPods,
-        AwaitPool,
-        AwaitReboots,
-        BackUpHostPolicies,
-        BackUpNetwork,
-        CheckHealth,
-        CheckLogins,
-        CheckMigration,
-        CheckPrepared,
-        CheckServers,
-        CheckTunnels,
-        ClearPluginSettings,
-        DeleteHostPolicy,
-        DeleteNamespace,
-        EndMigration,
-        FindWindow,
-        ListPools,
-        PrepareMigration,
-        ReadBoots,
-        ReadEstimates,
-        ReadServers,
-        RebootServer,
-        SwitchPlugin
-    ]),
-    Activities::Optional(Purpose::Hosts, cards![ArmReboot]),
-    Activities::Optional(Purpose::AdoptProcedure, cards![InferStep]),
+    Activities::Always(cards! {
+        network::backup::{BackUpNetwork},
+        network::check::{CheckMigration},
+        network::egress::{AwaitEgress},
+        network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration},
+        network::policies::{BackUpHostPolicies, DeleteHostPolicy},
+        network::prepared::{CheckPrepared},
+        network::reboot::{AwaitReboots, CheckLogins, CheckServers, ReadBoots, ReadServers,
+            RebootServer},
+        network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace},
+        network::stranded::{AwaitPods},
+        network::switch::{AwaitMultus, SwitchPlugin},
+        network::tunnels::{CheckTunnels},
+        update::estimate::{ReadEstimates},
+        update::pool::{AwaitPool, ListPools},
+        update::verify::{CheckHealth},
+        windows::{FindWindow},
+    }),
+    Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
+    Activities::Optional(
+        Purpose::AdoptProcedure,
+        cards! { network::infer::{InferStep} },
+    ),
 ];
 
 /// The key that records an unfinished migration as pending.

@@ -2,8 +2,6 @@
 //! OVN-Kubernetes needs, so the nodes get it last.
 
 use windlass_activities::network::NetworkPlugin::{OpenShiftSdn, OvnKubernetes};
-use windlass_activities::network::nodes::FindNodesReady;
-use windlass_activities::update::pool::{PausePool, ReleasePool, ReturnPool};
 use windlass_engine::WorkflowResult;
 
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
@@ -55,12 +53,10 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
         super::ACTIVITIES,
         health_checks::ACTIVITIES,
         live::ACTIVITIES,
-        &[Activities::Conditional(cards![
-            FindNodesReady,
-            PausePool,
-            ReleasePool,
-            ReturnPool
-        ])],
+        &[Activities::Conditional(cards! {
+            network::nodes::{FindNodesReady},
+            update::pool::{PausePool, ReleasePool, ReturnPool},
+        })],
     ],
     scope: RoleScope::Migration {
         from: OvnKubernetes,

@@ -51,10 +51,8 @@ async fn update_client(
         addresses: addresses.to_vec(),
     });
     for pod in stale.await? {
-        let (gate, client) = (
-            format!("restart-{workload}-{}-{name}", pod.node),
-            client.clone(),
-        );
+        let gate = format!("restart-{workload}-{}-{name}", pod.node);
+        let client = client.clone();
         run.step(RestartOvsPod { client, pod }).or_ask(gate).await?;
     }
     Ok(())

@@ -25,7 +25,8 @@ impl Central<'_> {
     /// Old files stop the run, unless it may move them. Returns whether they are still to be moved,
     /// once the window opens.
     pub(super) async fn find_old_files(&self, host: &Host) -> WorkflowResult<bool> {
-        let (run, node) = (self.run, &host.node);
+        let run = self.run;
+        let node = &host.node;
         run.status(format!("checking the disk of {node} for old databases"));
         let look = run.step(LookAtDirectory {
             node: node.clone(),
@@ -59,7 +60,8 @@ impl Central<'_> {
     }
 
     pub(super) async fn move_files_of_former_member(&self, old: &Leaving) -> WorkflowResult<()> {
-        let (node, address) = (old.node.clone(), old.address);
+        let node = old.node.clone();
+        let address = old.address;
         // Pods can't reach a machine that is not a node. If it rejoins, its disk is checked first.
         if old.gone && matches!(self.access(), HostAccess::Pod { .. }) {
             let directory = self.directory().unwrap_or_default();
@@ -73,7 +75,8 @@ impl Central<'_> {
     }
 
     pub(super) async fn move_files_aside(&self, host: &Host) -> WorkflowResult<()> {
-        let (run, node) = (self.run, &host.node);
+        let run = self.run;
+        let node = &host.node;
         run.status(format!("moving the databases on {node} aside"));
         let aside = run.step(MoveDirectoryAside {
             node: node.clone(),
@@ -93,7 +96,8 @@ impl Central<'_> {
 
     /// Records that pods may exist, before the first is created. Every ending deletes them.
     fn reach_disks(&self) -> WorkflowResult<HostAccess> {
-        let (access, namespace) = (self.access(), self.found.namespace());
+        let access = self.access();
+        let namespace = self.found.namespace();
         if matches!(access, HostAccess::Pod { .. }) && self.run.pending(Rank::HostPods).is_empty() {
             let change = Change {
                 key: HOST_PODS.to_owned(),

@@ -14,18 +14,6 @@ mod terms;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
-use windlass_activities::ovn::check::CheckCentral;
-use windlass_activities::ovn::clients::{
-    AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses,
-};
-use windlass_activities::ovn::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods};
-use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::monitor::MoveMonitor;
-use windlass_activities::windows::FindWindow;
 
 pub(crate) use add::OVN_CENTRAL_ADD;
 pub use add::{OvnCentralAdd, ovn_central_add};
@@ -38,26 +26,18 @@ pub use terms::{CentralTerms, Pins};
 use crate::declaration::{Activities, cards};
 
 /// Activities used by the three workflows.
-const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
-    AwaitCentralRollout,
-    AwaitClient,
-    AwaitMembers,
-    BackUpDatabase,
-    CheckCentral,
-    FindWindow,
-    KickServer,
-    LabelNode,
-    ListClients,
-    ListStalePods,
-    LookAtDirectory,
-    MoveDirectoryAside,
-    MoveMonitor,
-    RemoveCentralPod,
-    RestartOvsPod,
-    SetCentralMembers,
-    SetDatabaseAddresses,
-    SweepHostPods
-])];
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
+    ovn::backup::{BackUpDatabase},
+    ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers},
+    ovn::check::{CheckCentral},
+    ovn::clients::{AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses},
+    ovn::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods},
+    ovn::kick::{KickServer},
+    ovn::label::{LabelNode},
+    ovn::members::{AwaitMembers},
+    ovn::monitor::{MoveMonitor},
+    windows::{FindWindow},
+})];
 
 /// The key that records an unfinished change as pending.
 pub(crate) const UNFINISHED_KEY: &str = "ovn-central-members";

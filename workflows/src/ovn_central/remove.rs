@@ -59,7 +59,8 @@ impl Central<'_> {
         old: &Leaving,
         rest: &[IpAddr],
     ) -> WorkflowResult<()> {
-        let (run, node) = (self.run, &old.node);
+        let run = self.run;
+        let node = &old.node;
         let is_untouched = self.changes_made == 0 && self.placement.switch_to().is_none();
         let mut change = Some(self.await_time_for_change(is_untouched).await?);
         self.label_before_switch(rest).await?;
@@ -87,7 +88,8 @@ impl Central<'_> {
 
     /// Deletes its pod by name: a scaled-down ReplicaSet might pick a healthy one.
     async fn unlabel_and_delete_pod(&self, old: &Leaving) -> WorkflowResult<()> {
-        let (run, node) = (self.run, &old.node);
+        let run = self.run;
+        let node = &old.node;
         run.status(format!("removing {node} from the deployment"));
         if !old.gone {
             self.label(node, false).await?;
@@ -101,7 +103,8 @@ impl Central<'_> {
     }
 
     pub(super) async fn approve_removal(&self, old: &Leaving) -> WorkflowResult<()> {
-        let (gate, members) = (format!("kick-{}", old.node), self.node_ips.len());
+        let gate = format!("kick-{}", old.node);
+        let members = self.node_ips.len();
         self.run.ask(gate, question(old, members)).await.map(drop)
     }
 

@@ -18,7 +18,8 @@ pub async fn ovn_central_replace(
 ) -> WorkflowResult<CentralChanged> {
     let mut central = Central::preflight(&run, &input.terms, input.change()?).await?;
     central.approve_label_switch().await?;
-    let (old, new) = (central.leaving()?, central.joining(&input.with)?);
+    let old = central.leaving()?;
+    let new = central.joining(&input.with)?;
     // A node that rejoins loses its files when it leaves.
     let has_old_files = input.node != input.with && central.find_old_files(&new).await?;
     central.approve_removal(&old).await?;

@@ -15,7 +15,7 @@ use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
-use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Timestamp};
 
 use super::describe::{of_adoption, of_central};

@@ -14,17 +14,13 @@ use crate::declaration::{Activities, cards};
 use crate::run::{Change, Rank, Reverted, Run};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards![
-        FindPendingReboots,
-        ListHealthChecks,
-        PauseHealthCheck,
-        ResumeHealthCheck
-    ]),
-    Activities::Conditional(cards![
-        ListNodeHealthChecks,
-        PauseNodeHealthCheck,
-        ResumeNodeHealthCheck
-    ]),
+    Activities::Always(cards! {
+        update::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck},
+        update::pending::{FindPendingReboots},
+    }),
+    Activities::Conditional(cards! {
+        update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck},
+    }),
 ];
 
 const PENDING_REBOOTS: &str = "pending-reboots";

@@ -1,28 +1,16 @@
 //! The steps of `eus-update` and `cluster-update` around the hops.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
 use windlass_activities::preflight::Preflight;
-use windlass_activities::update::admin_ack::{AcknowledgeGate, ReadGates};
-use windlass_activities::update::canary::{FindLeftWaves, Wave};
-use windlass_activities::update::channel::{AwaitUpdatesRetrieved, SetChannel};
-use windlass_activities::update::control_plane::{
-    AwaitControlPlane, ReadUpdateState, RequestUpdate,
-};
-use windlass_activities::update::deadline::{PausedPool, ReadDeadlines};
-use windlass_activities::update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause};
-use windlass_activities::update::estimate::ReadEstimates;
+use windlass_activities::update::canary::Wave;
+use windlass_activities::update::channel::SetChannel;
+use windlass_activities::update::deadline::PausedPool;
+use windlass_activities::update::enforce_pause::EnforcePause;
 use windlass_activities::update::health::ProbeHealth;
-use windlass_activities::update::inventory::{FindLayeredBehind, ReadInventory};
-use windlass_activities::update::path::ResolveHop;
-use windlass_activities::update::pool::{
-    AwaitPool, ListPools, PausePool, PoolState, ReleasePool, ReturnPool,
-};
+use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;
-use windlass_activities::update::target::{CheckDisconnected, CheckRisks, SetUpstream};
+use windlass_activities::update::target::SetUpstream;
 use windlass_activities::update::verify::{CheckHealth, FinalVerification};
-use windlass_activities::update::withdraw::WithdrawUpdate;
-use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -36,40 +24,31 @@ use crate::terms::Terms;
 
 /// Activities used by both updates and their plans.
 pub(crate) const ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards![
-        AcknowledgeGate,
-        AwaitControlPlane,
-        AwaitPool,
-        AwaitUpdatesRetrieved,
-        CheckDrains,
-        CheckHealth,
-        CheckRisks,
-        FinalVerification,
-        FindBlockedDrains,
-        FindLayeredBehind,
-        FindLeftWaves,
-        FindWindow,
-        ListPools,
-        PausePool,
-        Preflight,
-        ProbeHealth,
-        ReadDeadlines,
-        ReadEstimates,
-        ReadGates,
-        ReadInventory,
-        ReadUpdateState,
-        ReleasePool,
-        RequestUpdate,
-        ResolveHop,
-        ReturnPool,
-        SetChannel,
-        SetUpstream,
-        WithdrawUpdate
-    ]),
-    Activities::Optional(Purpose::Disconnected, cards![CheckDisconnected]),
+    Activities::Always(cards! {
+        drain::{CheckDrains, FindBlockedDrains},
+        preflight::{Preflight},
+        update::admin_ack::{AcknowledgeGate, ReadGates},
+        update::canary::{FindLeftWaves},
+        update::channel::{AwaitUpdatesRetrieved, SetChannel},
+        update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate},
+        update::deadline::{ReadDeadlines},
+        update::estimate::{ReadEstimates},
+        update::health::{ProbeHealth},
+        update::inventory::{FindLayeredBehind, ReadInventory},
+        update::path::{ResolveHop},
+        update::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool},
+        update::target::{CheckRisks, SetUpstream},
+        update::verify::{CheckHealth, FinalVerification},
+        update::withdraw::{WithdrawUpdate},
+        windows::{FindWindow},
+    }),
+    Activities::Optional(
+        Purpose::Disconnected,
+        cards! { update::target::{CheckDisconnected} },
+    ),
     Activities::Optional(
         Purpose::EnforcePause,
-        cards![AllowUnpause, DeletePausePolicy, EnforcePause],
+        cards! { update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause} },
     ),
 ];
 

@@ -24,7 +24,8 @@ impl Restore {
         source: &EtcdFile,
     ) -> WorkflowResult<Vec<String>> {
         let mut follow_up = self.follow_up(staged, source);
-        let (run, cluster) = (&self.run, &self.run.cluster);
+        let run = &self.run;
+        let cluster = &self.run.cluster;
         run.settle(STARTED);
         run.forget(Rank::EtcdData);
         let restart = format!(
@@ -137,7 +138,8 @@ impl Restore {
     }
 
     async fn stop_unless_in_use(&self) -> WorkflowResult<()> {
-        let (run, cluster) = (&self.run, &self.run.cluster);
+        let run = &self.run;
+        let cluster = &self.run.cluster;
         let stopped = AwaitPlaneStopped {
             cluster: cluster.clone(),
             workloads: writers().into(),

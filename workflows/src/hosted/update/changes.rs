@@ -18,7 +18,8 @@ const UNDER_WAY: &str = "under-way";
 impl Update<'_> {
     /// Pauses the health checks of one pool, or of all.
     pub(super) async fn pause_health_checks(&self, pool: Option<&str>) -> WorkflowResult<()> {
-        let (run, cluster) = (self.run, &self.run.cluster);
+        let run = self.run;
+        let cluster = &self.run.cluster;
         let list = ListHostedHealthChecks {
             cluster: cluster.clone(),
             pool: pool.map(str::to_owned),
@@ -114,7 +115,8 @@ pub(super) fn is_at_rest(run: &Run) {
 }
 
 fn is_accepted(run: &Run, release: &ReleaseChange) {
-    let (subject, version) = (release.subject(), &release.to.version);
+    let subject = release.subject();
+    let version = &release.to.version;
     is_under_way(run, format!("The update of {subject} to {version}"));
 }
 

@@ -39,7 +39,8 @@ impl Update<'_> {
 
     /// Asks for what the hops bring with them: an outage, and the removal of an annotation.
     pub(super) async fn approve_side_effects(&self) -> WorkflowResult<()> {
-        let (run, cluster) = (self.run, &self.run.cluster);
+        let run = self.run;
+        let cluster = &self.run.cluster;
         if self.path.hops.is_empty() {
             return Ok(());
         }

@@ -6,20 +6,9 @@ mod pool;
 mod run;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, CheckEtcd};
 use windlass_activities::hosted::guest::InHosted;
-use windlass_activities::hosted::health::AwaitHostedHealthy;
-use windlass_activities::hosted::pools::{
-    AwaitNodePool, CheckPoolDrains, DeletePoolMachine, ListPoolMachines,
-};
-use windlass_activities::hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck};
-use windlass_activities::hosted::update::{
-    AwaitHostedControlPlane, AwaitHostedOffer, AwaitReleaseAccepted, CheckHostedUpdate,
-    ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease, RequestPoolRelease,
-    SetHostedChannel, UpdateFindings, WithdrawHostedRelease,
-};
+use windlass_activities::hosted::update::{CheckHostedUpdate, UpdateFindings};
 use windlass_activities::update::admin_ack::AcknowledgeGate;
-use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::release::Release;
 use windlass_cluster::HostedName;
@@ -50,30 +39,21 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
         super::terms::ACTIVITIES,
         super::etcd_snapshot::SNAPSHOT_ACTIVITIES,
         &[
-            Activities::Always(cards![
-                AwaitEtcdWhole,
-                AwaitHostedControlPlane,
-                AwaitHostedHealthy,
-                AwaitHostedOffer,
-                AwaitNodePool,
-                AwaitReleaseAccepted,
-                CheckEtcd,
-                CheckHostedUpdate,
-                CheckPoolDrains,
-                InHosted<AcknowledgeGate>,
-                InHosted<PauseNodeHealthCheck>,
-                InHosted<ResumeNodeHealthCheck>,
-                ListHostedHealthChecks,
-                ProbeHealth,
-                ReadHostedGates,
-                RemoveForcedUpdate,
-                RequestHostedRelease,
-                RequestPoolRelease,
-                SetHostedChannel,
-                SetPoolHealthCheck,
-                WithdrawHostedRelease
-            ]),
-            Activities::Conditional(cards![DeletePoolMachine, ListPoolMachines]),
+            Activities::Always(cards! {
+                hosted::etcd::{AwaitEtcdWhole, CheckEtcd},
+                hosted::health::{AwaitHostedHealthy},
+                hosted::pools::{AwaitNodePool, CheckPoolDrains},
+                hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck},
+                hosted::update::{AwaitHostedControlPlane, AwaitHostedOffer, AwaitReleaseAccepted,
+                    CheckHostedUpdate, ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease,
+                    RequestPoolRelease, SetHostedChannel, WithdrawHostedRelease},
+                update::health::{ProbeHealth};
+                InHosted<AcknowledgeGate>, InHosted<PauseNodeHealthCheck>,
+                InHosted<ResumeNodeHealthCheck>
+            }),
+            Activities::Conditional(cards! {
+                hosted::pools::{DeletePoolMachine, ListPoolMachines},
+            }),
         ],
     ],
     scope: RoleScope::Hosted,

@@ -120,7 +120,8 @@ impl Update<'_> {
                 disruption.ready().await?;
                 self.pause_health_checks(Some(&pool.name)).await?;
             }
-            let (name, uid) = (machine.name.clone(), machine.uid.clone());
+            let name = machine.name.clone();
+            let uid = machine.uid.clone();
             let cluster = self.run.target();
             let delete = run.step(DeletePoolMachine { cluster, machine });
             let delete = delete.approved(approval).starts(disruption);

@@ -149,7 +149,8 @@ impl Migration<'_> {
     /// After approval, deletes node network policies that would block the new plugin's bridge. The
     /// hosts are unchanged.
     pub(crate) async fn delete_host_policies(&self, found: &MigrationReport) -> WorkflowResult<()> {
-        let (run, policies) = (self.run, &found.host_policies);
+        let run = self.run;
+        let policies = &found.host_policies;
         if policies.is_empty() {
             return Ok(());
         }

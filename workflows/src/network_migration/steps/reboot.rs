@@ -178,7 +178,8 @@ impl Migration<'_> {
         for few in workers.chain(servers.control_plane.chunks(at_a_time)) {
             let mut reboots = Vec::new();
             for host in few.iter().cloned() {
-                let (name, cloud) = (format!("reboot-{}", host.node), cloud.clone());
+                let name = format!("reboot-{}", host.node);
+                let cloud = cloud.clone();
                 let reboot = run.step(RebootServer { cloud, host });
                 reboots.push(reboot.or_ask(name).starts_if(starts));
             }

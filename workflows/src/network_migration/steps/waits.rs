@@ -51,7 +51,8 @@ impl Migration<'_> {
         found: &Inferred,
         suffix: &str,
     ) -> WorkflowResult<()> {
-        let (prepared, settled) = (format!("prepared{suffix}"), format!("settled{suffix}"));
+        let prepared = format!("prepared{suffix}");
+        let settled = format!("settled{suffix}");
         self.await_rollouts(&found.unrendered, &prepared).await?;
         self.await_pools(&found.rendered, false, &settled).await
     }

@@ -59,6 +59,9 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };
 
+/// Starts the description of the deletion in its wait for a window.
+pub(crate) const DELETE_POOL: &str = "delete node pool";
+
 async fn hosted_pool_replace(
     run: Run,
     input: HostedPoolReplace,
@@ -269,7 +272,7 @@ impl PoolReplacement<'_> {
 
     async fn delete_old_pool(&self, approval: &Approval) -> WorkflowResult<()> {
         let Self { run, input, .. } = self;
-        let what = format!("delete node pool {}", input.pool);
+        let what = format!("{DELETE_POOL} {}", input.pool);
         // The step itself checks both pools.
         let deletion = run.disruption("delete-pool", &what, p90(AwaitNodePoolGone::TIME));
         if run.patched_onward("pool-deletion-in-window") {

@@ -8,6 +8,7 @@ use windlass_engine::{Effect, Json, Timestamp};
 
 use super::PlannedStep;
 use crate::duration::format_duration;
+use crate::hosted::pool_replace::DELETE_POOL;
 use crate::paused_pool;
 use crate::run::window::reason_to_wait;
 
@@ -19,6 +20,10 @@ pub(super) fn wait_for_window(
     output: &Json,
 ) -> Option<PlannedStep> {
     let find = asked.input.to::<FindWindow>().ok()?;
+    // A plan's digest must stay the same across builds, and released ones lack this wait.
+    if find.step.starts_with(DELETE_POOL) {
+        return None;
+    }
     let placement = output.to::<Placement>().ok()?;
     let wait = placement.begin_at.since(now).as_secs();
     Some(PlannedStep {

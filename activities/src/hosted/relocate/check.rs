@@ -124,7 +124,7 @@ async fn judge_claims(
             format!("has the label {EXCLUDED}")
         } else {
             let in_tree = provisioner.filter(|name| name.starts_with("kubernetes.io/"))?;
-            format!("is on a volume of {in_tree}, which is no CSI driver")
+            format!("is on a volume of {in_tree}, which is not a CSI driver")
         };
         Some(format!(
             "claim {} {why}, so the backup would lack it, and the move would delete it",

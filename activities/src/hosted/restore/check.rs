@@ -288,7 +288,7 @@ impl RestoreFacts {
         let newer = &self.uncopied.newer;
         (!newer.is_empty()).then(|| {
             format!(
-                "the workload claims {} are newer than the backup, and are deleted for good",
+                "the workload claims {} are newer than the backup, and are deleted permanently",
                 and_more(newer, 10)
             )
         })

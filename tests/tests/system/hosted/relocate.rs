@@ -316,7 +316,7 @@ async fn after_going_back_the_move_can_be_made_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_whose_controllers_run_again_is_not_deleted() {
+async fn a_source_whose_controllers_run_again_is_stopped_before_its_deletion() {
     let cluster = stage(WORKFLOW, movable(only("web")));
     run(&cluster, &input("web"), &GATES[..2]).await;
     edit(
@@ -327,16 +327,14 @@ async fn a_source_whose_controllers_run_again_is_not_deleted() {
             provider["spec"]["replicas"] = json!(1);
         },
     );
-    let before = writes(&cluster);
+    let before = writes(&cluster).len();
     cluster.approve("forget-source").await.unwrap();
-    let question = assert_at_gate(&cluster, "retry-teardown");
+    assert_moved(&cluster, "web");
+    assert_says(&writes(&cluster)[before], "deployments/capi-provider");
     assert_says(
-        &question,
-        "deployment/capi-provider of clusters/web wants 1 replicas again",
+        &format!("{:?}", cluster.state().unwrap().ended),
+        "deployment/capi-provider was scaled to 1",
     );
-    reject(&cluster, "retry-teardown").await;
-    assert_eq!(writes(&cluster), before);
-    assert_eq!(pending(&cluster), ["unfinished/hosted-move-source"]);
 }
 
 #[tokio::test(start_paused = true)]

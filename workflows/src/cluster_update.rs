@@ -65,22 +65,22 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
     }
 
     let hop = hop_to(&target);
-    let approved = update.await_first_window(&hop).await?;
+    let approved = update.approve_first_hop_and_await_window(&hop).await?;
     update.set_channel(input.channel.as_ref()).await?;
     let waves = update.form_canary_waves().await?;
     let pools = update.pause_health_checks_and_pools(&waves).await?;
 
-    let while_paused = async {
+    let the_rest = async {
         let release = update.update_control_plane(1, &hop, approved).await?;
         for pool in &pools {
-            update.update_pool(pool).await?;
+            update.approve_and_unpause_pool(pool).await?;
             update.soak_if_canary(&pool.name, &waves).await?;
         }
         canary::dissolve(&run, &waves).await?;
         resume_health_checks(&run).await?;
         update.verify(vec![release], &pools, &waves).await
     };
-    update.watching_deadlines(&pools, while_paused).await
+    update.warning_of_deadlines(&pools, the_rest).await
 }
 
 impl ClusterUpdate {

@@ -52,49 +52,52 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 
 /// Updates from one EUS release to the next.
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
-    let shown = preflight(&run, checks(&run, &input)).await?;
+    let findings = preflight(&run, checks(&run, &input)).await?;
     let path = pin_releases(&run, &input).await?;
-    let update = input.update(&run, &path, shown);
-    let Some(first_hop) = path.hops.first() else {
+    let update = update_along(&run, &input, &path, findings);
+    let Some(first) = path.hops.first() else {
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
     };
-
-    let mut approved = update.await_first_window(first_hop).await?;
+    let mut first_hop = update.approve_first_hop_and_await_window(first).await?;
     update.set_channel(Some(&input.channel)).await?;
     let waves = update.form_canary_waves().await?;
     let pools = update.pause_health_checks_and_pools(&waves).await?;
 
-    let while_paused = async {
-        let mut through = Vec::new();
+    let the_rest = async {
+        // No way back. Each hop has its gates and its window, and reboots the control plane only.
+        let mut releases = Vec::new();
         for (number, hop) in (1..).zip(&path.hops) {
-            let release = update.update_control_plane(number, hop, approved.take());
-            through.push(release.await?);
+            let hopping = update.update_control_plane(number, hop, first_hop.take());
+            releases.push(hopping.await?);
         }
+        // The other nodes drain and reboot once, pool by pool, each pool in a window.
         for pool in &pools {
-            update.update_pool(pool).await?;
+            update.approve_and_unpause_pool(pool).await?;
             update.soak_if_canary(&pool.name, &waves).await?;
         }
         canary::dissolve(&run, &waves).await?;
         resume_health_checks(&run).await?;
-        update.verify(through, &pools, &waves).await
+        update.verify(releases, &pools, &waves).await
     };
-    update.watching_deadlines(&pools, while_paused).await
+    // Certificates expire while the pools are paused.
+    update.warning_of_deadlines(&pools, the_rest).await
 }
 
-impl EusUpdate {
-    fn update<'a>(&'a self, run: &'a Run, path: &'a UpdatePath, shown: String) -> Update<'a> {
-        continued_by(
-            run,
-            format!("windlass start eus-update --to {}", self.target),
-        );
-        Update {
-            run,
-            terms: &self.terms,
-            from: &path.from,
-            channel: Some(&self.channel),
-            shown,
-        }
+fn update_along<'a>(
+    run: &'a Run,
+    input: &'a EusUpdate,
+    path: &'a UpdatePath,
+    shown: String,
+) -> Update<'a> {
+    let target = input.target;
+    continued_by(run, format!("windlass start eus-update --to {target}"));
+    Update {
+        run,
+        terms: &input.terms,
+        from: &path.from,
+        channel: Some(&input.channel),
+        shown,
     }
 }
 

@@ -8,7 +8,8 @@ use crate::declaration::{Declaration, RoleScope};
 use crate::run::Run;
 use crate::steps::health_checks::{self, resume_health_checks};
 
-/// Migrates a cluster from OpenShift SDN to OVN-Kubernetes.
+/// Migrates a cluster from OpenShift SDN to OVN-Kubernetes: offline, unless it is to be live, or
+/// to adopt a migration that was started elsewhere.
 pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
     let migration = Migration::new(&run, &input, OpenShiftSdn, OvnKubernetes);
     if input.live {
@@ -19,6 +20,7 @@ pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
     let found = migration.preflight().await?;
     migration.confirm_etcd_backup().await?;
     let copy = migration.back_up_network(Some(&found)).await?;
+    // Each of these two asks first, if there is anything to do.
     migration.end_earlier_migration(&found).await?;
     migration.delete_host_policies(&found).await?;
 

@@ -19,14 +19,14 @@ pub async fn ovn_central_add(run: Run, input: OvnCentralAdd) -> WorkflowResult<C
         add_first: false,
     };
     let mut central = Central::preflight(&run, &input.terms, change).await?;
-    central.approve_label_switch().await?;
+    central.approve_new_node_selector_if_needed().await?;
     let new = central.joining(&input.node)?;
-    let has_old_files = central.find_old_files(&new).await?;
+    let is_stale = central.has_stale_files(&new).await?;
 
-    central.await_window_and_check_again().await?;
+    central.await_window_and_repeat_preflight().await?;
     central.back_up_databases().await?;
     central.record_unfinished()?;
-    if has_old_files {
+    if is_stale {
         central.move_files_aside(&new).await?;
     }
     central.add_member(&new).await?;

@@ -69,7 +69,7 @@ impl<'a> Central<'a> {
 
     /// Waits for a window that fits the whole change. Days may pass until then, or until an
     /// approval, so the checks run again.
-    pub(super) async fn await_window_and_check_again(&mut self) -> WorkflowResult<()> {
+    pub(super) async fn await_window_and_repeat_preflight(&mut self) -> WorkflowResult<()> {
         let change = self.in_window().checking(|_| self.check_again());
         let latest_start = match self.terms.windows {
             Some(_) => change.ready().await?,

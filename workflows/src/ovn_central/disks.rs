@@ -24,7 +24,7 @@ pub(super) struct Host {
 impl Central<'_> {
     /// Old files stop the run, unless it may move them. Returns whether they are still to be moved,
     /// once the window opens.
-    pub(super) async fn find_old_files(&self, host: &Host) -> WorkflowResult<bool> {
+    pub(super) async fn has_stale_files(&self, host: &Host) -> WorkflowResult<bool> {
         let run = self.run;
         let node = &host.node;
         run.status(format!("checking the disk of {node} for old databases"));

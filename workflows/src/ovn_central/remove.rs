@@ -26,11 +26,11 @@ pub async fn ovn_central_remove(
         add_first: false,
     };
     let mut central = Central::preflight(&run, &input.terms, change).await?;
-    central.approve_label_switch().await?;
+    central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
     central.approve_removal(&old).await?;
 
-    central.await_window_and_check_again().await?;
+    central.await_window_and_repeat_preflight().await?;
     central.back_up_databases().await?;
     central.record_unfinished()?;
     central.remove_member(&old).await?;

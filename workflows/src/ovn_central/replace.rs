@@ -11,26 +11,28 @@ use super::{CentralChanged, CentralTerms};
 use crate::declaration::{Declaration, RoleScope};
 use crate::run::Run;
 
-/// Replaces a member.
+/// Moves one member of the Raft clusters of both OVN databases to another node. No node reboots.
 pub async fn ovn_central_replace(
     run: Run,
     input: OvnCentralReplace,
 ) -> WorkflowResult<CentralChanged> {
     let mut central = Central::preflight(&run, &input.terms, input.change()?).await?;
-    central.approve_label_switch().await?;
+    central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
     let new = central.joining(&input.with)?;
-    // A node that rejoins loses its files when it leaves.
-    let has_old_files = input.node != input.with && central.find_old_files(&new).await?;
+    // A node that replaces itself gives up its database files when it leaves.
+    let is_stale = input.node != input.with && central.has_stale_files(&new).await?;
     central.approve_removal(&old).await?;
 
-    central.await_window_and_check_again().await?;
+    central.await_window_and_repeat_preflight().await?;
     central.back_up_databases().await?;
-    central.record_unfinished()?;
-    if has_old_files {
+    central.record_unfinished()?; // `leftovers` lists it until the end
+    if is_stale {
         central.move_files_aside(&new).await?;
     }
 
+    // Each change restarts the database pods. A removed server can never return under its id.
+    // Adding first is not the vendor's order, but never leaves fewer than three members.
     if input.add_first {
         central.add_member(&new).await?;
         central.remove_member(&old).await?;

@@ -41,7 +41,10 @@ pub(crate) struct FirstHop {
 impl Update<'_> {
     /// With windows, collects the first hop's approvals in working hours, and then waits for a
     /// window and a healthy cluster. Nothing on the cluster changes until then.
-    pub(crate) async fn await_first_window(&self, hop: &Hop) -> WorkflowResult<Option<FirstHop>> {
+    pub(crate) async fn approve_first_hop_and_await_window(
+        &self,
+        hop: &Hop,
+    ) -> WorkflowResult<Option<FirstHop>> {
         let Self { run, terms, .. } = *self;
         // Runs from before this rule pause the pools at once and wait for the window afterwards.
         if terms.windows.is_none() || !run.patched("window-before-first-change") {

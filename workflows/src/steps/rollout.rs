@@ -19,7 +19,7 @@ use crate::run::{Disruption, Run};
 
 impl Update<'_> {
     /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
-    pub(crate) async fn update_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
+    pub(crate) async fn approve_and_unpause_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
         Rollout::approve(self, pool).await?.run(&pool.target).await
     }
 
@@ -33,7 +33,7 @@ impl Update<'_> {
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
         self.enforce_pause(self.from).await?;
         let pools = in_order(pools, &waves);
-        self.watching_deadlines(&pools, async {
+        self.warning_of_deadlines(&pools, async {
             // A previously failed wave is observed again before the others follow.
             for wave in &waves {
                 if pools.iter().all(|pool| pool.name != wave.pool) {

@@ -147,7 +147,7 @@ impl Update<'_> {
     }
 
     /// Does the work, and opens a gate if a deadline of the paused pools comes close.
-    pub(crate) async fn watching_deadlines<T>(
+    pub(crate) async fn warning_of_deadlines<T>(
         &self,
         pools: &[PoolState],
         work: impl Future<Output = WorkflowResult<T>>,

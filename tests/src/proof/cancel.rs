@@ -49,7 +49,7 @@ async fn cancel(cluster: &TestCluster, first: Option<Request>, moment: Moment) {
             cluster.appended(append).await;
             send().await;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     tokio::select! {
         biased;

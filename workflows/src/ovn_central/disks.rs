@@ -99,16 +99,12 @@ impl Central<'_> {
         let access = self.access();
         let namespace = self.found.namespace();
         if matches!(access, HostAccess::Pod { .. }) && self.run.pending(Rank::HostPods).is_empty() {
-            let change = Change {
-                key: HOST_PODS.to_owned(),
-                text: format!(
-                    "pods windlass-host-… in {namespace} read the disks of nodes, each for one \
+            let text = format!(
+                "pods windlass-host-… in {namespace} read the disks of nodes, each for one \
                      step. To delete them by hand: kubectl delete pod -n {namespace} -l \
                      app.kubernetes.io/managed-by=windlass"
-                ),
-                prior: None::<String>,
-                rank: Rank::HostPods,
-            };
+            );
+            let change = Change::new(HOST_PODS, text, Rank::HostPods);
             self.run.change(change, |run| async move {
                 let sweep = run.step(SweepHostPods { namespace });
                 sweep.or_ask(HOST_PODS).await.map(|_| Reverted::Done)

@@ -1,7 +1,6 @@
 //! The one list of reverts, and the end of a run. A cancellation or a revert that fails does not
 //! hold back the others.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -47,31 +46,14 @@ pub(crate) enum Rank {
 }
 
 impl Rank {
-    /// The order within a rank, given two keys. Equal ones are reverted in the order they were made.
-    fn order(self, a: &str, b: &str) -> Ordering {
-        match self {
-            Self::Pool | Self::Wave | Self::MachineHealthCheck | Self::NodeHealthCheck => {
-                a.split('/').cmp(b.split('/'))
-            }
-            Self::Request
-            | Self::PausePolicy
-            | Self::HostedNode
-            | Self::Scratch
-            | Self::Fence
-            | Self::EtcdData
-            | Self::EtcdPods
-            | Self::Replicas
-            | Self::HostedPause
-            | Self::Copy
-            | Self::Migration
-            | Self::HostPods
-            | Self::Reboots
-            | Self::Advice => Ordering::Equal,
+    /// Puts a rank's keys, given in the order in which they were made, in the order of their reverts.
+    fn sort(self, keys: &mut [String]) {
+        use Rank::{MachineHealthCheck, NodeHealthCheck, Pool, Wave};
+        if matches!(self, Pool | Wave | MachineHealthCheck | NodeHealthCheck) {
+            keys.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+        } else if matches!(self, Self::EtcdData | Self::Replicas | Self::HostedPause) {
+            keys.reverse();
         }
-    }
-
-    fn is_last_first(self) -> bool {
-        matches!(self, Self::EtcdData | Self::Replicas | Self::HostedPause)
     }
 }
 
@@ -227,10 +209,7 @@ impl Run {
         let state = self.state();
         let of_rank = state.reverts.iter().filter(|revert| revert.rank == rank);
         let mut keys: Vec<String> = of_rank.map(|revert| revert.key.clone()).collect();
-        keys.sort_by(|a, b| rank.order(a, b));
-        if rank.is_last_first() {
-            keys.reverse();
-        }
+        rank.sort(&mut keys);
         keys
     }
 

@@ -23,16 +23,16 @@ impl Update<'_> {
         if !self.terms.enforce_pause || !can_start || is_enforced(run) {
             return Ok(());
         }
-        let change = Change {
-            key: format!("admission-policy/{POLICY}"),
-            text: format!(
-                "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
+        let text = format!(
+            "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \
                  oc annotate mcp --all {HELD_BY}-; oc delete \
                  validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
-            ),
-            prior: (),
-            rank: Rank::PausePolicy,
-        };
+        );
+        let change = Change::new(
+            &format!("admission-policy/{POLICY}"),
+            text,
+            Rank::PausePolicy,
+        );
         run.change_undone_by(change, DeletePausePolicy {})?;
         run.step(EnforcePause { pools })
             .or_ask("enforce-pause")

@@ -107,15 +107,11 @@ async fn pause_machine_check(
     left_by: Option<String>,
 ) -> WorkflowResult<()> {
     let key = format!("machine-health-check/{name}/paused");
-    let change = Change {
-        key: key.clone(),
-        text: format!(
-            "machine health check {name} is paused. To resume it by hand: oc -n \
+    let text = format!(
+        "machine health check {name} is paused. To resume it by hand: oc -n \
              openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"
-        ),
-        prior: None::<String>,
-        rank: Rank::MachineHealthCheck,
-    };
+    );
+    let change = Change::new(&key, text, Rank::MachineHealthCheck);
     let resume = ResumeHealthCheck { name: name.clone() };
     run.change_undone_by(change, resume)?;
     run.make_and_keep(key, PauseHealthCheck { name, left_by })
@@ -128,15 +124,11 @@ async fn pause_node_check(
     prior: &[String],
 ) -> WorkflowResult<()> {
     let key = format!("node-health-check/{name}/paused");
-    let change = Change {
-        key: key.clone(),
-        text: format!(
-            "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
+    let text = format!(
+        "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
              {name}, and remove windlass/… from pauseRequests"
-        ),
-        prior,
-        rank: Rank::NodeHealthCheck,
-    };
+    );
+    let change = Change::new(&key, text, Rank::NodeHealthCheck).with_prior(prior);
     run.change_undone_by(change, ResumeNodeHealthCheck { name: name.clone() })?;
     run.make_and_keep(key, PauseNodeHealthCheck { name }).await
 }

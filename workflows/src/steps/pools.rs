@@ -19,12 +19,7 @@ pub(crate) fn hold_pool(
     text: String,
     found_paused: bool,
 ) -> WorkflowResult<()> {
-    let change = Change {
-        key: pool_key(pool),
-        text,
-        prior: found_paused,
-        rank: Rank::Pool,
-    };
+    let change = Change::new(&pool_key(pool), text, Rank::Pool).with_prior(found_paused);
     let pool = pool.clone();
     run.change(change, move |run| async move {
         if found_paused && run.patched("found-paused-stays-paused") {

@@ -5,7 +5,6 @@ use windlass_activities::preflight::Preflight;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::deadline::PausedPool;
-use windlass_activities::update::enforce_pause::EnforcePause;
 use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;

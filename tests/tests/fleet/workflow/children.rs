@@ -228,7 +228,7 @@ async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cancelling_a_served_fleet_reverts_what_its_children_hold() {
+async fn cancelling_a_served_fleet_during_a_hop_ends_its_child_with_the_pools_paused() {
     let clusters = SimulatedFleet::of(2);
     let worker = clusters
         .runner
@@ -247,7 +247,8 @@ async fn cancelling_a_served_fleet_reverts_what_its_children_hold() {
     assert_eq!(rows, ["failed its run was cancelled", "pending"]);
     let child = clusters.state(child(fleet, 0));
     let fleet = clusters.state(fleet);
-    assert!(child.held.len() < held_before && child.last_at <= fleet.last_at);
+    assert!(held_before > 0 && child.held.len() == held_before);
+    assert!(child.last_at <= fleet.last_at);
     assert!(matches!(fleet.ended, Some(RunEnd::Cancelled(_))));
     worker.handle().stop();
     finish(worker).await;

@@ -220,7 +220,7 @@ fn with_commands_the_gate_lists_only_manual_work() {
          exist yet)\n2. ls /creds/hop-1/manifests/*-credentials.yaml | xargs -I{} oc apply -f \
          {}\n- new or changed requests: storage\n- not on the cluster: openshift-storage/cloud\n\
          Approve once this is done: the run then marks the cluster as ready for 4.17.9. \
-         Rejecting ends the run.";
+         Rejecting ends the run.\nAn approval in advance does not cover this.";
     assert_eq!(gates, [expect]);
 }
 

@@ -30,6 +30,10 @@ pub fn proving_all() -> bool {
 ///
 /// # Panics
 /// After the last case, with a list of all that failed.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "callers write the closure in place"
+)]
 pub fn prove_cases<T>(cases: impl IntoIterator<Item = (String, T)>, prove: impl AsyncFn(&str, T)) {
     // Prints the seed if it is dropped by a panic.
     let mut seeds = seeds(1);

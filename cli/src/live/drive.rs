@@ -33,6 +33,14 @@ impl DriveOutcome {
                 Some(failure) => failures.push(failure),
             }
         }
+        let is_exposed = |run: &OpenRun| {
+            run.ended.is_none() && run.held.keys().any(|key| key.ends_with("/paused"))
+        };
+        if runs.iter().any(is_exposed) {
+            let text = "until a worker drives the run again, nothing restores a pause that another \
+                 actor undoes; `windlass serve` stays at work";
+            app.ui.notice(text);
+        }
         let exit = conclude(app, &runs, self.ending);
         let last = failures.pop();
         for failure in &failures {

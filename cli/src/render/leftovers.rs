@@ -53,10 +53,10 @@ impl Leftover {
 
     fn who_reverts(&self) -> String {
         if self.state.is_end() {
-            "the run has ended, so revert these by hand:".to_owned()
+            "the run has ended, so revert these by hand, once no node is rebooting:".to_owned()
         } else {
             format!(
-                "reverted by the run before it ends, also after `windlass cancel {:#}`:",
+                "reverted by the run, also after `windlass cancel {:#}` unless nodes would reboot:",
                 self.run
             )
         }

@@ -163,7 +163,8 @@ fn an_open_run_comes_before_every_check() {
         "run {id} (eus-update to 4.18) is running on this cluster: pid {}",
         first.child.id()
     )));
-    first.terminate();
+    let (_, said) = first.terminate();
+    assert!(said.contains("nothing restores a pause"), "{said}");
     let output = update("start", &["--yes"]);
     assert_eq!(
         (output.code, last(&output.err)),

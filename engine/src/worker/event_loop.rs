@@ -480,11 +480,13 @@ impl Worker {
 
     fn reached_its_end(&self) -> bool {
         let ended = |driven: &super::ActiveRun| {
-            driven.state().is_none_or(|state| {
-                state.ended.is_some()
-                    || (state.is_suspended() && driven.attempts.is_empty())
-                    || without_children(state).is_some_and(|rest| rest.open.is_empty())
-            })
+            let is_watched = self.keeps_watch && !driven.keepers.is_empty();
+            !is_watched
+                && driven.state().is_none_or(|state| {
+                    state.ended.is_some()
+                        || (state.is_suspended() && driven.attempts.is_empty())
+                        || without_children(state).is_some_and(|rest| rest.open.is_empty())
+                })
         };
         let settled = |driven: &super::ActiveRun| {
             driven.attempts.is_empty()

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use tokio::task::AbortHandle;
 
 use crate::activity::{ActivityError, Attempt, FailureKind, UNDONE_SIGNAL, Undone};
@@ -61,8 +62,17 @@ struct Tally {
 }
 
 impl Worker {
+    /// With [`Until::Ended`](crate::Until::Ended), stays for a paused or parked run as long as it
+    /// [keeps](crate::WorkflowContext::keep) a change.
+    #[must_use]
+    pub fn keeping_watch(mut self) -> Self {
+        self.keeps_watch = true;
+        self
+    }
+
     /// Starts and stops keepers, as the workflow last asked. A suspended run has not recorded the
-    /// commands that end a change, so it loses no keeper.
+    /// commands that end a change, so it loses no watch. One that was loaded suspended gets none:
+    /// its history may be out of date.
     pub(super) fn sync_keepers(&mut self, run: RunId) {
         let is_suspended = self.is_suspended(run);
         let Some(driven) = self.runs.get_mut(&run) else {
@@ -71,8 +81,9 @@ impl Worker {
         let Some(machine) = &driven.machine else {
             return;
         };
+        driven.was_driven |= !is_suspended;
         let wanted = machine.shared.lock().kept.clone();
-        if wanted.is_empty() && driven.keepers.is_empty() {
+        if !driven.was_driven || (wanted.is_empty() && driven.keepers.is_empty()) {
             return;
         }
         let open = machine.state.open.keys();
@@ -80,7 +91,8 @@ impl Worker {
         let mut keepers = std::mem::take(&mut driven.keepers);
         keepers.retain(|key, keeping| {
             let kept = wanted.get(key);
-            kept.map_or(is_suspended, |kept| kept.generation == keeping.generation)
+            let stays = is_suspended && keeping.watch.is_some();
+            kept.map_or(stays, |kept| kept.generation == keeping.generation)
         });
         for (key, kept) in wanted {
             if !keepers.contains_key(&key)
@@ -187,13 +199,17 @@ impl Keeper {
         let now = self.setting.clock.now();
         let is_due =
             tally.recorded < RECORDED_AT_ONCE || now.since(tally.recorded_at) >= RECORD_INTERVAL;
-        if !std::mem::replace(&mut tally.is_restoring, true) && is_due {
+        let is_news = !std::mem::replace(&mut tally.is_restoring, true) && is_due;
+        if is_news {
             tally.recorded += 1;
             tally.recorded_at = now;
-            self.record(&what).await?;
         }
-        guarded(|| (self.entry.run)(&self.input, self.setting.clone())).await?;
-        tally.is_restoring = false;
+        // The intent has long been on record, and seconds count: a slow journal must not delay it.
+        let restore = guarded(|| (self.entry.run)(&self.input, self.setting.clone()));
+        let record = OptionFuture::from(is_news.then(|| self.record(&what)));
+        let (restored, recorded) = futures::future::join(restore, record).await;
+        tally.is_restoring = restored.is_err();
+        restored.and(recorded.transpose())?;
         Ok(Some(what))
     }
 

@@ -144,8 +144,6 @@ impl Worker {
                 },
             );
         }
-        // Before any attempt, which may rely on them.
-        self.sync_keepers(run);
         if self.is_suspended(run) {
             return;
         }

@@ -184,6 +184,7 @@ pub struct Worker {
     stopping: bool,
     /// Whether to keep running until it has a run or gets a start request.
     awaits_first_run: bool,
+    keeps_watch: bool,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
     lineages: Lineages,
@@ -222,6 +223,7 @@ impl Worker {
             after: Vec::new(),
             now,
             stopping: false,
+            keeps_watch: false,
             ended: VecDeque::new(),
             lineages: Lineages::default(),
             callers: calls::Callers::default(),
@@ -263,6 +265,8 @@ struct ActiveRun {
     attempts: BTreeMap<CommandId, RunningAttempt>,
     progress: BTreeMap<CommandId, LastProgress>,
     keepers: BTreeMap<String, keep::Keeping>,
+    /// Whether this worker has seen it neither paused nor parked.
+    was_driven: bool,
 }
 
 impl ActiveRun {
@@ -274,6 +278,7 @@ impl ActiveRun {
             attempts: BTreeMap::new(),
             progress: BTreeMap::new(),
             keepers: BTreeMap::new(),
+            was_driven: false,
         }
     }
 

@@ -161,6 +161,36 @@ async fn a_kept_change_is_restored_in_a_paused_run_and_recorded_within_bounds() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pause_during_the_step_that_ends_a_change_does_not_bring_it_back() {
+    let (harness, latch) = harness();
+    let paused = async |handle, run| {
+        tokio::time::sleep(MINUTE).await;
+        send(&handle, run, approve("open")).await;
+        tokio::time::sleep(MINUTE).await;
+        send(&handle, run, Action::Pause).await;
+        tokio::time::sleep(MINUTE * 5).await;
+    };
+    harness.with_worker("keeping", paused).await;
+    assert!(!latch.is_shut.load(Ordering::Relaxed));
+}
+
+/// Its history may come from a replica that is behind.
+#[tokio::test(start_paused = true)]
+async fn a_run_that_a_worker_finds_paused_restores_nothing() {
+    let (harness, latch) = harness();
+    let run = harness.start("keeping").await;
+    harness.override_as(run, Action::Pause).unwrap();
+    latch.is_shut.store(false, Ordering::Relaxed);
+    let noted = async |handle, _| {
+        let text = "look first".to_owned();
+        send(&handle, run, Action::Note { text }).await;
+        tokio::time::sleep(MINUTE * 5).await;
+    };
+    harness.with_worker("timed", noted).await;
+    assert!(!latch.is_shut.load(Ordering::Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_change_undone_without_a_worker_stops_the_step_that_relies_on_it() {
     let (harness, latch) = harness();
     let run = harness.start("keeping").await;

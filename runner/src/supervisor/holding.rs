@@ -61,9 +61,13 @@ impl Supervisor {
             barrier: claim.replication.barrier.clone(),
             ..WorkerOptions::default()
         };
+        let is_server = *until == Until::Stopped;
         let registry = claim.registry();
         let worker = self.group.spawn(cluster, &runs, |journal| {
-            let worker = Worker::new(journal, registry, claim.clock.clone(), options);
+            let mut worker = Worker::new(journal, registry, claim.clock.clone(), options);
+            if is_server {
+                worker = worker.keeping_watch();
+            }
             match metrics.clone() {
                 Some(sink) => worker.with_metrics(move |metric| sink(metric)),
                 None => worker,

@@ -110,7 +110,7 @@ impl Case {
     }
 
     #[track_caller]
-    fn is_fine(self, overruns: usize) {
+    fn passes(self, overruns: usize) {
         let verdict = judge(&self.history, &self.disruptions);
         assert_eq!(verdict.violations, [""; 0]);
         assert_eq!(verdict.overruns.len(), overruns, "{verdict:?}");
@@ -139,7 +139,7 @@ const WORKERS: &str = "release-pool-worker";
 #[test]
 fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
     let lacks = "lacks the approval of release-pool-worker";
-    update().pass(2, WORKERS).drain(3, "worker").is_fine(0);
+    update().pass(2, WORKERS).drain(3, "worker").passes(0);
     update().pass(4, WORKERS).drain(3, "worker").breaks(lacks);
     update().open(2, WORKERS).drain(3, "worker").breaks(lacks);
     let other = update().pass(2, "release-pool-infra");
@@ -152,7 +152,7 @@ fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
 #[test]
 fn an_approval_in_advance_counts_once_the_run_reaches_the_gate_without_news() {
     let approved = || update().approve(1, WORKERS);
-    approved().open(2, WORKERS).drain(3, "worker").is_fine(0);
+    approved().open(2, WORKERS).drain(3, "worker").passes(0);
     approved().drain(3, "worker").breaks("lacks the approval");
     let asked_again = approved().open(2, WORKERS).open(2, WORKERS);
     asked_again.drain(3, "worker").breaks("lacks the approval");
@@ -160,7 +160,7 @@ fn an_approval_in_advance_counts_once_the_run_reaches_the_gate_without_news() {
 
 #[test]
 fn an_update_needs_a_run_that_stands_behind_it() {
-    update().update(2, "4.17.11").drain(7, "master").is_fine(1);
+    update().update(2, "4.17.11").drain(7, "master").passes(1);
     update().drain(2, "master").breaks("belongs to no update");
     update().update(2, "4.17.1").breaks("not in the run's plan");
     let refused = || update().open(2, "retry-hop-1");
@@ -170,7 +170,7 @@ fn an_update_needs_a_run_that_stands_behind_it() {
     refused()
         .approve(3, "retry-hop-1")
         .update(4, "4.17.11")
-        .is_fine(0);
+        .passes(0);
     let error = String::new();
     let ended = update().record(2, Event::RunFailed { error });
     ended.update(3, "4.17.11").breaks("after the run had ended");
@@ -182,7 +182,7 @@ fn a_rollout_begins_in_a_window_and_may_overrun_it() {
     approved().drain(7, "worker").breaks("outside the windows");
     update().update(7, "4.17.11").breaks("outside the windows");
     let long = approved().drain(5, "worker").drain(7, "worker");
-    long.drain(8, "worker").is_fine(1);
+    long.drain(8, "worker").passes(1);
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn an_override_is_good_for_one_rollout() {
     let by_signal = update().signal(7, "window-override", "");
     for overridden in [by_signal, update().pass(7, "window-hop-1")] {
         let hop = overridden.update(7, "4.17.11");
-        hop.clone().is_fine(0);
+        hop.clone().passes(0);
         let pool = hop.pass(9, WORKERS).drain(9, "worker");
         pool.breaks("outside the windows");
     }
@@ -200,9 +200,9 @@ fn an_override_is_good_for_one_rollout() {
 fn what_another_actor_causes_must_be_reported_at_the_time() {
     let undone = |at, key| update().signal(at, "change-undone", key);
     let key = "pool/worker/paused";
-    undone(3, key).drain(3, "worker").is_fine(0);
+    undone(3, key).drain(3, "worker").passes(0);
     // The worker was away.
-    undone(9, key).drain(3, "worker").is_fine(0);
+    undone(9, key).drain(3, "worker").passes(0);
     undone(2, key).drain(3, "worker").breaks("lacks");
     undone(3, key).drain(3, "infra").breaks("lacks");
     let awake = update()
@@ -210,15 +210,15 @@ fn what_another_actor_causes_must_be_reported_at_the_time() {
         .signal(9, "change-undone", key);
     awake.drain(3, "worker").breaks("lacks");
     let replaced = |case: Case| case.happens(3, Kind::MachineDeletion, "", Cause::HealthCheck);
-    replaced(undone(3, "machine-health-check/workers/paused")).is_fine(0);
+    replaced(undone(3, "machine-health-check/workers/paused")).passes(0);
     replaced(undone(3, key)).breaks("by a health check");
 }
 
 #[test]
 fn faults_and_earlier_rollouts_are_not_the_runs() {
-    update().drain(0, "worker").drain(7, "worker").is_fine(0);
+    update().drain(0, "worker").drain(7, "worker").passes(0);
     let lost = update().happens(7, Kind::MachineDeletion, "", Cause::Scenario);
-    lost.is_fine(0);
+    lost.passes(0);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn the_reboots_of_a_migration_belong_to_its_switch() {
         || Case::new("sdn-to-ovn", &json!({"windows": nights()})).pass(1, "prepare-nodes");
     reboot(prepared(), 3).breaks("lacks the approval of switch-network");
     let approved = || prepared().pass(2, "switch-network");
-    reboot(switch(approved(), 5), 7).is_fine(1);
+    reboot(switch(approved(), 5), 7).passes(1);
     switch(approved(), 7).breaks("outside the windows");
 }
 
@@ -242,7 +242,7 @@ fn a_client_needs_a_window_for_each_deletion_and_after_a_long_pause() {
     delete(delete(hosted("pool-a"), 5), 7).breaks("outside the windows");
     let drain = |case: Case, at| case.happens(at, Kind::Drain, "", Cause::Client);
     let begun = || drain(hosted("drain-wave-1"), 5);
-    drain(begun(), 7).is_fine(1);
+    drain(begun(), 7).passes(1);
     drain(begun(), 31).breaks("outside the windows");
     drain(drain(begun(), 5), 5).breaks("node-3");
 }

@@ -35,7 +35,7 @@ pub(crate) struct Disruption<'a> {
 
 #[derive(Clone, Copy)]
 pub(super) struct Decision {
-    /// `None` without windows, or if a person overrode them.
+    /// `None` without windows.
     latest_start: Option<Timestamp>,
     checked_at: Timestamp,
     /// How many changes others had undone by then.
@@ -72,8 +72,8 @@ impl Run {
         let name = format!("undone-{}", self.state().undone_gates);
         let question = format!(
             "Go on although another actor keeps undoing a change that this run relies on?\nThe \
-             last time, {}.\nThe run restores it each time, but a node may reboot or be replaced \
-             in between. Stop that actor, then approve. Rejecting ends the run.",
+             last time, {}.\nA running worker restores it each time, but a node may reboot or be \
+             replaced in between. Stop that actor, then approve. Rejecting ends the run.",
             all[last].what
         );
         self.ask(name, question).await.map(drop)

@@ -17,11 +17,10 @@ pub struct Override {
     pub reason: String,
 }
 
-/// Waits until the step would finish inside a window. Returns the latest start time; `None` if
-/// overridden.
+/// Waits until the step would finish inside a window. Returns the latest start time.
 ///
 /// `name` is the step's name in gates, `what` its description, and `needs` its P90 duration.
-pub(crate) async fn in_window(
+pub(super) async fn in_window(
     ctx: &WorkflowContext,
     calendar: &Calendar,
     name: &str,
@@ -37,10 +36,8 @@ pub(crate) async fn in_window(
                     "No maintenance window is left. {error}\nApprove to {what} outside of any \
                      window, as soon as the cluster is healthy. Rejecting ends the run."
                 );
-                return ctx
-                    .gate(Gate::new(format!("window-{name}"), question))
-                    .await
-                    .map(|_| None);
+                let gate = Gate::new(format!("window-{name}"), question);
+                return ctx.gate(gate).await.map(|_| overridden(ctx));
             }
             outcome => outcome?,
         };
@@ -60,11 +57,17 @@ pub(crate) async fn in_window(
             Either::First(slept) => slept?,
             Either::Second(signal) => {
                 if signal?.step == what {
-                    return Ok(None);
+                    return Ok(overridden(ctx));
                 }
             }
         }
     }
+}
+
+/// An override is for that night, and not for a step that is ready only days later.
+fn overridden(ctx: &WorkflowContext) -> Option<Timestamp> {
+    let expires = ctx.patched_onward("overrides-expire");
+    expires.then(|| ctx.now().plus(Duration::from_secs(6 * 3600)))
 }
 
 pub(super) fn find_window(calendar: &Calendar, what: &str, needs: Duration) -> FindWindow {

@@ -95,7 +95,8 @@ async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
     if checks.iter().all(|rank| run.pending(*rank).is_empty()) {
         run.note(format!("{why}."));
     } else {
-        let stay = "Health checks stay paused, or they would replace nodes that are rebooting";
+        let stay = "Health checks stay paused, or they would replace nodes that are rebooting. Wait \
+             for its end before you continue or resume them";
         leave_health_checks(&run, &format!("{why}. {stay}"));
     }
     Ok(Reverted::Done)

@@ -145,3 +145,31 @@ fn a_wave_that_fails_after_its_window_is_cordoned_but_not_drained() {
         });
     }
 }
+
+#[test]
+fn an_override_of_the_window_does_not_hold_for_a_day() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let has_recorded =
+            |is_it: fn(&Event) -> bool| cluster.history().iter().any(|record| is_it(&record.event));
+        drive(&cluster, nights(), &GATES[..2], async {
+            until(sim, || {
+                has_recorded(|it| matches!(it, Event::SignalAwaited { .. }))
+            })
+            .await;
+            let now = json!({"step": "update the control plane to 4.17.11", "reason": "tonight"});
+            let signal = windlass_workflows::WINDOW_SIGNAL.to_owned();
+            let payload = windlass_engine::Json::of(&now).unwrap();
+            send(&cluster, Action::Signal { signal, payload }).await;
+            assert!(is_open(&cluster, "check-health"));
+            send(&cluster, Action::Pause).await;
+        })
+        .await;
+        sim.clock().sleep(DAY).await;
+        send(&cluster, Action::Unpause).await;
+        cluster.resume(None).await.unwrap();
+        let began = sim.disruptions()[0].at;
+        assert!(began.hour() < 6, "{began}");
+    });
+}

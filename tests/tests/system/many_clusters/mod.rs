@@ -126,6 +126,21 @@ async fn a_lost_lease_stops_only_its_own_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_server_keeps_the_pools_of_a_paused_run_paused() {
+    let estate = Estate::of(1);
+    let run = estate.start_all().await[0];
+    let sim = &estate.sims[0];
+    let worker = estate.serve().await;
+    sleep(20 * MINUTE).await;
+    send(&worker, run, Action::Pause).await;
+    sleep(600 * MINUTE).await;
+    crate::allowed::unpause_workers(sim).await;
+    sleep(MINUTE).await;
+    assert!(windlass_sim::check::paused_pools(sim.store())["worker"]);
+    stop(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_paused_run_needs_no_lease() {
     let estate = Estate::of(1);
     let run = estate.start(0).await;

@@ -221,7 +221,7 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     let run = site.start_detached();
     let id = run.to_string();
     site.await_gate(run, FIRST_GATE);
-    let second = site.server();
+    let mut second = site.server();
     let follow = site.laptop.command(&["history", "--follow", &id]);
     let follower = Daemon::spawn(follow, &site.laptop.path("follow"));
 
@@ -245,13 +245,20 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     site.assert_driven_by(run, &second);
     assert!(!second.log().contains(SETTLING), "{}", second.log());
 
-    // A paused run has no claim, and its next request is noticed.
+    // A server keeps the claim of its paused run, because it watches the paused pools.
     site.laptop.succeed(&["pause", &id, "--reason", "lunch"]);
+    await_text("paused the run: lunch", || second.log());
+    site.assert_driven_by(run, &second);
+
+    // The next one claims nothing for it, and notices its next request.
+    assert!(second.terminate().success());
+    let third = site.server();
     poll("the release", || {
         site.store.claims().unwrap().is_empty().then_some(())
     });
     site.laptop.succeed(&["unpause", &id]);
     site.await_resumptions(run, before + 2);
+    site.assert_driven_by(run, &third);
 }
 
 #[test]

@@ -204,7 +204,7 @@ fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
     }
 }
 
-/// A cluster whose runs are all parked or paused needs no lease, so it has no series.
+/// A cluster whose runs are all parked or paused has none that could continue, so it has no series.
 fn claims(out: &mut Exposition, runs: &[MeasuredRun<'_>], drivers: &RunDrivers) {
     out.gauge(
         "windlass_cluster_claimed",

@@ -193,26 +193,23 @@ impl Update<'_> {
             let wait = AwaitControlPlane {
                 release: release.clone(),
             };
-            match run.step(wait).await {
-                Err(WorkflowError::Activity { summary, mut error })
-                    if error.code == "update-refused" && !run.pending(Rank::Request).is_empty() =>
-                {
-                    match withdraw(run, release).await? {
-                        Some(UpdateWithdrawal::TooLate) => run.settle(REQUEST),
-                        Some(UpdateWithdrawal::Withdrawn) => {
-                            run.settle(REQUEST);
-                            error.message.push_str("; the request was withdrawn");
-                            return Err(WorkflowError::Activity { summary, error });
-                        }
-                        None => return Err(WorkflowError::Activity { summary, error }),
-                    }
-                }
-                waited => {
-                    let updated = waited?;
-                    run.settle(REQUEST);
-                    return Ok(updated.release);
+            let (summary, mut error) = match run.step(wait).await {
+                Err(WorkflowError::Activity { summary, error }) => (summary, error),
+                waited => return waited.map(|it| it.release).inspect(|_| run.settle(REQUEST)),
+            };
+            let is_refused = error.code == "update-refused";
+            if !run.pending(Rank::Request).is_empty()
+                && (is_refused || run.patched_onward("failed-waits-withdraw"))
+                && let Some(withdrawal) = withdraw(run, release).await?
+            {
+                run.settle(REQUEST);
+                if withdrawal == UpdateWithdrawal::Withdrawn {
+                    error.message.push_str("; the request was withdrawn");
+                } else if is_refused {
+                    continue;
                 }
             }
+            return Err(WorkflowError::Activity { summary, error });
         }
     }
 

@@ -1,5 +1,8 @@
 //! What the cluster does after a run has ended early.
 
+use std::sync::Arc;
+
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::hazards;
@@ -70,6 +73,31 @@ fn a_refused_request_is_withdrawn_before_its_gate_opens_and_made_again_on_approv
         assert!(cluster.sim.reboots().is_empty());
         cluster.approve("retry-hop-1").await.unwrap();
         assert_eq!(cluster.ending(), RunOutcome::Completed);
+    });
+}
+
+/// Catches: only a refusal withdraws, so the update begins while the gate is open.
+#[test]
+fn a_request_whose_wait_fails_is_withdrawn_before_its_gate_opens() {
+    struct FailWaits;
+    impl AttemptHook for FailWaits {
+        fn before(&self, info: &AttemptInfo) -> Before {
+            match info.activity.as_str() {
+                "await-control-plane" => Before::Fail(ActivityError::permanent("other", "broken")),
+                _ => Before::Proceed,
+            }
+        }
+    }
+    on_paused_time(async {
+        let cluster = refusing();
+        let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
+        let gates = GATES.map(str::to_owned);
+        let started = cluster.start(&input, &gates, None, Some(Arc::new(FailWaits)));
+        started.await.unwrap();
+        let text = cluster.gate_text("retry-hop-1");
+        assert!(text.contains("broken; the request was withdrawn"), "{text}");
+        cluster.sim.clock().sleep(DAY).await;
+        assert!(cluster.sim.reboots().is_empty());
     });
 }
 

@@ -1,5 +1,6 @@
 //! For activities whose change a run keeps: who undid it, and when to look again.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -7,14 +8,15 @@ use windlass_cluster::views::Conditions as _;
 use windlass_cluster::{Cluster, FIELD_MANAGER, Snapshot};
 use windlass_engine::ActivityContext;
 
-/// A pool's controller chooses its first node five seconds after an unpause.
-pub(crate) const AT_ONCE: Duration = Duration::from_millis(200);
+/// The shortest and the longest time between two checks.
+type Spacing = RangeInclusive<Duration>;
+
+/// A pool's controller chooses its first node five seconds after an unpause. The watch shows an
+/// unpause, so the timer is only a safety net.
+pub(crate) const AT_ONCE: Spacing = Duration::from_millis(200)..=Duration::from_secs(3600);
 
 /// A health check acts on a node that has been down for minutes.
-const WHILE_NODES_MOVE: Duration = Duration::from_secs(30);
-
-/// The longest time between two checks, in case the watches miss something.
-const AT_LEAST_EVERY: Duration = Duration::from_secs(10 * 60);
+const WHILE_NODES_MOVE: Spacing = Duration::from_secs(30)..=Duration::from_secs(10 * 60);
 
 /// The field manager that set a field, such as `/f:spec/f:paused`. A removed field has none.
 pub(crate) fn by(object: &ObjectMeta, field: &str) -> String {
@@ -45,18 +47,18 @@ fn latest<'a>(entries: impl Iterator<Item = &'a ManagedFieldsEntry>) -> Option<&
     entry.manager.as_deref()
 }
 
-/// Waits for `pause`, and then until the watches show a sign that a check is due.
+/// Waits until the watches show a sign that a check is due, within the limits of `spacing`.
 pub(crate) async fn await_sign(
     cx: &ActivityContext<Cluster>,
-    pause: Duration,
+    spacing: Spacing,
     is_due: &(dyn Fn(&Snapshot) -> bool + Sync),
 ) {
-    cx.sleep(pause).await;
-    let mut snapshots = cx.world().snapshots();
+    cx.sleep(*spacing.start()).await;
+    let mut snapshots = cx.world().snapshots_in_background();
     tokio::select! {
         // If the watches have ended, the timer remains.
         true = async { snapshots.wait_for(is_due).await.is_ok() } => {}
-        () = cx.sleep(AT_LEAST_EVERY) => {}
+        () = cx.sleep(*spacing.end()) => {}
     }
 }
 

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use http::Request;
-use tokio::sync::watch;
 use windlass_engine::{ActivityError, Clock, SystemClock, Timestamp};
 
 use crate::connect::error::ConnectError;
@@ -19,7 +18,7 @@ use crate::openstack::{CloudAccess, Clouds};
 use crate::plain_http::PlainHttp;
 use crate::snapshot::Snapshot;
 use crate::transport::ApiTransport;
-use crate::watches::WatchCache;
+use crate::watches::{Snapshots, WatchCache};
 
 /// The cluster that activities work on, independent of the context name.
 pub struct Cluster {
@@ -239,11 +238,19 @@ impl Cluster {
         self.transport.time.skew()
     }
 
-    /// Subscribes to the shared watches; the first call starts them.
-    pub fn snapshots(&self) -> watch::Receiver<Snapshot> {
-        self.cache
-            .get_or_init(|| WatchCache::start(self.transport.clone(), self.id.clone()))
-            .subscribe()
+    /// Subscribes to the shared watches, and starts them if they are not running.
+    pub fn snapshots(&self) -> Snapshots {
+        self.watches().subscribe(true)
+    }
+
+    /// The same for a caller that only looks for a reason to read, and may do so for weeks.
+    pub fn snapshots_in_background(&self) -> Snapshots {
+        self.watches().subscribe(false)
+    }
+
+    fn watches(&self) -> &WatchCache {
+        let start = || WatchCache::start(self.transport.clone(), self.id.clone());
+        self.cache.get_or_init(start)
     }
 
     /// Whether a snapshot has caught up with our own reads and writes.

@@ -81,3 +81,4 @@ pub use plain_http::PlainHttp;
 pub use snapshot::{
     ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership,
 };
+pub use watches::Snapshots;

@@ -29,6 +29,9 @@ use crate::views::{Lease, View};
 /// seconds, and the server times out after a minute.
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
+/// How the address of a simulator in this process begins.
+const IN_MEMORY: &str = "memory://";
+
 /// A callback for API calls.
 type Listener = Box<dyn Fn(&ApiCall) + Send + Sync>;
 
@@ -79,7 +82,7 @@ impl ApiTransport {
             clock,
             time: ServerTime::default(),
             read_your_writes: ReadYourWrites::default(),
-            address: "memory://".to_owned(),
+            address: IN_MEMORY.to_owned(),
             proxy: None,
             client: watch::Sender::new(client),
             limiter: Arc::new(limiter),
@@ -106,6 +109,10 @@ impl ApiTransport {
             parent: Some(parent.clone()),
             ..Self::new(kubeconfig, client, Limiter::new(None), parent.clock.clone())
         }
+    }
+
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.address.starts_with(IN_MEMORY)
     }
 
     /// The current client, for watches. The receiver signals replacements.

@@ -1,6 +1,7 @@
 //! Shared watches: four per cluster regardless of the number of waits, all feeding one snapshot.
 
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::timeout;
 use windlass_engine::Timestamp;
 
 use crate::connect::error::{LoginError, root_cause};
@@ -31,37 +33,120 @@ const LAG_LIMIT: Duration = Duration::from_secs(5);
 /// Initial and maximum retry interval for an unreachable server; doubles each time.
 const RETURN_CHECK: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
 
-/// The running watches; dropping this stops them.
+/// How long the watches outlast their last subscriber. The next step usually needs them too.
+const LINGER: Duration = Duration::from_secs(5 * 60);
+
+/// A subscription to the shared watches, which run only while they have one.
+pub struct Snapshots {
+    receiver: watch::Receiver<Snapshot>,
+    demand: watch::Sender<Demand>,
+    is_wait: bool,
+}
+
+/// Counts the subscriptions.
+#[derive(Clone, Copy, Default)]
+struct Demand {
+    all: usize,
+    /// Those that decide by what they see. The others only look for a reason to read.
+    waits: usize,
+}
+
+impl Deref for Snapshots {
+    type Target = watch::Receiver<Snapshot>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.receiver
+    }
+}
+
+impl DerefMut for Snapshots {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.receiver
+    }
+}
+
+impl Drop for Snapshots {
+    fn drop(&mut self) {
+        self.demand.send_modify(|demand| {
+            demand.all -= 1;
+            demand.waits -= usize::from(self.is_wait);
+        });
+    }
+}
+
+/// The watches; dropping this stops them.
 pub(crate) struct WatchCache {
     board: Arc<watch::Sender<Snapshot>>,
-    tasks: Vec<JoinHandle<()>>,
+    demand: watch::Sender<Demand>,
+    task: JoinHandle<()>,
 }
 
 impl Drop for WatchCache {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(JoinHandle::abort);
+        self.task.abort();
     }
 }
 
 impl WatchCache {
     pub(crate) fn start(transport: Arc<ApiTransport>, id: ClusterId) -> Self {
         let board = Arc::new(watch::Sender::new(Snapshot::default()));
-        let tasks = vec![
-            tokio::spawn(follow::<ClusterVersion>(transport.clone(), board.clone())),
-            tokio::spawn(follow::<ClusterOperator>(transport.clone(), board.clone())),
-            tokio::spawn(follow::<MachineConfigPool>(
-                transport.clone(),
-                board.clone(),
-            )),
-            tokio::spawn(follow::<Node>(transport.clone(), board.clone())),
-            tokio::spawn(guard(transport, id, board.clone())),
-        ];
-        Self { board, tasks }
+        let (demand, wanted) = watch::channel(Demand::default());
+        let task = tokio::spawn(watch_on_demand(transport, id, board.clone(), wanted));
+        Self {
+            board,
+            demand,
+            task,
+        }
     }
 
     /// Yields the current snapshot immediately, then every update.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Snapshot> {
-        self.board.subscribe()
+    pub(crate) fn subscribe(&self, is_wait: bool) -> Snapshots {
+        self.demand.send_modify(|demand| {
+            demand.all += 1;
+            demand.waits += usize::from(is_wait);
+        });
+        Snapshots {
+            receiver: self.board.subscribe(),
+            demand: self.demand.clone(),
+            is_wait,
+        }
+    }
+}
+
+async fn watch_on_demand(
+    transport: Arc<ApiTransport>,
+    id: ClusterId,
+    board: Arc<watch::Sender<Snapshot>>,
+    mut demand: watch::Receiver<Demand>,
+) {
+    while demand.wait_for(|demand| demand.all > 0).await.is_ok() {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(follow::<ClusterVersion>(transport.clone(), board.clone()));
+        tasks.spawn(follow::<ClusterOperator>(transport.clone(), board.clone()));
+        tasks.spawn(follow::<MachineConfigPool>(
+            transport.clone(),
+            board.clone(),
+        ));
+        tasks.spawn(follow::<Node>(transport.clone(), board.clone()));
+        tasks.spawn(guard(
+            transport.clone(),
+            id.clone(),
+            board.clone(),
+            demand.clone(),
+        ));
+        await_disuse(&mut demand).await;
+        tasks.shutdown().await;
+        // The next subscriber must not decide by an old snapshot.
+        board.send_replace(Snapshot::default());
+    }
+}
+
+/// Returns once the watches have had no subscriber for [`LINGER`].
+async fn await_disuse(demand: &mut watch::Receiver<Demand>) {
+    while demand.wait_for(|demand| demand.all == 0).await.is_ok() {
+        if timeout(LINGER, demand.changed()).await.is_err() {
+            return;
+        }
     }
 }
 
@@ -172,9 +257,14 @@ impl Watched for Node {
 /// Watches one kind indefinitely; restarts whenever the client is replaced.
 async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Sender<Snapshot>>) {
     let mut clients = transport.client();
+    let config = watcher::Config {
+        // The client's own limit finds dead connections. Without it, the server chooses one.
+        timeout: transport.is_in_memory().then_some(0),
+        ..watcher::Config::default()
+    };
     loop {
         let client: Client = clients.borrow_and_update().clone();
-        let mut events = watcher(Api::<K>::all(client), watcher::Config::default())
+        let mut events = watcher(Api::<K>::all(client), config.clone())
             .default_backoff()
             .boxed();
         let mut listed = BTreeMap::new();
@@ -335,7 +425,12 @@ fn note_trouble<K: Watched>(
 }
 
 /// Supervises the watches: detects an unresponsive server, its recovery, and a renewed login.
-async fn guard(transport: Arc<ApiTransport>, id: ClusterId, board: Arc<watch::Sender<Snapshot>>) {
+async fn guard(
+    transport: Arc<ApiTransport>,
+    id: ClusterId,
+    board: Arc<watch::Sender<Snapshot>>,
+    mut demand: watch::Receiver<Demand>,
+) {
     let mut changes = board.subscribe();
     loop {
         let quiet = async {
@@ -345,9 +440,19 @@ async fn guard(transport: Arc<ApiTransport>, id: ClusterId, board: Arc<watch::Se
                 }
             }
         };
-        if tokio::time::timeout(SAFETY_CHECK, quiet).await.is_err() {
-            check_lag(&transport, &board).await;
-            continue;
+        // No connection drops in memory, so simulated weeks between two waits need no check.
+        let is_needed = |demand: &Demand| demand.waits > 0 || !transport.is_in_memory();
+        let is_due = async {
+            tokio::time::sleep(SAFETY_CHECK).await;
+            demand.wait_for(is_needed).await.is_ok()
+        };
+        tokio::select! {
+            biased;
+            () = quiet => {}
+            true = is_due => {
+                check_lag(&transport, &board).await;
+                continue;
+            }
         }
         let mut pause = RETURN_CHECK.0;
         while has_trouble(&board.borrow()) {

@@ -215,6 +215,28 @@ async fn waits_share_four_watches() {
     assert!(requests.len() <= 9, "{requests:?}");
 }
 
+/// Catches: the watches stay on, or the next wait is judged by what they saw last.
+#[tokio::test(start_paused = true)]
+async fn unused_watches_stop_and_the_next_wait_reads_afresh() {
+    let server = FakeApiServer::healthy();
+    let cluster = server.cluster().await;
+    let (cx, _) = attempt(&cluster);
+    let wait = || wait_for(&cx, WaitOptions::default(), operators_healthy);
+    let hour = Duration::from_secs(3600);
+    wait().await.unwrap();
+    tokio::time::sleep(hour).await;
+    let before = server.requests();
+    // Running watches would reconnect.
+    server.fail_all(Some(Fault::Code(503)));
+    tokio::time::sleep(hour).await;
+    assert_eq!(server.requests(), before);
+    server.fail_all(None);
+    degrade(&server, "True");
+    assert!(tokio::time::timeout(hour, wait()).await.is_err());
+    degrade(&server, "False");
+    wait().await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn snapshot_from_before_our_write_is_not_evaluated() {
     let server = FakeApiServer::healthy();

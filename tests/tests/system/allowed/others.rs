@@ -32,6 +32,36 @@ fn an_unpaused_pool_is_paused_again_before_a_node_moves_and_the_report_says_so()
     });
 }
 
+/// Catches: a timer of the watches or of a kept change runs every few minutes.
+#[test]
+fn a_day_between_windows_takes_few_requests_and_an_unpause_is_still_undone_in_a_second() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let sim = &cluster.sim;
+        let spread = |minutes: u64| json!({"p50_seconds": 60, "p90_seconds": minutes * 60});
+        let slot = json!({"days": ["tue"], "from": "00:00", "until": "03:30"});
+        let terms = json!({
+            "windows": {"zone": "UTC", "slots": [slot]},
+            "estimates": {"hop": spread(180), "node": spread(12), "source": []},
+        });
+        let audit = sim.audit();
+        let requests = || *audit.reading().borrow() + *audit.writing().borrow();
+        drive(&cluster, terms, &GATES, async {
+            sim.clock().sleep(DAY * 2).await;
+            assert_eq!(version(sim)["status"]["desired"]["version"], "4.17.11");
+            let before = requests();
+            sim.clock().sleep(DAY).await;
+            let count = requests() - before;
+            assert!(count < 350, "{count} requests: {:?}", audit.reads());
+            unpause_workers(sim).await;
+            sim.clock().sleep(Duration::from_secs(1)).await;
+            assert!(paused_pools(sim.store())["worker"]);
+        })
+        .await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+    });
+}
+
 #[test]
 fn the_second_unpause_stops_the_run_before_its_next_hop() {
     on_paused_time(async {

@@ -112,7 +112,9 @@ impl WorldState {
         now: DateTime<Utc>,
         rng: &mut Rng,
     ) {
-        let usual = minutes(rng.lognormal(self.shape.timing.reboot_minutes, SIGMA));
+        let timing = &self.shape.timing;
+        let sigma = if timing.uneven_workers { 0.0 } else { SIGMA };
+        let usual = minutes(rng.lognormal(timing.reboot_minutes, sigma));
         let back_at = match self.faults.reboot(node, now) {
             ScriptedReboot::AsUsual => Some(now + usual),
             ScriptedReboot::BackAt(at) => Some(at),

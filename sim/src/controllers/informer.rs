@@ -97,7 +97,7 @@ pub(super) struct Informer {
     revision: u64,
     pub(super) nodes: BTreeMap<String, Arc<Value>>,
     /// Parsed facts for each node.
-    pub(super) facts: BTreeMap<String, NodeFacts>,
+    pub(super) facts: BTreeMap<String, Arc<NodeFacts>>,
     /// The control-plane nodes.
     pub(super) masters: BTreeSet<String>,
     pods: BTreeMap<PodKey, CachedPod>,
@@ -220,7 +220,7 @@ impl Informer {
         } else {
             self.masters.remove(&name);
         }
-        self.facts.insert(name.clone(), facts);
+        self.facts.insert(name.clone(), Arc::new(facts));
         self.nodes.insert(name, object);
     }
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
-use crate::world::pools::mco;
+use crate::world::pools::{WAITING_TAINT, mco};
 
 /// The fields used to count, compare and sort nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,14 +13,15 @@ use crate::world::pools::mco;
 )]
 pub(super) struct NodeFacts {
     pub(super) name: String,
-    /// By zone, then oldest first: the order in which a pool updates its nodes.
-    pub(super) turn: (String, String),
+    /// The order in which a pool updates its nodes: by zone, those without one last, then by age.
+    pub(super) turn: (bool, String, String),
     /// The minor version of its kubelet.
     pub(super) kubelet: Option<u64>,
     pub(super) is_master: bool,
     pub(super) is_arbiter: bool,
     pub(super) ready: bool,
     pub(super) cordoned: bool,
+    pub(super) has_waiting_taint: bool,
     /// Whether its machine-config daemon is idle.
     pub(super) done: bool,
     /// The machine-config daemon's error, if degraded.
@@ -35,12 +36,13 @@ impl NodeFacts {
         let reported = |key: &str| annotation(node, &mco(key));
         let is = |role: &str| label(node, &format!("node-role.kubernetes.io/{role}")).is_some();
         let same = |one: &str, other: &str| reported(one) == reported(other);
+        let zone = label(node, "topology.kubernetes.io/zone");
+        let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
         Self {
             name: name(node).to_owned(),
             turn: (
-                label(node, "topology.kubernetes.io/zone")
-                    .unwrap_or_default()
-                    .to_owned(),
+                zone.is_none(),
+                zone.unwrap_or_default().to_owned(),
                 text(node, "/metadata/creationTimestamp").to_owned(),
             ),
             kubelet: kubelet_minor(node),
@@ -48,6 +50,7 @@ impl NodeFacts {
             is_arbiter: is("arbiter"),
             ready: node_ready(node),
             cordoned: cordoned(node),
+            has_waiting_taint: taints.any(|taint| taint["key"] == WAITING_TAINT),
             done: reported("state") == "Done"
                 && same("currentConfig", "desiredConfig")
                 && same("currentImage", "desiredImage"),

@@ -214,7 +214,10 @@ fn tolerates_cordon(pod: &Value) -> bool {
 pub(super) fn admits(node: &Value, pod: &Value) -> bool {
     let selected = selects_node(&pod["spec"], node);
     // Cordons and unresponsive kubelets are checked separately.
-    let of_node = |taint: &&Value| !text(taint, "/key").starts_with("node.kubernetes.io/");
+    let of_node = |taint: &&Value| {
+        taint["effect"] != "PreferNoSchedule"
+            && !text(taint, "/key").starts_with("node.kubernetes.io/")
+    };
     let tolerated = |taint: &Value| {
         pod["spec"]["tolerations"].as_array().is_some_and(|all| {
             all.iter()

@@ -183,6 +183,7 @@ impl Store {
     pub(crate) fn note_disruption(&self, kind: Kind, node: &str, pool: &str, cause: Cause) {
         self.disruptions.push(Disruption {
             at: self.clock.now(),
+            chosen: None,
             hosted: None,
             kind,
             node: node.to_owned(),

@@ -22,6 +22,8 @@ pub(crate) const ROLE: &str = "machineconfiguration.openshift.io/role";
 /// The first minor release whose pools list the kubelets' client CA certificates and get new ones
 /// without a rollout.
 pub(crate) const CERTIFICATES_SINCE: u64 = 14;
+/// The taint of a node that waits for its turn.
+pub(crate) const WAITING_TAINT: &str = "UpdateInProgress";
 /// The label on pools required for a control-plane update.
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 /// The script that creates the host's bridges for a network plugin.

@@ -194,6 +194,10 @@ pub struct Timing {
     pub write_minutes: f64,
     /// Kubelet downtime during a reboot.
     pub reboot_minutes: f64,
+    /// Each worker's update takes its own time between 8 and 12 minutes, and one in ten takes 20
+    /// more. The time depends only on the seed and the node's name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub uneven_workers: bool,
 }
 
 impl Default for Timing {
@@ -206,6 +210,7 @@ impl Default for Timing {
             heavy_tail: 0.0,
             write_minutes: 2.5,
             reboot_minutes: 4.0,
+            uneven_workers: false,
         }
     }
 }

@@ -24,6 +24,7 @@ mod world_network;
 mod world_nodes;
 mod world_pools;
 mod world_refusals;
+mod world_rounds;
 mod world_scripted;
 mod world_support;
 mod world_time;

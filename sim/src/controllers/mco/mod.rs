@@ -7,6 +7,7 @@ mod image;
 mod membership;
 mod operator;
 mod pool;
+mod sync;
 mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
+use super::hosts::{add_taint, remove_taints};
 use super::informer::ChangeSet;
 use super::ledger::PoolLoad;
 use super::node_facts::NodeFacts;
@@ -29,11 +31,12 @@ use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotate, name, set_condition, text};
 use crate::world::network::Network;
 use crate::world::pools::{
-    CERTIFICATES_SINCE, RELEASE, configuration, mco, rendered_name, rendered_object, selected,
-    spell_out_conditions,
+    CERTIFICATES_SINCE, RELEASE, WAITING_TAINT, configuration, mco, rendered_name, rendered_object,
+    selected, spell_out_conditions,
 };
 use image::Image;
 use membership::PoolAssignments;
+use sync::{Choice, SYNC_DELAY, Step, Steps};
 use update::NodeUpdate;
 
 /// Seconds that a pool's status stays stale (green) after a new config is rendered.
@@ -49,17 +52,20 @@ pub(super) struct Mco {
 }
 
 /// The operator's per-pool state.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct PoolSync {
     uid: Value,
     /// The last observed `spec.machineConfigSelector` and `spec.nodeSelector`.
     selectors: [Value; 2],
     /// The pool's latest rendered config, as seen by the node controller.
     target: String,
+    /// The last observed generation.
+    generation: Value,
     /// When the next config is rendered.
     render_at: Option<DateTime<Utc>>,
-    /// When nodes are chosen and the status is written.
+    /// When the next sync begins, unless one is still under way.
     sync_at: Option<DateTime<Utc>>,
+    steps: Steps,
 }
 
 impl Mco {
@@ -106,12 +112,13 @@ impl Controller for Mco {
         self.render_due(cx, &pools, &release);
         let touched = self.membership.follow(cx, &pools, reshaped);
         for pool in &pools {
-            self.follow(cx, pool, &touched);
+            self.queue_sync(cx, pool, &touched);
+            self.sync(cx, name(pool), &release);
         }
         self.step_updates(cx);
         let timeout = operator::report(cx, &release, &mut self.rolling);
         let pools = self.pools.values().fold(timeout, |due, p| {
-            earlier(due, earlier(p.render_at, p.sync_at))
+            earlier(due, earlier(p.render_at, p.steps.due().or(p.sync_at)))
         });
         self.updates
             .values()
@@ -165,6 +172,7 @@ impl Mco {
             let selectors = selectors(pool);
             if state.uid != pool["metadata"]["uid"] {
                 state.uid = pool["metadata"]["uid"].clone();
+                state.generation = pool["status"]["observedGeneration"].clone();
                 text(pool, "/spec/configuration/name").clone_into(&mut state.target);
             } else if state.selectors == selectors {
                 continue;
@@ -234,105 +242,98 @@ impl Mco {
         }
     }
 
-    /// Schedules a pool's sync and runs it when due.
-    fn follow(&mut self, cx: &mut ReconcileContext<'_>, pool: &Value, touched: &BTreeSet<String>) {
-        let pool_name = name(pool);
-        let Some(state) = self.pools.get_mut(pool_name) else {
+    /// Schedules a pool's sync if the pool or one of its nodes has changed.
+    fn queue_sync(&mut self, cx: &ReconcileContext<'_>, pool: &Value, touched: &BTreeSet<String>) {
+        let Some(state) = self.pools.get_mut(name(pool)) else {
             return;
         };
         let target = text(pool, "/spec/configuration/name");
         if state.target != target {
             // A pool that never had a config has no stale status.
-            let delay = if state.target.is_empty() {
-                1..5
+            state.sync_at = Some(if state.target.is_empty() {
+                cx.now + SYNC_DELAY
             } else {
-                STALE_SECONDS
-            };
+                cx.in_seconds(self.rng.range(STALE_SECONDS))
+            });
             target.clone_into(&mut state.target);
-            state.sync_at = Some(cx.in_seconds(self.rng.range(delay)));
-        } else if state.sync_at.is_none() {
-            // A pool's image also depends on other objects.
-            let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
-            let respecified =
-                pool["metadata"]["generation"] != pool["status"]["observedGeneration"];
-            if respecified || reimaged || touched.contains(pool_name) {
-                state.sync_at = Some(cx.in_seconds(self.rng.range(1..5)));
-            }
         }
-        if state.sync_at.take_if(|at| *at <= cx.now).is_some() {
-            self.sync(cx, pool_name);
+        // A pool's image also depends on other objects.
+        let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
+        let respecified = state.generation != pool["metadata"]["generation"];
+        if respecified || reimaged || touched.contains(name(pool)) {
+            state.generation = pool["metadata"]["generation"].clone();
+            state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
         }
     }
 
-    /// Chooses nodes to update, and writes the pool's status.
-    fn sync(&mut self, cx: &mut ReconcileContext<'_>, pool_name: &str) {
-        let pools = cx.store.list(&MACHINECONFIGPOOLS);
-        let Some(pool) = pools.iter().find(|p| name(p) == pool_name) else {
+    /// Begins a pool's sync if it is due, and takes the steps that are.
+    fn sync(&mut self, cx: &ReconcileContext<'_>, pool_name: &str, release: &Release) {
+        let Some(state) = self.pools.get_mut(pool_name) else {
             return;
         };
-        if text(pool, "/spec/configuration/name").is_empty() {
-            return;
+        let mut steps = std::mem::take(&mut state.steps);
+        if steps.due().is_none()
+            && state.sync_at.take_if(|at| *at <= cx.now).is_some()
+            && let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, pool_name)
+            && !text(&pool, "/spec/configuration/name").is_empty()
+        {
+            let nodes: Vec<_> = self.nodes_of(cx, pool_name).map(Arc::as_ref).collect();
+            let is_busy = |node: &str| self.updates.contains_key(node);
+            steps = Steps::plan(&pool, &nodes, &Image::of_pool(cx, &pool), is_busy, cx.now);
         }
-        let nodes: Vec<&NodeFacts> = self
-            .membership
-            .nodes_of(pool_name)
-            .filter_map(|node| cx.informer.facts.get(node))
-            .collect();
-        let image = Image::of_pool(cx, pool);
-        let lists_certificates = release(cx).ordinal() >= CERTIFICATES_SINCE;
-        cx.modify(&MACHINECONFIGPOOLS, None, pool_name, |p| {
-            pool::write_status(p, &nodes, &image, cx.now);
-            if lists_certificates {
-                p["status"]["certExpirys"] = cx.shared.client_ca.expirys();
+        while let Some(step) = steps.take_due(cx.now) {
+            match step {
+                Step::Taint(nodes) => set_taints(cx, &nodes),
+                Step::Choose(choice) => self.begin(cx, pool_name, choice),
+                Step::Count => {
+                    let nodes = self.nodes_of(cx, pool_name).cloned().collect();
+                    steps = Steps::report(nodes, release.ordinal(), cx.now);
+                }
+                Step::Report(nodes) => report(cx, pool_name, &nodes, release),
             }
-        });
-        if pool["spec"]["paused"] == true || image == Image::Building {
-            return;
         }
-        let target = text(pool, "/spec/configuration/name");
-        let allowed = pool::max_unavailable(pool, nodes.len());
-        let busy = |node: &str| self.updates.contains_key(node);
-        let chosen = pool::candidates(&nodes, (target, &image), allowed, busy);
-        for node in chosen {
-            self.begin(cx, pool_name, &node, (target, &image));
-            let updating = self
-                .updates
-                .values()
-                .filter(|u| u.pool == pool_name)
-                .count();
-            let load = PoolLoad {
-                pool: pool_name.to_owned(),
-                at: cx.now,
-                updating,
-                allowed,
-            };
-            cx.shared.ledger().pool_loads.push(load);
+        if let Some(state) = self.pools.get_mut(pool_name) {
+            state.steps = steps;
         }
     }
 
-    fn begin(
-        &mut self,
-        cx: &ReconcileContext<'_>,
-        pool: &str,
-        node: &str,
-        (target, image): (&str, &Image),
-    ) {
-        let rendered = cx.store.get(&MACHINECONFIGS, None, target);
+    fn nodes_of<'a>(
+        &'a self,
+        cx: &'a ReconcileContext<'_>,
+        pool: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<NodeFacts>> {
+        let names = self.membership.nodes_of(pool);
+        names.filter_map(|node| cx.informer.facts.get(node))
+    }
+
+    fn begin(&mut self, cx: &ReconcileContext<'_>, pool: &str, choice: Choice) {
+        // The node may have moved to another pool, which was quicker.
+        if self.updates.contains_key(&choice.node) {
+            return;
+        }
+        let rendered = cx.store.get(&MACHINECONFIGS, None, &choice.target);
         let version = rendered
             .as_ref()
             .and_then(|mc| mc["metadata"]["annotations"][RELEASE].as_str())
             .unwrap_or_default();
-        cx.modify(&NODES, None, node, |n| {
-            annotate(n, &mco("desiredConfig"), target);
-            image.request_on(n);
+        cx.modify(&NODES, None, &choice.node, |n| {
+            annotate(n, &mco("desiredConfig"), &choice.target);
+            choice.image.request_on(n);
         });
         let update = NodeUpdate::new(
             pool,
-            target,
+            &choice.target,
             find_release(cx, version),
+            cx.now,
             cx.in_seconds(self.rng.range(2..6)),
         );
-        self.updates.insert(node.to_owned(), update);
+        self.updates.insert(choice.node, update);
+        cx.shared.ledger().pool_loads.push(PoolLoad {
+            pool: pool.to_owned(),
+            at: cx.now,
+            updating: self.updates.values().filter(|u| u.pool == pool).count(),
+            allowed: choice.allowed,
+        });
     }
 
     fn step_updates(&mut self, cx: &mut ReconcileContext<'_>) {
@@ -347,13 +348,38 @@ impl Mco {
                 self.updates.remove(&node);
                 // The freed slot goes to the next node.
                 if let Some(state) = self.pools.get_mut(&pool) {
-                    state
-                        .sync_at
-                        .get_or_insert(cx.in_seconds(self.rng.range(1..5)));
+                    state.sync_at.get_or_insert(cx.now + SYNC_DELAY);
                 }
             }
         }
     }
+}
+
+fn set_taints(cx: &ReconcileContext<'_>, nodes: &[(String, bool)]) {
+    for (node, is_waiting) in nodes {
+        cx.modify(&NODES, None, node, |n| {
+            if *is_waiting {
+                add_taint(n, WAITING_TAINT, "PreferNoSchedule");
+            } else {
+                remove_taints(n, WAITING_TAINT);
+            }
+        });
+    }
+}
+
+/// Writes a pool's status.
+fn report(cx: &ReconcileContext<'_>, pool: &str, nodes: &[Arc<NodeFacts>], release: &Release) {
+    let Some(fresh) = cx.store.get(&MACHINECONFIGPOOLS, None, pool) else {
+        return;
+    };
+    let image = Image::of_pool(cx, &fresh);
+    let nodes: Vec<&NodeFacts> = nodes.iter().map(Arc::as_ref).collect();
+    cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
+        pool::write_status(p, &nodes, &image, cx.now);
+        if release.ordinal() >= CERTIFICATES_SINCE {
+            p["status"]["certExpirys"] = cx.shared.client_ca.expirys();
+        }
+    });
 }
 
 /// Reports whether a pool's sources rendered. A selector that matches nothing is an error.

@@ -61,6 +61,11 @@ fn updated(node: &NodeFacts, target: &str, image: &Image) -> bool {
     node.done && node.current_config == target && image.is_desired_by(node)
 }
 
+/// Whether a node has yet to be chosen.
+pub(super) fn is_waiting(node: &NodeFacts, target: &str, image: &Image) -> bool {
+    node.desired_config != target || !image.is_desired_by(node)
+}
+
 /// The nodes to update next: by zone, then oldest first. Cordoned and NotReady nodes count against
 /// the budget.
 pub(super) fn candidates(
@@ -69,7 +74,6 @@ pub(super) fn candidates(
     allowed: usize,
     busy: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let wants = |node: &NodeFacts| node.desired_config != target || !image.is_desired_by(node);
     let (free, taken): (Vec<&NodeFacts>, Vec<&NodeFacts>) = nodes
         .iter()
         .partition(|n| n.is_available() && !busy(&n.name));
@@ -77,7 +81,8 @@ pub(super) fn candidates(
     if room == 0 {
         return vec![];
     }
-    let mut waiting: Vec<&NodeFacts> = free.into_iter().filter(|n| wants(n)).collect();
+    let mut waiting = free;
+    waiting.retain(|n| is_waiting(n, target, image));
     waiting.sort_by_key(|n| (&n.turn, &n.name));
     waiting
         .into_iter()
@@ -201,7 +206,7 @@ mod tests {
             "metadata": {
                 "name": name,
                 "creationTimestamp": "2025-01-01T00:00:00Z",
-                "labels": { "topology.kubernetes.io/zone": zone },
+                "labels": { "topology.kubernetes.io/zone": Some(zone).filter(|z| !z.is_empty()) },
                 "annotations": {
                     mco("currentConfig"): config,
                     mco("desiredConfig"): config,
@@ -226,6 +231,7 @@ mod tests {
         );
     }
 
+    /// upstream: order-of-choice
     #[test]
     fn unavailable_nodes_count_against_budget_and_zones_go_in_order() {
         let fresh = |name, zone| node(name, zone, "r0", true, false);
@@ -239,6 +245,7 @@ mod tests {
             2,
             &["c", "a"],
         );
+        check(&[fresh("a", ""), fresh("b", "2")], 1, &["b"]);
         check(&[fresh("a", "1"), node("b", "1", "r0", true, true)], 1, &[]);
         check(
             &[fresh("a", "1"), node("b", "1", "r1", false, false)],

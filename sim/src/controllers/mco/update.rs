@@ -10,7 +10,7 @@ use crate::clock::rfc3339;
 use crate::controllers::fault_schedule::differ_by_script;
 use crate::controllers::hosts::{add_taint, remove_taints};
 use crate::controllers::{ReconcileContext, minutes};
-use crate::disruption::{Cause, Kind};
+use crate::disruption::{Cause, Disruption, Kind};
 use crate::rng::Rng;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::graph::Release;
@@ -21,12 +21,15 @@ use crate::world::pools::mco;
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 /// The spread of image write times.
 const SIGMA: f64 = 0.3;
+/// The mean time from the return of the kubelet to the uncordon.
+const MINUTES_AFTER_BOOT: f64 = 0.85;
 
 /// A node that is being updated.
 pub(super) struct NodeUpdate {
     pub(super) pool: String,
     target: String,
     release: Release,
+    chosen: DateTime<Utc>,
     phase: NodeUpdatePhase,
 }
 
@@ -48,11 +51,18 @@ enum NodeUpdatePhase {
 }
 
 impl NodeUpdate {
-    pub(super) fn new(pool: &str, target: &str, release: Release, due: DateTime<Utc>) -> Self {
+    pub(super) fn new(
+        pool: &str,
+        target: &str,
+        release: Release,
+        chosen: DateTime<Utc>,
+        due: DateTime<Utc>,
+    ) -> Self {
         Self {
             pool: pool.to_owned(),
             target: target.to_owned(),
             release,
+            chosen,
             phase: NodeUpdatePhase::Told(due),
         }
     }
@@ -120,7 +130,15 @@ impl NodeUpdate {
             (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
             _ => Cause::Rollout(self.target.clone()),
         };
-        cx.store.note_disruption(kind, node, &self.pool, cause);
+        cx.store.disruptions.push(Disruption {
+            at: cx.now,
+            chosen: Some(self.chosen),
+            hosted: None,
+            kind,
+            node: node.to_owned(),
+            pool: self.pool.clone(),
+            cause,
+        });
     }
 
     /// Evaluates the config change; returns whether the node is done.
@@ -159,7 +177,7 @@ impl NodeUpdate {
             // There is nowhere for the pods of a single node to go.
             ConfigChange::Reboot if cx.shared.shape.control_plane == 1 => {
                 set(cx, node, &[("state", "Working"), ("reason", "")]);
-                self.write(cx, rng);
+                self.write(cx, node, rng);
             }
             ConfigChange::Reboot => self.request_drain(cx, node, rng),
         }
@@ -180,9 +198,15 @@ impl NodeUpdate {
         self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
     }
 
-    fn write(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) {
-        let takes = minutes(rng.lognormal(cx.shared.shape.timing.write_minutes, SIGMA));
-        self.phase = NodeUpdatePhase::Writing(cx.now + takes);
+    fn write(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
+        let shape = &cx.shared.shape;
+        let until = if shape.timing.uneven_workers && !cx.informer.masters.contains(node) {
+            let after = shape.timing.reboot_minutes + MINUTES_AFTER_BOOT;
+            self.chosen + minutes(uneven_minutes(shape.seed, node) - after)
+        } else {
+            cx.now + minutes(rng.lognormal(shape.timing.write_minutes, SIGMA))
+        };
+        self.phase = NodeUpdatePhase::Writing(until);
     }
 
     fn drain(
@@ -207,7 +231,7 @@ impl NodeUpdate {
                     ("reason", ""),
                 ],
             );
-            self.write(cx, rng);
+            self.write(cx, node, rng);
             return;
         }
         if drain.is_overdue(cx.now) {
@@ -220,6 +244,13 @@ impl NodeUpdate {
         }
         self.phase = NodeUpdatePhase::Draining(drain);
     }
+}
+
+/// A worker's time from its choice to its uncordon, where speeds are uneven.
+fn uneven_minutes(seed: u64, node: &str) -> f64 {
+    let mut rng = Rng::new(seed).fork("pace").fork(node);
+    let slower = if rng.chance(0.1) { 20.0 } else { 0.0 };
+    8.0 + 4.0 * rng.uniform() + slower
 }
 
 fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {

@@ -15,7 +15,7 @@ use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition_is, name, set_condition, text,
 };
-use crate::world::pools::{mco, prepared_for, rendered_object};
+use crate::world::pools::{WAITING_TAINT, mco, prepared_for, rendered_object};
 
 impl SnapshotFile {
     /// Whether the version operator was applying a release.
@@ -180,7 +180,10 @@ fn arrive(node: &mut Value) {
     let spec = node["spec"].as_object_mut();
     spec.map(|spec| spec.remove("unschedulable"));
     if let Some(taints) = node["spec"]["taints"].as_array_mut() {
-        taints.retain(|taint| !text(taint, "/key").starts_with("node.kubernetes.io/"));
+        taints.retain(|taint| {
+            let key = text(taint, "/key");
+            key != WAITING_TAINT && !key.starts_with("node.kubernetes.io/")
+        });
     }
     if let Some(status) = node["status"].as_object_mut() {
         status.remove("conditions");

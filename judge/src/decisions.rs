@@ -25,6 +25,7 @@ pub(crate) struct Decisions<'a> {
     history: &'a [Record],
     calendar: Option<Calendar>,
     questions: Vec<Question<'a>>,
+    openings: Vec<Opening>,
     /// The overrides of a window that no disruption has used yet.
     overrides: Vec<Timestamp>,
 }
@@ -36,6 +37,22 @@ struct Question<'a> {
     opened: Timestamp,
     /// An approval in advance counts from the moment that the run reaches the gate.
     approved: Option<Timestamp>,
+}
+
+/// A step that unpauses a pool.
+struct Opening {
+    at: Timestamp,
+    pool: String,
+    /// `None` if the pool is released to roll to its end.
+    round: Option<Round>,
+}
+
+/// One brief opening of a pool.
+#[derive(Clone)]
+pub(crate) struct Round {
+    /// The position of its step in the history.
+    pub(crate) seq: u64,
+    pub(crate) target: String,
 }
 
 impl<'a> Decisions<'a> {
@@ -69,6 +86,7 @@ impl<'a> Decisions<'a> {
             history,
             calendar,
             questions,
+            openings: history.iter().filter_map(opening).collect(),
             overrides,
         })
     }
@@ -121,6 +139,13 @@ impl<'a> Decisions<'a> {
         }
     }
 
+    /// The pool's latest round at this time; `None` unless it is rolled in rounds.
+    pub(crate) fn round(&self, pool: &str, at: Timestamp) -> Option<Round> {
+        let mut all = self.openings.iter();
+        let latest = all.rfind(|opening| opening.pool == pool && opening.at <= at);
+        latest?.round.clone()
+    }
+
     /// True at any time for a run without windows.
     pub(crate) fn is_in_window(&self, at: Timestamp) -> bool {
         self.calendar.as_ref().is_none_or(|calendar| {
@@ -154,6 +179,29 @@ impl<'a> Decisions<'a> {
                 && reported <= noticed.plus(REPORT_MARGIN)
         })
     }
+}
+
+fn opening(record: &Record) -> Option<Opening> {
+    let Event::ActivityScheduled {
+        activity, input, ..
+    } = &record.event
+    else {
+        return None;
+    };
+    let field = |name: &str| Some(input.to_value()[name].as_str()?.to_owned());
+    let round = match activity.as_str() {
+        "open-round" => Some(Round {
+            seq: record.seq,
+            target: field("target").unwrap_or_default(),
+        }),
+        "release-pool" => None,
+        _ => return None,
+    };
+    Some(Opening {
+        at: record.at,
+        pool: field("pool")?,
+        round,
+    })
 }
 
 fn signals(history: &[Record], name: &str) -> impl Iterator<Item = (Timestamp, Value)> {

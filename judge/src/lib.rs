@@ -1,12 +1,13 @@
 //! The rule: every drain, reboot, machine deletion and start of an update is covered by an
-//! approval, and begins inside a window if the run has any.
+//! approval, and begins inside a window if the run has any. In a pool that is rolled in rounds, each
+//! node is chosen inside one.
 //!
 //! The judge compares what a simulated cluster did with what people decided in a run's history.
 
 mod cover;
 mod decisions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use windlass_engine::{Record, Timestamp};
@@ -14,7 +15,7 @@ use windlass_sim::Sim;
 use windlass_sim::disruption::{Cause, Disruption, Kind};
 
 use cover::Cover;
-use decisions::Decisions;
+use decisions::{Decisions, Round};
 
 /// How long the cluster is watched after a run has ended.
 const AFTERWARDS: Duration = Duration::from_secs(24 * 3600);
@@ -26,7 +27,8 @@ const LONG_PAUSE: Duration = Duration::from_secs(12 * 3600);
 pub struct Verdict {
     /// The first violation in each pool, for each reason.
     pub violations: Vec<String>,
-    /// For each rollout that began in a window, its first disruption outside one.
+    /// For each rollout that began in a window, its first disruption outside one. In rounds, one
+    /// for each node.
     pub overruns: Vec<String>,
 }
 
@@ -47,6 +49,7 @@ pub fn judge(history: &[Record], disruptions: &[Disruption]) -> Verdict {
         run,
         rollouts: BTreeMap::new(),
         overruns: BTreeMap::new(),
+        overridden_rounds: BTreeSet::new(),
     };
     let mut violations: Vec<(&Disruption, String, usize)> = Vec::new();
     for (index, disruption) in disruptions.iter().enumerate() {
@@ -76,16 +79,30 @@ struct Judge<'a> {
     run: Decisions<'a>,
     /// By gate: when the rollout that it approved was last seen to go on.
     rollouts: BTreeMap<String, Timestamp>,
-    /// By gate or hop.
+    /// By gate, hop or chosen node.
     overruns: BTreeMap<String, String>,
+    overridden_rounds: BTreeSet<u64>,
 }
 
 impl Judge<'_> {
     /// Fails with the end of a sentence that says what the disruption lacks.
     fn allow(&mut self, disruption: &Disruption, earlier: &[Disruption]) -> Result<(), String> {
         let at = Timestamp::from(disruption.at);
+        let chosen = disruption.chosen.map(Timestamp::from);
+        let round = chosen.and_then(|at| Some((at, self.run.round(&disruption.pool, at)?)));
+        if let Some((chosen, _)) = round
+            && self.run.is_in_window(chosen)
+            && !self.run.is_in_window(at)
+        {
+            // The reboot replaces the drain of the same choice.
+            let choice = format!("{chosen} {}", disruption.node);
+            self.overruns.insert(choice, overrun(disruption));
+        }
         if !self.is_to_be_judged(disruption, earlier) {
             return Ok(());
+        }
+        if let Some((chosen, round)) = round {
+            return self.allow_choice(disruption, chosen, &round);
         }
         let (rollout, goes_on) = match Cover::of(&self.run, disruption) {
             Cover::Nothing => return Err("is not part of the run".to_owned()),
@@ -112,13 +129,37 @@ impl Judge<'_> {
         };
         if !self.run.is_in_window(at) {
             if goes_on {
-                let overrun = format!("{disruption} began after its window had closed");
-                self.overruns.entry(rollout.clone()).or_insert(overrun);
+                let first = self.overruns.entry(rollout.clone());
+                first.or_insert_with(|| overrun(disruption));
             } else if !self.run.use_override(at) {
                 return Err("began outside the windows".to_owned());
             }
         }
         self.rollouts.insert(rollout, at);
+        Ok(())
+    }
+
+    /// In rounds nothing goes on by itself: each choice of a node needs approval and window.
+    fn allow_choice(
+        &mut self,
+        disruption: &Disruption,
+        chosen: Timestamp,
+        round: &Round,
+    ) -> Result<(), String> {
+        let gates = [format!("release-pool-{}", disruption.pool)];
+        if self.run.approval(&gates, chosen).is_none() {
+            return Err(format!("lacks the approval of {}", gates[0]));
+        }
+        if !matches!(&disruption.cause, Cause::Rollout(target) if *target == round.target) {
+            return Err(format!("is not for the approved {}", round.target));
+        }
+        if self.run.is_in_window(chosen) || self.overridden_rounds.contains(&round.seq) {
+            return Ok(());
+        }
+        if !self.run.use_override(chosen) {
+            return Err("follows a choice of the node outside the windows".to_owned());
+        }
+        self.overridden_rounds.insert(round.seq);
         Ok(())
     }
 
@@ -155,4 +196,8 @@ impl Judge<'_> {
             _ => last.is_some(),
         }
     }
+}
+
+fn overrun(disruption: &Disruption) -> String {
+    format!("{disruption} began after its window had closed")
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
-use windlass_engine::{CommandId, Event, Json, Record, RunId, Timestamp};
+use windlass_engine::{CommandId, Effect, Event, Json, Record, RunId, Timestamp};
 use windlass_judge::{Verdict, judge, watch_and_judge};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
 use windlass_sim::{ClusterShape, Scenario};
@@ -92,6 +92,7 @@ impl Case {
     fn happens(mut self, at: u64, kind: Kind, pool: &str, cause: Cause) -> Self {
         self.disruptions.push(Disruption {
             at: hour(at).to_datetime(),
+            chosen: None,
             hosted: self.hosted.clone(),
             kind,
             node: format!("node-{}", self.disruptions.len() + 1),
@@ -103,6 +104,38 @@ impl Case {
 
     fn drain(self, at: u64, pool: &str) -> Self {
         self.happens(at, Kind::Drain, pool, Cause::Rollout("new".to_owned()))
+    }
+
+    /// Schedules an activity that unpauses the workers.
+    fn unpause(self, at: u64, activity: &str, target: &str) -> Self {
+        let scheduled = Event::ActivityScheduled {
+            command: CommandId(0),
+            activity: activity.to_owned(),
+            class: Effect::Irreversible,
+            input: Json::of(&json!({"pool": "worker", "target": target})).unwrap(),
+            summary: String::new(),
+            site: String::new(),
+            approval: None,
+        };
+        self.record(at, scheduled)
+    }
+
+    fn round(self, at: u64) -> Self {
+        self.unpause(at, "open-round", "new")
+    }
+
+    /// A worker is chosen and its drain begins; it reboots at the second time.
+    fn node(self, chosen: u64, reboots: u64) -> Self {
+        let mut case = self.drain(chosen, "worker");
+        let drain = case.disruptions.last_mut().unwrap();
+        drain.chosen = Some(drain.at);
+        let reboot = Disruption {
+            at: hour(reboots).to_datetime(),
+            kind: Kind::Reboot,
+            ..drain.clone()
+        };
+        case.disruptions.push(reboot);
+        case
     }
 
     fn update(self, at: u64, version: &str) -> Self {
@@ -183,6 +216,38 @@ fn a_rollout_begins_in_a_window_and_may_overrun_it() {
     update().update(7, "4.17.11").breaks("outside the windows");
     let long = approved().drain(5, "worker").drain(7, "worker");
     long.drain(8, "worker").passes(1);
+}
+
+#[test]
+fn in_rounds_each_node_is_chosen_in_a_window_and_a_late_reboot_is_reported() {
+    let first = || update().pass(2, WORKERS).round(3);
+    first().node(3, 3).round(26).node(26, 26).passes(0);
+    first().node(3, 7).node(3, 8).passes(2);
+    let outside = "choice of the node outside the windows";
+    first().node(3, 3).round(7).node(7, 7).breaks(outside);
+    // The pool was left open, or returned too early.
+    first().node(3, 3).node(7, 7).breaks(outside);
+    let returned = first().node(3, 3).unpause(4, "return-pool", "new");
+    returned.node(7, 7).breaks(outside);
+    let released = update().pass(2, WORKERS).unpause(3, "release-pool", "");
+    released.node(3, 3).node(7, 7).passes(1);
+}
+
+#[test]
+fn a_round_needs_the_standing_approval_of_its_target() {
+    let first = || update().pass(2, WORKERS).round(3).node(3, 3);
+    let asked_again = first().open(4, WORKERS).round(5);
+    asked_again.node(5, 5).breaks("lacks the approval");
+    let other = first().unpause(5, "open-round", "old");
+    other.node(5, 5).breaks("not for the approved old");
+}
+
+#[test]
+fn an_override_is_good_for_one_round() {
+    let overridden = update().pass(2, WORKERS).signal(7, "window-override", "");
+    let round = overridden.round(7).node(7, 7).node(7, 8);
+    round.clone().passes(0);
+    round.round(9).node(9, 9).breaks("outside the windows");
 }
 
 #[test]

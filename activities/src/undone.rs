@@ -20,11 +20,19 @@ const WHILE_NODES_MOVE: Spacing = Duration::from_secs(30)..=Duration::from_secs(
 
 /// The field manager that set a field, such as `/f:spec/f:paused`. A removed field has none.
 pub(crate) fn by(object: &ObjectMeta, field: &str) -> String {
-    let owns = |entry: &&ManagedFieldsEntry| {
-        let fields = entry.fields_v1.as_ref();
-        fields.is_some_and(|fields| fields.0.pointer(field).is_some())
-    };
-    latest(others(object).filter(owns)).map_or_else(|| by_last_writer(object), str::to_owned)
+    let owners = others(object).filter(|entry| owns(entry, field));
+    latest(owners).map_or_else(|| by_last_writer(object), str::to_owned)
+}
+
+/// Whether windlass itself has set the field to what it is.
+pub(crate) fn is_ours(object: &ObjectMeta, field: &str) -> bool {
+    let mut entries = object.managed_fields.iter().flatten();
+    entries.any(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER) && owns(entry, field))
+}
+
+fn owns(entry: &ManagedFieldsEntry, field: &str) -> bool {
+    let fields = entry.fields_v1.as_ref();
+    fields.is_some_and(|fields| fields.0.pointer(field).is_some())
 }
 
 /// The server does not record who removes a field, so this only names who wrote the object last.

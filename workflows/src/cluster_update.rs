@@ -1,5 +1,7 @@
 //! A patch or single-minor cluster update, built on the steps of the EUS-to-EUS update.
 
+use std::sync::OnceLock;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
@@ -94,6 +96,7 @@ impl ClusterUpdate {
             from: &target.from,
             channel: target.channel.as_ref().filter(|_| offered),
             shown,
+            hops_pause_checks: OnceLock::new(),
         }
     }
 }

@@ -2,6 +2,8 @@
 //! paused, so their nodes drain and reboot once instead of twice. Source: the vendor's "Updating
 //! clusters", chapter 6; docs/eus-update.md explains the deviations.
 
+use std::sync::OnceLock;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
@@ -98,6 +100,7 @@ fn update_along<'a>(
         from: &path.from,
         channel: Some(&input.channel),
         shown,
+        hops_pause_checks: OnceLock::new(),
     }
 }
 

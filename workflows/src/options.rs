@@ -32,6 +32,8 @@ pub struct Options {
     pub(crate) hosted: Option<HostedName>,
     pub(crate) migration: Option<NetworkMigration>,
     pub(crate) local: LocalUse,
+    /// Those of an update; the default for other workflows.
+    pub(crate) terms: Terms,
 }
 
 impl Options {
@@ -52,7 +54,8 @@ impl Options {
 
 impl From<Terms> for Options {
     fn from(terms: Terms) -> Self {
-        let mut options = Self::new(terms.windows, terms.accepted_checks);
+        let mut options = Self::new(terms.windows.clone(), terms.accepted_checks.clone());
+        options.terms = terms.clone();
         options
             .roles
             .extend(terms.enforce_pause.then_some(Purpose::EnforcePause));

@@ -1,15 +1,23 @@
 //! An update's settings other than its target: schedule, safeguards and preparation.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
+use windlass_activities::update::pool::PoolState;
 use windlass_activities::update::release::Minor;
+use windlass_activities::update::round::open_limit;
 use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
+
+/// For a pool's controller to choose the nodes, which may be a minute after the pause.
+const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
 
 /// The terms of an update. An absent term keeps the behaviour from before it existed, so that old
 /// runs replay.
@@ -58,6 +66,12 @@ pub struct Terms {
     /// Whether an admission policy keeps others from unpausing the pools.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce_pause: bool,
+    /// Whether pools roll round by round over the windows, and health checks work in between.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rounds: bool,
+    /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub max_unavailable: BTreeMap<PoolName, String>,
 }
 
 impl Terms {
@@ -76,6 +90,7 @@ impl Terms {
             accepted_checks: self.accepted_checks.clone(),
             left_paused: self.left_paused.clone(),
             enforce_pause: self.enforce_pause,
+            max_unavailable: self.max_unavailable.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),
@@ -90,6 +105,28 @@ impl Terms {
 
     pub(crate) fn estimates(&self) -> Estimates {
         self.estimates.clone().unwrap_or_default()
+    }
+
+    /// The pools as they will be during their rollouts.
+    pub(crate) fn resized(&self, mut pools: Vec<PoolState>) -> Vec<PoolState> {
+        for pool in &mut pools {
+            if let Some(value) = self.max_unavailable.get(&pool.name) {
+                pool.max_unavailable.clone_from(value);
+            }
+        }
+        pools
+    }
+
+    /// What must be left of a window for a round. It grows if the pool's nodes `took` longer than
+    /// planned, in seconds, but never so far that no window would do.
+    pub(crate) fn round_needs(&self, nodes: u32, took: &[u64]) -> Duration {
+        let mut took = took.to_vec();
+        took.sort_unstable();
+        let median = took.get(took.len().saturating_sub(1) / 2).copied();
+        let most = self.longest_window_seconds.map_or(u64::MAX, |it| it / 2);
+        let learned = (median.unwrap_or(0) * 5 / 4).min(most);
+        let node = Duration::from_secs(self.estimates().node.p90_seconds.max(learned));
+        node.max(open_limit(nodes)) + ROUND_MARGIN
     }
 }
 

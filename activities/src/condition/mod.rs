@@ -12,6 +12,7 @@ mod operators;
 mod pools;
 mod refusal;
 mod report;
+mod rounds;
 mod updates;
 mod verdict;
 
@@ -25,5 +26,6 @@ pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
 pub use report::{
     Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport, rollouts,
 };
+pub(crate) use rounds::{Round, moves};
 pub use updates::{offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

@@ -29,7 +29,7 @@ pub fn nodes_healthy(snapshot: &Snapshot) -> Verdict {
     })
 }
 
-fn not_settled(node: &Node) -> Option<Reason> {
+pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     if node.is_at_rest() {
         return None;
     }

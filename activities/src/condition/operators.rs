@@ -45,33 +45,31 @@ pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reas
     } else {
         ROLLOUT_LIMIT
     };
-    let wrong = [
-        trouble(
-            operator,
-            now,
+    let limits = (rollout, Duration::MAX);
+    let what = "is progressing";
+    let progress = trouble(operator, now, "Progressing", Status::False, what, limits);
+    operator_faults(operator, now).chain(progress).collect()
+}
+
+/// Whether an operator is unavailable or degraded.
+pub(super) fn operator_faults(
+    operator: &ClusterOperator,
+    now: Timestamp,
+) -> impl Iterator<Item = Reason> {
+    let faults = [
+        (
             "Available",
             Status::True,
             "is not available",
-            (NOTEWORTHY, UNAVAILABLE_LIMIT),
+            UNAVAILABLE_LIMIT,
         ),
-        trouble(
-            operator,
-            now,
-            "Degraded",
-            Status::False,
-            "is degraded",
-            (NOTEWORTHY, DEGRADED_LIMIT),
-        ),
-        trouble(
-            operator,
-            now,
-            "Progressing",
-            Status::False,
-            "is progressing",
-            (rollout, Duration::MAX),
-        ),
+        ("Degraded", Status::False, "is degraded", DEGRADED_LIMIT),
     ];
-    wrong.into_iter().flatten().collect()
+    faults
+        .into_iter()
+        .filter_map(move |(kind, good, what, limit)| {
+            trouble(operator, now, kind, good, what, (NOTEWORTHY, limit))
+        })
 }
 
 fn trouble(

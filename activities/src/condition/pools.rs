@@ -110,7 +110,7 @@ fn not_started(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option
     })
 }
 
-fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
+pub(super) fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
     let status = &pool.status;
     let all = status.machine_count;
     let counts = format!(
@@ -136,7 +136,7 @@ fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
 }
 
 /// Idle nodes not yet on the pool's config. Counted rather than listed, as there may be many.
-fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Reason> {
+pub(super) fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Reason> {
     let settled = |node: &&&Node| not_ready(node).is_none() && configuring(node).is_none();
     let waiting: Vec<&&Node> = nodes
         .iter()

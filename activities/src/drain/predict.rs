@@ -121,10 +121,11 @@ pub(crate) fn predict_every_node(facts: &Facts) -> Vec<PredictedDrain> {
     nodes.into_iter().map(|node| look.drain(node)).collect()
 }
 
-/// Pods that are unschedulable when the pool's `maxUnavailable` largest nodes are down.
+/// Pods that are unschedulable when this many of the pool's largest nodes are down.
 pub(crate) fn homeless<'a>(
     facts: &'a Facts,
     pool: &MachineConfigPool,
+    away: usize,
 ) -> Vec<(&'a Pod, SchedulingFailure)> {
     let look = DrainPredictor::at(facts);
     let members = facts.members(pool);
@@ -135,7 +136,7 @@ pub(crate) fn homeless<'a>(
     by_load.sort_by(|a, b| b.cmp(a));
     let gone: BTreeSet<&str> = by_load
         .into_iter()
-        .take(pool.at_once(members.len()))
+        .take(away)
         .map(|(_, name)| name)
         .collect();
     let pods: Vec<&Pod> = gone

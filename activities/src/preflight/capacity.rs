@@ -1,11 +1,11 @@
 //! Checks the impact on pods while their nodes are down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_cluster::views::View as _;
+use windlass_cluster::views::{MachineConfigPool, View as _};
 
 use super::{Check, CheckFindings, Facts, Preflight, named};
-use crate::drain::{BlockCause, SchedulingFailure, homeless, predict};
+use crate::drain::{BlockCause, BudgetIndex, SchedulingFailure, homeless, predict};
 
 /// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
@@ -16,7 +16,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
             continue;
         }
         let away = pool.at_once(members);
-        let crowded: Vec<String> = homeless(facts, pool)
+        let crowded: Vec<String> = homeless(facts, pool, away)
             .into_iter()
             .filter(|(_, lack)| *lack == SchedulingFailure::Room)
             .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
@@ -43,6 +43,43 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
         "the other nodes have room for the pods of rebooting nodes",
         "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
     )
+}
+
+/// For a run with windows, the highest `maxUnavailable` of each pool that it pauses.
+pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<String, u32> {
+    let is_paused = |pool: &&MachineConfigPool| !pool.is_required_for_upgrade();
+    let pools = facts.pools.iter().filter(is_paused);
+    let allowed = pools.filter(|_| plan.window_seconds.is_some()).map(|pool| {
+        let values: Vec<usize> = (1..=allowed_by_budgets(facts, pool)).collect();
+        let fitting = values.partition_point(|away| {
+            let lacking = homeless(facts, pool, *away);
+            !(lacking.iter()).any(|(_, lack)| *lack == SchedulingFailure::Room)
+        });
+        let allowed = u32::try_from(fitting.max(1)).unwrap_or(u32::MAX);
+        (pool.name().to_owned(), allowed)
+    });
+    allowed.collect()
+}
+
+/// The most nodes that hold, on average, no more of any PDB's pods than it lets go at once. With
+/// more, the drains only queue up. At most half the pool.
+fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
+    let members = facts.members(pool);
+    let members: BTreeSet<&str> = members.iter().map(|node| node.name()).collect();
+    let index = BudgetIndex::new(&facts.budgets, &facts.pods);
+    let mut held = BTreeMap::new();
+    for pod in facts.pods.iter().filter(|pod| pod.must_be_evicted()) {
+        if (pod.spec.node_name.as_deref()).is_some_and(|node| members.contains(node)) {
+            for budget in index.on(pod) {
+                let lets_go = usize::try_from(budget.status.disruptions_allowed).unwrap_or(0);
+                let key = (budget.namespace_name(), budget.name());
+                held.entry(key).or_insert((lets_go.max(1), 0)).1 += 1;
+            }
+        }
+    }
+    let limits = held.into_values();
+    let limits = limits.map(|(lets_go, pods)| lets_go * members.len() / pods);
+    limits.fold(members.len() / 2, usize::min)
 }
 
 /// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.

@@ -26,6 +26,9 @@ pub struct PlanFindings {
     pub nodes: usize,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<PredictedDrain>,
+    /// See [`PreflightReport::at_once`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub at_once: BTreeMap<String, u32>,
 }
 
 impl PlanFindings {
@@ -54,6 +57,7 @@ impl PlanFindings {
         PreflightReport {
             checks: checks.map(|check| check.accepted(accepted)).collect(),
             drains: self.drains.clone(),
+            at_once: self.at_once.clone(),
         }
     }
 
@@ -89,6 +93,7 @@ impl PlanFindings {
         if self.drains.is_empty() {
             self.drains = more.drains;
         }
+        self.at_once.extend(more.at_once);
         self.nodes = self.nodes.max(more.nodes);
     }
 }

@@ -1,5 +1,7 @@
 //! The parameters of a preflight.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::PoolName;
 
@@ -46,6 +48,9 @@ pub struct Preflight {
     /// Whether the run needs admission policies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub enforce_pause: bool,
+    /// The pools' `maxUnavailable` during the run, where it differs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub max_unavailable: BTreeMap<PoolName, String>,
 }
 
 /// The step of a run that needs the longest window.
@@ -72,6 +77,7 @@ impl Preflight {
             accepted_checks: Vec::new(),
             left_paused: Vec::new(),
             enforce_pause: false,
+            max_unavailable: BTreeMap::new(),
         }
     }
 }

@@ -110,6 +110,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     PreflightReport {
         checks: checks.collect(),
         drains: predict(facts),
+        at_once: capacity::allowed_at_once(facts, plan),
     }
 }
 
@@ -142,7 +143,13 @@ impl Preflight {
         activities: Arc<RunActivities>,
     ) -> Result<PreflightReport, ActivityError> {
         let required = activities.permissions(&self.activities);
-        let facts = Box::pin(Facts::read(&cx, &self, required)).await?;
+        let mut facts = Box::pin(Facts::read(&cx, &self, required)).await?;
+        for pool in &mut facts.pools {
+            let name = windlass_cluster::PoolName::new(windlass_cluster::views::View::name(pool));
+            if let Some(value) = self.max_unavailable.get(&name) {
+                pool.spec.max_unavailable = Some(crate::update::max_unavailable::as_written(value));
+            }
+        }
         Ok(judge(&facts, &self.rest_of(&facts)))
     }
 
@@ -205,6 +212,7 @@ impl Activity for Preflight {
 impl ClusterActivity for Preflight {
     const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
         drains: std::mem::take(&mut report.drains),
+        at_once: std::mem::take(&mut report.at_once),
         ..PlanFindings::of(std::mem::take(&mut report.checks))
     });
     card!();

@@ -11,6 +11,7 @@ use crate::update::deadline::synced;
 use crate::update::enforce_pause::POLICIES_SINCE;
 use crate::update::machine_health::{described, is_ours};
 use crate::update::node_health::{NodeHealthCheckState, version_among};
+use crate::update::pool::PoolState;
 use crate::update::release::Minor;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -33,6 +34,17 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
     if !facts.pools.iter().any(|pool| pool.name() == "master") {
         found.blocking.push("there is no pool master".to_owned());
     }
+    for name in plan.max_unavailable.keys() {
+        let named = facts.pools.iter().find(|pool| pool.name() == name.as_str());
+        let what = match named {
+            None => "does not exist",
+            Some(pool) if pool.is_required_for_upgrade() => "updates with the control plane",
+            Some(_) => continue,
+        };
+        found.block([format!(
+            "--max-unavailable names pool {name}, which {what}; leave it out"
+        )]);
+    }
     for pool in &facts.pools {
         let name = pool.name();
         let by = pool
@@ -47,7 +59,9 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
             found.warn([format!(
                 "pool {name} is paused behind the control plane{by}"
             )]);
-        } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name) {
+        } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name)
+            || PoolState::of(pool).is_left_mid_update()
+        {
             found.warn([format!(
                 "pool {name} is still paused from an earlier run, which this one continues"
             )]);

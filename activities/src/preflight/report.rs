@@ -16,6 +16,9 @@ pub struct PreflightReport {
     /// How each node will drain, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<PredictedDrain>,
+    /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub at_once: std::collections::BTreeMap<String, u32>,
 }
 
 impl PreflightReport {

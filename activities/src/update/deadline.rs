@@ -56,6 +56,11 @@ impl Deadline {
         before(self.at, WARNING)
     }
 
+    /// Whether it is a signer's expiry that is far enough for the signer to renew itself first.
+    pub fn will_move(&self, now: Timestamp) -> bool {
+        self.what.ends_with(" expires") && now < self.warn_at()
+    }
+
     /// One week before the deadline, when action is required.
     pub fn escalate_at(&self) -> Timestamp {
         before(self.at, ESCALATION)

@@ -19,9 +19,9 @@ pub struct Estimates {
     pub source: Vec<String>,
 }
 
-/// From 74 completed updates of one build cluster over several years. The slowest quarter was stuck
-/// until manual intervention, hence the gap.
-const MODEL_HOP: Spread = Spread::minutes(81, 887);
+/// From 74 completed updates of one build cluster over several years. 57 ended within three hours. The
+/// rest probably needed a person, whom no longer window replaces.
+const MODEL_HOP: Spread = Spread::minutes(81, 180);
 
 /// Fewer updates than this give no meaningful p90.
 const ENOUGH: usize = 5;
@@ -55,7 +55,8 @@ impl Estimates {
     }
 }
 
-fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
+/// How many of a pool's nodes may be down.
+pub fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
     let written = max_unavailable.trim();
     let count = match written.strip_suffix('%') {
         Some(share) => share
@@ -74,25 +75,34 @@ fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     if seconds.len() < ENOUGH {
         let own = seconds.len();
         let source = format!(
-            "control plane: {}, from 74 updates elsewhere; this cluster has {own} of the {ENOUGH} \
-             past updates needed for its own estimate",
-            described(MODEL_HOP)
+            "control plane: {}, from 74 updates elsewhere; one in four took longer, and a hop \
+             can't be stopped; this cluster has {own} of the {ENOUGH} past updates needed for its \
+             own estimate",
+            planned(MODEL_HOP)
         );
         return (MODEL_HOP, source);
     }
     seconds.sort_unstable();
+    // A hop that was stuck for a day says nothing about the next one.
+    let ordinary = rank(&seconds, 75).max(MODEL_HOP.p90_seconds);
     let spread = Spread {
         p50_seconds: rank(&seconds, 50),
-        p90_seconds: rank(&seconds, 90),
+        p90_seconds: rank(&seconds, 90).min(ordinary),
     };
-    (
-        spread,
-        format!(
-            "control plane: {}, from {} past updates of this cluster",
-            described(spread),
-            seconds.len()
-        ),
-    )
+    let longer = seconds.iter().filter(|took| **took > spread.p90_seconds);
+    let source = format!(
+        "control plane: {}, from {} past updates of this cluster; {} took longer, and a hop can't \
+         be stopped",
+        planned(spread),
+        seconds.len(),
+        longer.count()
+    );
+    (spread, source)
+}
+
+fn planned(spread: Spread) -> String {
+    let [usual, most] = [spread.p50_seconds, spread.p90_seconds].map(span);
+    format!("{usual} (P50), planned with {most}")
 }
 
 /// The duration of a completed update; `None` for a superseded one.
@@ -228,17 +238,19 @@ mod tests {
                 "{minutes:?}"
             );
         };
-        check(&[], (81, 887));
-        check(&[10, 20, 30, 40], (81, 887));
+        check(&[], (81, 180));
+        check(&[10, 20, 30, 40], (81, 180));
         check(&[50, 40, 30, 20, 10], (30, 50));
         check(&[10, 20, 30, 40, 50, 60, 70, 80, 90, 1000], (50, 90));
+        check(&[60, 70, 80, 90, 1500], (80, 180));
+        check(&[230, 240, 250, 260, 1500], (250, 260));
         let measured = [
             17, 20, 30, 30, 34, 36, 37, 39, 39, 40, 40, 43, 49, 52, 53, 54, 58, 60, 61, 63, 64, 64,
             65, 67, 67, 69, 70, 70, 70, 70, 72, 73, 73, 76, 76, 80, 80, 81, 84, 84, 87, 89, 90, 91,
             91, 94, 95, 97, 100, 104, 123, 123, 132, 136, 140, 157, 167, 181, 210, 247, 334, 366,
             374, 530, 542, 669, 887, 941, 1187, 1209, 1247, 1420, 1624, 3270,
         ];
-        check(&measured, (80, 887));
+        check(&measured, (80, 180));
     }
 
     #[test]
@@ -341,7 +353,8 @@ mod tests {
             (Spread::minutes(60, 90), Spread::minutes(5, 12))
         );
         let expect = [
-            "control plane: 1 h (P50), 1 h 30 min (P90), from 5 past updates of this cluster",
+            "control plane: 1 h (P50), planned with 1 h 30 min, from 5 past updates of this cluster; \
+             0 took longer, and a hop can't be stopped",
             "node: 5 min (P50), 12 min (P90) on cloud machines (AWS), measured elsewhere",
         ];
         assert_eq!(estimates.source, expect);

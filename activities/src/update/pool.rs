@@ -20,12 +20,13 @@ use crate::rbac::{
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
 use crate::update::image_mode::ImageMode;
+use crate::update::max_unavailable;
 use crate::update::pending::pending_update;
 use crate::wait::{WaitOptions, wait_for};
 
 /// The operator renders all pools before it reports itself updated, so a target still unchanged
 /// after this long means nothing to roll out.
-const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
+pub(super) const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Lists the machine config pools.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -50,6 +51,9 @@ pub struct PoolState {
     /// Who paused it, if it is paused and the server knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<PoolPause>,
+    /// Whether a run has changed `max_unavailable` and not put it back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_resized: bool,
 }
 
 /// A pause as recorded by the server.
@@ -74,12 +78,19 @@ impl PoolState {
             max_unavailable: String::new(),
             required: false,
             pause: None,
+            is_resized: false,
         }
     }
 
     /// Whether the pause is holding back a pending update.
     pub fn waits_for_update(&self) -> bool {
         self.paused && self.target != self.rolled_out
+    }
+
+    /// Whether an earlier run has left it so, also one that this journal does not know.
+    pub fn is_left_mid_update(&self) -> bool {
+        let pause = self.pause.as_ref();
+        self.waits_for_update() && pause.is_some_and(|it| it.by == windlass_cluster::FIELD_MANAGER)
     }
 
     pub fn of(pool: &MachineConfigPool) -> Self {
@@ -101,6 +112,7 @@ impl PoolState {
                 by: by.to_owned(),
                 since,
             }),
+            is_resized: pool.annotation(max_unavailable::CHANGED).is_some(),
         }
     }
 }
@@ -122,8 +134,8 @@ impl Activity for ListPools {
     }
 }
 
-const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
-const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
+pub(super) const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
+pub(super) const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 
 impl ClusterActivity for ListPools {
     const PLANNING: Planning<Self> = Planning::Run;
@@ -199,8 +211,13 @@ impl Activity for PausePool {
     ) -> Result<Option<String>, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
         Ok(pool.filter(|pool| !pool.spec.paused).map(|pool| {
-            let by = undone::by(&pool.metadata, "/f:spec/f:paused");
-            format!("pool {} was unpaused by {by}{}", self.pool, moved(&pool))
+            let field = "/f:spec/f:paused";
+            let how = if undone::is_ours(&pool.metadata, field) {
+                "was left open by a round that was interrupted".to_owned()
+            } else {
+                format!("was unpaused by {}", undone::by(&pool.metadata, field))
+            };
+            format!("pool {} {how}{}", self.pool, moved(&pool))
         }))
     }
 
@@ -234,7 +251,7 @@ fn moved(pool: &MachineConfigPool) -> String {
     )
 }
 
-async fn set_paused(
+pub(super) async fn set_paused(
     cluster: &Cluster,
     pool: &PoolName,
     paused: bool,
@@ -248,7 +265,7 @@ fn paused_patch(paused: bool) -> Patch {
     Patch::Merge(json!({"spec": {"paused": paused}}))
 }
 
-fn paused_line(pool: &PoolName, paused: bool) -> String {
+pub(super) fn paused_line(pool: &PoolName, paused: bool) -> String {
     patch_line::<MachineConfigPool>(None, pool.as_str(), &paused_patch(paused))
 }
 
@@ -392,7 +409,13 @@ impl Activity for ReturnPool {
             Some(_) | None => returnable(&pool, pending_image(cx.world(), &pool).await?),
         };
         if outcome == PoolReturned::Returned {
-            set_paused(cx.world(), &self.pool, false).await?;
+            // It may have got another target since it was read.
+            let seen = &pool.metadata.resource_version;
+            let patch = json!({"metadata": {"resourceVersion": seen}, "spec": {"paused": false}});
+            (cx.world())
+                .patch::<MachineConfigPool>(None, self.pool.as_str(), &Patch::Merge(patch))
+                .await
+                .map_err(windlass_cluster::retry_on_conflict)?;
         }
         Ok(outcome)
     }

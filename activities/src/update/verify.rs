@@ -126,7 +126,7 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     })
 }
 
-fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
+pub(super) fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for kind in ["Failing", "Progressing"] {
         if let Some(condition) = version.holds(kind) {

@@ -173,6 +173,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
             "blackout",
             "expect-hop",
             "expect-node",
+            "max-unavailable",
             "pause-days",
         ],
     ),

@@ -1,5 +1,6 @@
 //! Command-line settings of an update, other than its target.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
-use windlass_cluster::shell;
+use windlass_cluster::{PoolName, shell};
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 use windlass_workflows::Terms;
@@ -31,6 +32,10 @@ pub(crate) struct TermsArgs {
     /// Longest expected time for a node to drain, reboot and return, e.g. 12m
     #[arg(long, value_name = "DURATION", help_heading = TERMS)]
     expect_node: Option<String>,
+    /// Nodes of a pool that may be down at once, for this run only: worker=3, worker=10%; may be
+    /// repeated
+    #[arg(long, value_name = "POOL=N", help_heading = TERMS)]
+    max_unavailable: Vec<String>,
     /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
     #[arg(long, value_name = "WAVES|FILE", help_heading = TERMS)]
     canary: Option<String>,
@@ -128,6 +133,8 @@ impl TermsArgs {
             accepted_checks: self.accept.checks(acceptable)?,
             left_paused: Vec::new(),
             enforce_pause: self.enforce_pause,
+            rounds: false,
+            max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
     }
 
@@ -199,6 +206,28 @@ pub(super) fn listed(texts: &[String]) -> Vec<String> {
         .filter(|part| !part.is_empty())
         .map(str::to_owned)
         .collect()
+}
+
+fn pool_sizes(texts: &[String]) -> Result<BTreeMap<PoolName, String>, Failure> {
+    let mut sizes = BTreeMap::new();
+    for text in listed(texts) {
+        let refuse = |why: &str| {
+            let next = "write it as in: --max-unavailable worker=3, or worker=10%";
+            Failure::usage(format!("--max-unavailable {text:?} {why}"), next)
+        };
+        let named = text.split_once('=').filter(|(pool, _)| !pool.is_empty());
+        let (pool, value) = named.ok_or_else(|| refuse("names no pool"))?;
+        let (number, sign, most) = match value.strip_suffix('%') {
+            Some(share) => (share, "%", 100),
+            None => (value, "", u16::MAX),
+        };
+        let number = (number.trim().parse().ok()).filter(|number| (1..=most).contains(number));
+        let number = number.ok_or_else(|| refuse("is no number of nodes or share of the pool"))?;
+        if (sizes.insert(PoolName::new(pool.trim()), format!("{number}{sign}"))).is_some() {
+            return Err(refuse("names its pool a second time"));
+        }
+    }
+    Ok(sizes)
 }
 
 fn service(text: &str) -> Result<String, Failure> {
@@ -307,6 +336,25 @@ mod tests {
                 "{words:?}"
             );
         };
+        for (given, why) in [
+            ("3", "\"3\" names no pool"),
+            (
+                "worker=0",
+                "\"worker=0\" is no number of nodes or share of the pool",
+            ),
+            (
+                "worker=101%",
+                "\"worker=101%\" is no number of nodes or share of the pool",
+            ),
+            ("a=2, a=3", "\"a=3\" names its pool a second time"),
+        ] {
+            let next = "write it as in: --max-unavailable worker=3, or worker=10%";
+            check(
+                &["--max-unavailable", given],
+                &format!("--max-unavailable {why}"),
+                next,
+            );
+        }
         let hour = "write it as in: --expect-hop 4h";
         check(
             &["--expect-hop", "4"],

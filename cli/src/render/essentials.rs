@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::windows::{Blackout, Calendar, RecurringWindow};
+use windlass_runner::local_time;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::printable::{GUTTER, LONGEST};
 use windlass_workflows::Plan;
@@ -28,7 +29,7 @@ pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
     }
 }
 
-/// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)`
+/// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 7 h)`, and a line on the windows.
 pub(crate) fn summary(outline: &Outline) -> String {
     let updates =
         (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
@@ -47,11 +48,21 @@ pub(crate) fn summary(outline: &Outline) -> String {
         rounded(outline.p50_seconds),
         rounded(outline.p90_seconds)
     );
-    updates
-        .into_iter()
-        .chain([nodes, approvals, time])
-        .collect::<Vec<_>>()
-        .join(", ")
+    let work = updates.into_iter().chain([nodes, approvals, time]);
+    let work = work.collect::<Vec<_>>().join(", ");
+    let Some(ends) = outline.ends.filter(|_| outline.windows > 0) else {
+        return work;
+    };
+    let windows = format::count(
+        usize::try_from(outline.windows).unwrap_or(usize::MAX),
+        "window",
+    );
+    let paused = match outline.paused_seconds {
+        0 => String::new(),
+        seconds => format!(", pools paused for {}", rounded(seconds)),
+    };
+    let ends = local_time::moment(ends);
+    format!("{work}\n{windows}, ends about {ends}{paused}")
 }
 
 /// The parsed calendar: its windows and blackouts.

@@ -176,12 +176,8 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
         )
     });
     let calendar = plan.calendar.iter().flat_map(essentials::calendar);
-    let ends = outline
-        .ends
-        .filter(|_| plan.calendar.is_some())
-        .map(|ends| ("ends about", local_time::moment(ends)));
     let digest = ("plan digest", plan.digest.clone());
-    let mut facts: Vec<(&str, String)> = canaries.chain(calendar).chain(ends).collect();
+    let mut facts: Vec<(&str, String)> = canaries.chain(calendar).collect();
     let resolved = outline.facts.iter();
     facts.splice(
         ..0,

@@ -55,6 +55,8 @@ pub(crate) struct Policy {
     pub(crate) checked: Option<(Timestamp, Duration)>,
     /// The generation of the kept change that the step ends.
     pub(crate) ends: Option<u64>,
+    /// The same for one that it lifts only while an attempt runs.
+    pub(crate) lifts: Option<u64>,
 }
 
 impl Default for Policy {
@@ -66,6 +68,7 @@ impl Default for Policy {
             start_by: None,
             checked: None,
             ends: None,
+            lifts: None,
         }
     }
 }
@@ -226,6 +229,14 @@ macro_rules! options {
         /// worker does not restore it. It is kept until the step starts, and again if that fails.
         pub fn ends(mut self, key: &str) -> Self {
             self.invocation.policy.ends = self.invocation.call.kept_generation(key);
+            self
+        }
+
+        /// Says that each attempt lifts a [kept](crate::WorkflowContext::keep) change, and makes it
+        /// again before it returns. The worker keeps it whenever no attempt runs: after a failure,
+        /// when it stops, and at once after a crash.
+        pub fn lifts(mut self, key: &str) -> Self {
+            self.invocation.policy.lifts = self.invocation.call.kept_generation(key);
             self
         }
 

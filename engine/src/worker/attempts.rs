@@ -67,6 +67,15 @@ impl Worker {
         };
         let task = tokio::spawn(attempt.instrument(span)).abort_handle();
         self.track_attempt(run, command, number, false, task);
+        self.follow_lift(run, command);
+    }
+
+    /// Call this when an attempt has started or failed.
+    pub(super) fn follow_lift(&mut self, run: RunId, command: CommandId) {
+        let lifts = (self.runs.get(&run)).is_some_and(|it| it.policy(command).lifts.is_some());
+        if lifts && !self.stopping {
+            self.sync_keepers(run);
+        }
     }
 
     fn start_guard(&self, run: RunId, command: CommandId) -> Option<StartGuard> {
@@ -286,7 +295,9 @@ impl Worker {
     /// Aborts waits, and gives mutating attempts a moment to finish and be recorded.
     pub(super) async fn shut_down(&mut self) -> Result<(), WorkerError> {
         self.stopping = true;
+        let mut lifted = Vec::new();
         for driven in self.runs.values_mut() {
+            lifted.extend(driven.dismiss_keepers());
             let state = driven
                 .machine
                 .as_ref()
@@ -297,15 +308,12 @@ impl Worker {
                     .and_then(|s| s.activity(*command))
                     .is_some_and(|a| a.class != Effect::Observe)
             };
-            driven.keepers.clear();
             driven
                 .attempts
                 .retain(|command, running| !running.checking_outcome && changing(command));
         }
-        let until = self
-            .clock
-            .now()
-            .plus(STOP_GRACE.mul_f64(self.clock.speed()));
+        let grace = STOP_GRACE.mul_f64(self.clock.speed());
+        let until = self.clock.now().plus(grace);
         while self.runs.values().any(|driven| !driven.attempts.is_empty()) {
             let message = tokio::select! {
                 biased;
@@ -331,6 +339,9 @@ impl Worker {
         }
         for driven in self.runs.values_mut() {
             driven.attempts.clear();
+        }
+        for keeper in lifted {
+            keeper.restore_within(grace).await;
         }
         Ok(())
     }

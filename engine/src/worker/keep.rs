@@ -12,7 +12,7 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::replay::Kept;
 use crate::time::Timestamp;
-use crate::worker::{Worker, WorkerHandle};
+use crate::worker::{ActiveRun, Worker, WorkerHandle};
 use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
 /// The pause after a change was made again, so that two controllers don't race at full speed.
@@ -30,7 +30,7 @@ const RECORD_INTERVAL: Duration = Duration::from_secs(3600);
 pub(super) struct Keeping {
     generation: u64,
     keeper: Arc<Keeper>,
-    /// `None` while the step that ends the change is open.
+    /// `None` while a step ends or lifts the change.
     watch: Option<WatchTask>,
 }
 
@@ -87,7 +87,8 @@ impl Worker {
             return;
         }
         let open = machine.state.open.keys();
-        let ending: Vec<u64> = open.filter_map(|id| machine.options(*id).ends).collect();
+        let mut ending: Vec<u64> = open.filter_map(|id| machine.options(*id).ends).collect();
+        ending.extend(driven.lifted());
         let mut keepers = std::mem::take(&mut driven.keepers);
         keepers.retain(|key, keeping| {
             let kept = wanted.get(key);
@@ -150,6 +151,23 @@ impl Worker {
     }
 }
 
+impl ActiveRun {
+    /// The generations of the changes that attempts in flight have lifted.
+    fn lifted(&self) -> Vec<u64> {
+        let attempts = self.attempts.iter().filter(|(_, it)| !it.checking_outcome);
+        let lifted = attempts.filter_map(|(command, _)| self.policy(*command).lifts);
+        lifted.collect()
+    }
+
+    /// Ends all watches. Returns the keepers whose changes are lifted.
+    pub(super) fn dismiss_keepers(&mut self) -> Vec<Arc<Keeper>> {
+        let lifted = self.lifted();
+        let all = std::mem::take(&mut self.keepers).into_values();
+        let all = all.filter(|keeping| lifted.contains(&keeping.generation));
+        all.map(|keeping| keeping.keeper).collect()
+    }
+}
+
 /// Fails as expired if one of the changes was not in force. The step itself has written nothing.
 pub(super) async fn require_kept(keepers: &[Arc<Keeper>]) -> Result<(), ActivityError> {
     for keeper in keepers {
@@ -165,6 +183,23 @@ pub(super) async fn require_kept(keepers: &[Arc<Keeper>]) -> Result<(), Activity
 }
 
 impl Keeper {
+    /// For a worker that stops, and can record nothing.
+    pub(super) async fn restore_within(&self, limit: Duration) {
+        let clock = &self.setting.clock;
+        let failure = tokio::select! {
+            biased;
+            restored = guarded(|| (self.entry.run)(&self.input, self.setting.clone())) => {
+                restored.err().map(|error| error.message)
+            }
+            () = clock.sleep_until(clock.now().plus(limit)) => Some("timed out".to_owned()),
+        };
+        if let Some(why) = failure {
+            let run = self.setting.attempt.run;
+            let key = &self.key;
+            tracing::error!(%run, "{key} may not be in force ({why}); resume the run at once");
+        }
+    }
+
     async fn watch(self: Arc<Self>) {
         let clock = &self.setting.clock;
         loop {

@@ -100,9 +100,11 @@ impl Worker {
         let Some(activity) = self.activity(run, command) else {
             return;
         };
+        let needs_outcome_check = activity.class.needs_outcome_check();
+        self.follow_lift(run, command);
         match error.kind {
             FailureKind::Permanent => self.fail(run, command, number, error),
-            FailureKind::Unknown if activity.class.needs_outcome_check() => {
+            FailureKind::Unknown if needs_outcome_check => {
                 self.record(
                     run,
                     Event::ActivityInDoubt {

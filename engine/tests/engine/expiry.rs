@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::Action;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, Event, Gate, RunId,
-    WorkerHandle, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, Event, Gate, RetryPolicy,
+    RunId, WorkerHandle, WorkflowContext, WorkflowResult,
 };
 
 use crate::support::{DeclareTouch, Mode, OnceTouch, Touch, WorkerHarness, signed, touch};
@@ -76,6 +76,17 @@ async fn keeping(ctx: WorkflowContext, (): ()) -> WorkflowResult<usize> {
     Ok(ctx.undone().len())
 }
 
+/// Its step never shuts the latch again.
+async fn lifting(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+    ctx.keep("latch", &Shut(true));
+    let step = ctx.run(Shut(false)).lifts("latch");
+    let retry = RetryPolicy {
+        initial: MINUTE * 5,
+        ..RetryPolicy::default()
+    };
+    step.timeout(MINUTE).retry(retry).await
+}
+
 fn harness() -> (WorkerHarness, Arc<Latch>) {
     let latch = Arc::new(Latch::default());
     let harness = WorkerHarness::new(|registry| {
@@ -83,6 +94,7 @@ fn harness() -> (WorkerHarness, Arc<Latch>) {
             .workflow("checked", 1, checked)
             .workflow("timed", 1, timed)
             .workflow("keeping", 1, keeping)
+            .workflow("lifting", 1, lifting)
     });
     (harness, latch)
 }
@@ -172,6 +184,23 @@ async fn a_pause_during_the_step_that_ends_a_change_does_not_bring_it_back() {
     };
     harness.with_worker("keeping", paused).await;
     assert!(!latch.is_shut.load(Ordering::Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lifted_change_is_back_when_its_attempt_fails_or_the_worker_stops() {
+    let (harness, latch) = harness();
+    let is_shut = || latch.is_shut.load(Ordering::Relaxed);
+    let watched = async |_, _| {
+        tokio::time::sleep(MINUTE / 2).await;
+        assert!(!is_shut(), "the attempt has lifted it");
+        tokio::time::sleep(Duration::from_secs(31)).await;
+        assert!(is_shut(), "the attempt has timed out");
+        while is_shut() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    harness.with_worker("lifting", watched).await;
+    assert!(is_shut(), "the worker has stopped");
 }
 
 /// Its history may come from a replica that is behind.

@@ -200,6 +200,7 @@ impl WorkflowInput {
             return;
         };
         terms.deadlines = true;
+        terms.rounds = terms.windows.is_some();
         terms.credentials.get_or_insert_default();
         terms.longest_window_seconds = terms
             .windows

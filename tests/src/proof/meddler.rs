@@ -107,10 +107,13 @@ async fn cases(proof: &Proof) -> Vec<(String, Case)> {
             let matters = (disruptions.iter()).any(|one| (step.at..until).contains(&one.at));
             let must_notice = (until - step.at).to_std().is_ok_and(|left| left > PATIENCE)
                 || (matters && until - step.at > TimeDelta::minutes(1));
+            // An unpause at the moment of the run's own can't be told from it.
+            let is_lifted =
+                step.activity == "open-round" && change.to_string().contains("machineconfigpool");
             let case = Case {
                 attempt,
                 change: index,
-                must_notice,
+                must_notice: must_notice && !is_lifted,
             };
             let what = format!("{change} is undone at attempt {attempt}, {}", step.activity);
             cases.push((what, case));

@@ -53,6 +53,35 @@ proofs!(with_terms, proof_with_terms(), |_, _| ());
 
 proofs!(one_hop, cluster_update(), |_, _| ());
 
+proofs!(in_rounds, cluster_update_in_rounds(), |_, _| ());
+
+/// How often a pool is opened depends on the disturbance. What its nodes do does not.
+fn cluster_update_in_rounds() -> Proof {
+    let mut proof = cluster_update();
+    proof.input["terms"] = json!({
+        "windows": {
+            "zone": "UTC",
+            "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}],
+        },
+        "rounds": true,
+        "max_unavailable": {"worker": "2"},
+    });
+    proof.hooks.effect = |effect| (!effect.contains("pause")).then(|| effect.to_owned());
+    proof.hooks.after = |cluster| {
+        Box::pin(async {
+            assert!(
+                cluster
+                    .sim
+                    .reboot_counts()
+                    .values()
+                    .all(|count| *count == 1)
+            );
+            assert_eq!(temporary_changes(cluster), [""; 0]);
+        })
+    };
+    proof
+}
+
 fn cluster_update() -> Proof {
     Proof {
         workflow: "cluster-update",

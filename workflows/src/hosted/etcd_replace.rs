@@ -72,7 +72,7 @@ async fn hosted_etcd_replace(
     let disruption = run
         .disruption("etcd-replace", &format!("replace {name}"), REPLACE_P90)
         .checking(|_| async { member.check().await.map(drop) })
-        .relying_on(Rank::HostedPause, || member.pause_operator());
+        .relying_on(&[Rank::HostedPause], || member.pause_operator());
 
     let first = member.check().await?;
     await_repair(&run).await?;

@@ -77,7 +77,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let outage = run
         .disruption("etcd-restore", "restore etcd", RESTORE_P90)
         .checking(|_| async { check(&run, from).await.map(|found| report.set(found)) })
-        .relying_on(Rank::HostedPause, || pause_operator(&run));
+        .relying_on(&[Rank::HostedPause], || pause_operator(&run));
 
     outage.ready().await?;
     pause_operator(&run).await?;

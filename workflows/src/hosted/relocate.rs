@@ -81,7 +81,7 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     let outage = run
         .disruption("move", "move the hosted cluster", MOVE_P90)
         .checking(|_| async { check(&run, &input).await.map(|found| survey.set(found)) })
-        .relying_on(Rank::HostedPause, || run.pause(true));
+        .relying_on(&[Rank::HostedPause], || run.pause(true));
 
     outage.ready().await?;
     run.status("stopping the source");

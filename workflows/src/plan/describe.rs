@@ -3,8 +3,9 @@
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
-use windlass_activities::preflight::Check;
+use windlass_activities::preflight::{Check, Preflight};
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
@@ -14,9 +15,10 @@ use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
 use super::oracle::is;
-use super::sources::{PlanSources, from_results, is_step, outage, predicted};
-use super::waits::{long_pause, wait_for_window};
+use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted, results};
+use super::waits::{long_pause, pause, wait_for_window};
 use super::{PlacedStep, Plan, PlannedStep};
+use crate::duration::format_duration;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
@@ -56,7 +58,32 @@ fn blockers(sources: &PlanSources<'_>) -> Vec<String> {
     if !draft.preflight.blockers().any(|check| check.id == "window") {
         blockers.extend(never_fits(sources));
     }
+    blockers.extend(paused_too_long(sources));
     blockers
+}
+
+/// A schedule that passes `--pause-days`, or a deadline. A run that only finishes paused pools is
+/// the way out of a deadline, so that does not block it.
+fn paused_too_long(sources: &PlanSources<'_>) -> Option<String> {
+    let pause = pause(&sources.draft.dry_run.deeds)?;
+    let checks: Preflight = activities::<Preflight>(sources).next()?.input.to().ok()?;
+    let now = sources.draft.dry_run.deeds.first()?.begins;
+    let length = pause.end.since(pause.start);
+    let has_hops = activities::<AwaitControlPlane>(sources).next().is_some();
+    let limit = if length.as_secs() > u64::from(checks.pause_days) * 24 * 3600 {
+        format!("and --pause-days allows {}", checks.pause_days)
+    } else {
+        let mut deadlines = results::<ReadDeadlines>(&sources.draft.dry_run).flatten();
+        let is_passed = |it: &Deadline| pause.contains(&it.at) && !it.will_move(now);
+        let Deadline { what, at, .. } = deadlines.find(is_passed).filter(|_| has_hops)?;
+        format!("past a deadline: {what} at {at}")
+    };
+    Some(format!(
+        "schedule: pools would stay paused for {}, until {}, {limit}; add or lengthen windows, or \
+         update more nodes at a time (--max-unavailable)",
+        format_duration(length),
+        pause.end
+    ))
 }
 
 /// Whether it is an update or a network migration.
@@ -91,8 +118,15 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
         |target: UpdateTarget| target.notes,
     ));
     warnings.extend(near_deadlines(sources));
-    warnings.extend(long_pause(&sources.draft.dry_run.deeds));
-    warnings
+    let in_rounds = sources.draft.options.terms.rounds;
+    warnings.extend(long_pause(&sources.draft.dry_run.deeds, in_rounds));
+    each_once(warnings)
+}
+
+fn each_once(mut lines: Vec<String>) -> Vec<String> {
+    let mut seen = std::collections::BTreeSet::new();
+    lines.retain(|line| seen.insert(line.clone()));
+    lines
 }
 
 /// The estimate sources relevant to this workflow. Membership changes have their own estimates;
@@ -112,14 +146,19 @@ fn ending(error: &WorkflowError) -> String {
 fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
     let refused = predicted(&sources.draft.dry_run)
         .filter(|(asked, _)| is::<FindWindow>(asked))
-        .filter_map(|(_, result)| result.as_ref().err());
+        .filter_map(|(_, result)| Some(result.as_ref().err()?.to_string()));
+    let unfinished = sources.draft.nights.iter().filter_map(|nights| {
+        let refusal = nights.refusal.as_ref()?;
+        Some(format!("the rest of pool {}: {refusal}", nights.pool.name))
+    });
     let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
-        "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of \
-         a pool first (--canary)"
+        "or set how long updates take here (--expect-hop, --expect-node), or update more nodes at \
+         a time (--max-unavailable)"
     } else {
         "or use a longer window"
     };
     refused
+        .chain(unfinished)
         .map(|message| format!("{message}, {help}"))
         .take(1)
         .collect()
@@ -130,7 +169,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else {
         return Vec::new();
     };
-    let mut lines = from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
+    from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
         let near = deadlines
             .into_iter()
             .filter(|deadline| deadline.warn_at() <= over);
@@ -141,9 +180,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
             )
         })
         .collect()
-    });
-    lines.dedup();
-    lines
+    })
 }
 
 /// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read
@@ -320,13 +357,12 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
             UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
         (!is_unfinished).then(|| text.clone())
     });
-    let mut held: Vec<String> = held.collect();
-    // A hosted update pauses the same health checks for each disruptive step.
-    if sources.draft.options.hosted.is_some() {
-        let mut seen = std::collections::BTreeSet::new();
-        held.retain(|text| seen.insert(text.clone()));
+    let options = &sources.draft.options;
+    // These pause the same health checks for each disruptive step.
+    if options.hosted.is_some() || options.terms.rounds {
+        return each_once(held.collect());
     }
-    held
+    held.collect()
 }
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
@@ -405,5 +441,10 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
             });
         }
     }
+    for nights in &sources.draft.nights {
+        placed.retain(|known| known.step != format!("unpause pool {}", nights.pool.name));
+        placed.extend(nights.steps());
+    }
+    placed.sort_by_key(|placed| placed.placement.begin_at);
     placed
 }

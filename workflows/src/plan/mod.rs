@@ -5,6 +5,7 @@
 
 mod describe;
 mod methods;
+mod nights;
 mod oracle;
 mod outline;
 mod sources;

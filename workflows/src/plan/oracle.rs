@@ -16,6 +16,7 @@ use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::dry_run::{
@@ -23,11 +24,13 @@ use windlass_engine::dry_run::{
 };
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
+use super::nights::Nights;
 use super::sources::results;
 use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
 use crate::roles::check_hosted_steps;
+use crate::terms::Terms;
 
 /// A dry run and its findings.
 pub struct Draft {
@@ -48,6 +51,8 @@ pub struct Draft {
     pub kuryr: Option<KuryrInventory>,
     /// Estimated durations, by step index.
     pub spreads: Vec<Spread>,
+    /// The pools that roll in rounds.
+    pub nights: Vec<Nights>,
 }
 
 /// Why planning failed.
@@ -83,6 +88,9 @@ pub async fn draft(
                 .and_then(|input| input.reboot_interval_seconds)
                 .unwrap_or(0),
         },
+        terms: &options.terms,
+        pools: Vec::new(),
+        nights: Vec::new(),
         waves: None,
         kuryr: None,
         findings: PlanFindings::default(),
@@ -103,9 +111,15 @@ pub async fn draft(
         .map(|deed| &deed.what)
         .map(of_step)
         .collect();
-    let mut findings = oracle.findings;
+    let PlanOracle {
+        mut findings,
+        asked,
+        kuryr,
+        nights,
+        ..
+    } = oracle;
     if let Ok(hosted) = input.to::<HostedInput>() {
-        let steps = oracle.asked.into_values().collect();
+        let steps = asked.into_values().collect();
         let access = check_hosted_steps(cluster, workflow, &hosted, steps).await;
         findings.merge(PlanFindings::of(vec![access]));
     }
@@ -116,7 +130,8 @@ pub async fn draft(
         central: results::<CheckCentral>(&dry_run).last(),
         migration: results::<CheckMigration>(&dry_run).last(),
         adoption: results::<InferStep>(&dry_run).last(),
-        kuryr: oracle.kuryr,
+        kuryr,
+        nights,
         dry_run,
         spreads,
     })
@@ -130,6 +145,9 @@ struct PlanOracle<'a> {
     /// The activities that the run has asked for so far.
     asked: BTreeMap<&'static str, Card>,
     state: PlanState,
+    terms: &'a Terms,
+    pools: Vec<PoolState>,
+    nights: Vec<Nights>,
     waves: Option<Waves>,
     kuryr: Option<KuryrInventory>,
     findings: PlanFindings,
@@ -153,6 +171,9 @@ impl Oracle for PlanOracle<'_> {
             .plan(&asked.input, &self.state)
             .map_err(|e| unreadable(&e))?;
         self.spreads.push(spread);
+        if let Some(rounds) = self.roll_in_rounds(asked, now) {
+            return Ok(rounds);
+        }
         let result = match planned {
             PlannedResult::Assume => self
                 .registry
@@ -180,6 +201,26 @@ impl Oracle for PlanOracle<'_> {
 }
 
 impl PlanOracle<'_> {
+    /// Lets a pool's first round stand for all. So the steps of a plan, and its digest, are the same
+    /// however the rounds fall into windows.
+    fn roll_in_rounds(
+        &mut self,
+        asked: &ActivityRequest,
+        now: Timestamp,
+    ) -> Option<PredictedResult> {
+        let wait: AwaitRound = is::<AwaitRound>(asked).then(|| asked.input.to().ok())??;
+        let mut pools = self.pools.iter().filter(|_| wait.goal == RoundGoal::Room);
+        let pool = pools.find(|pool| pool.name == wait.seen.pool)?;
+        let nights = Nights::of(self.terms, pool.clone(), now);
+        let takes = nights.ends.since(now);
+        self.nights.push(nights);
+        let result = to_json(&PoolProgress {
+            waiting: 0,
+            ..wait.seen
+        });
+        Some(PredictedResult { result, takes })
+    }
+
     /// Retries a read for as long as an API server restart takes.
     async fn read_with_retries(
         &self,
@@ -243,8 +284,9 @@ impl PlanOracle<'_> {
             self.waves = Some(from_json(&output)?);
         } else if is::<ListPools>(asked) {
             let pools = with_waves(from_json(&output)?, self.waves.as_ref());
-            self.state.pools = rollouts(&self.estimates, &pools);
-            output = to_json(&pools)?;
+            self.pools = self.terms.resized(pools);
+            self.state.pools = rollouts(&self.estimates, &self.pools);
+            output = to_json(&self.pools)?;
         }
         Ok(output)
     }

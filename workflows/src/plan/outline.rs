@@ -10,9 +10,11 @@ use windlass_activities::hosted::remediation::SetPoolHealthCheck;
 use windlass_activities::hosted::update::AwaitHostedControlPlane;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::machine_health::ResumeHealthCheck;
+use windlass_activities::update::max_unavailable::SetMaxUnavailable;
 use windlass_activities::update::node_health::ResumeNodeHealthCheck;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
-use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
+use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState, ReturnPool};
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
@@ -22,6 +24,7 @@ use super::describe::{of_adoption, of_central};
 use super::methods::{self, MigrationMethod};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted};
+use super::waits::pause;
 use super::{Plan, PlannedStep};
 
 /// A plan's summary.
@@ -50,6 +53,12 @@ pub struct Outline {
     /// When the run is expected to end.
     #[serde(skip)]
     pub ends: Option<Timestamp>,
+    /// In how many windows the run works; 0 without a calendar.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub windows: u64,
+    /// With a calendar: from the pause of the first pool until the last one is unpaused.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub paused_seconds: u64,
     /// The nodes updated first, by wave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub canaries: Vec<Canary>,
@@ -62,6 +71,14 @@ pub struct Outline {
     /// The steps in groups; empty where one list reads better.
     #[serde(skip)]
     pub parts: Vec<PlanSection>,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Nodes updated before the others.
@@ -101,7 +118,12 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         waves.waves.into_iter().map(of).collect()
     });
     let ways = methods::compare(sources, p50_seconds);
+    let mut closes: Vec<_> = (plan.placements.iter().map(|it| it.placement.window.ends)).collect();
+    closes.dedup();
+    let paused = pause(&sources.draft.dry_run.deeds).filter(|_| plan.calendar.is_some());
     let outline = Outline {
+        windows: closes.len() as u64,
+        paused_seconds: paused.map_or(0, |pause| pause.end.since(pause.start).as_secs()),
         cluster_name: None,
         hosted_cluster: sources.draft.options.hosted.clone().map(String::from),
         from: from.map(Release::title),
@@ -186,6 +208,7 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
         .collect();
     pools.retain(|pool| {
         updates && pool.required
+            || (sources.draft.nights.iter()).any(|nights| nights.pool.name == pool.name)
             || waited_for
                 .iter()
                 .any(|wait: &AwaitPool| wait.pool == pool.name)
@@ -229,6 +252,17 @@ fn facts(
             .flatten()
             .map(|pool| ("pools", of_pool(pool))),
     );
+    facts.extend(sources.draft.nights.iter().filter_map(|nights| {
+        let allowed = sources
+            .draft
+            .findings
+            .at_once
+            .get(nights.pool.name.as_str())?;
+        Some((
+            "faster",
+            nights.advice(&sources.draft.options.terms, *allowed)?,
+        ))
+    }));
     facts.extend(
         methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))),
     );
@@ -342,7 +376,18 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
             step.gate
                 .as_ref()
                 .is_some_and(|gate| gate.starts_with("layered-"))
-                || asked.is_some_and(|asked| is::<AwaitWaveHealthy>(asked) || resumes_hosted(asked))
+                || asked.is_some_and(|asked| {
+                    is::<AwaitWaveHealthy>(asked)
+                        || resumes_hosted(asked)
+                        || asked
+                            .input
+                            .to()
+                            .is_ok_and(|it: SetMaxUnavailable| it.value.is_none())
+                            && is::<SetMaxUnavailable>(asked)
+                        || sources.draft.options.terms.rounds
+                            && (is::<ResumeHealthCheck>(asked)
+                                || is::<ResumeNodeHealthCheck>(asked))
+                })
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
@@ -370,6 +415,11 @@ fn ended_by(asked: &ActivityRequest) -> Option<String> {
         Some(format!("control plane to {}", updated_to(asked)?))
     } else if is::<AwaitPool>(asked) {
         Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool))
+    } else if is::<ReturnPool>(asked) {
+        Some(format!(
+            "pool {}",
+            asked.input.to::<ReturnPool>().ok()?.pool
+        ))
     } else if is::<AwaitNodePool>(asked) {
         let wait: AwaitNodePool = asked.input.to().ok()?;
         matches!(wait.goal, NodePoolGoal::Updated(_)).then(|| format!("node pool {}", wait.pool))

@@ -1,5 +1,6 @@
 //! Waits in a plan: for windows, and with pools paused between them.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use windlass_activities::windows::{FindWindow, Placement};
@@ -40,20 +41,30 @@ pub(super) fn wait_for_window(
 /// Pauses longer than this need an explanation.
 const LONG: Duration = Duration::from_secs(24 * 3600);
 
-/// A note that pools stay paused between windows, and why.
-pub(super) fn long_pause(deeds: &[TimedStep]) -> Option<String> {
+/// From the pause of the first pool until the last one is unpaused.
+pub(super) fn pause(deeds: &[TimedStep]) -> Option<Range<Timestamp>> {
     let paused = deeds.iter().find(
         |deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()),
     )?;
     let released = deeds.iter().rfind(
         |deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()),
     )?;
-    let length = released.begins.since(paused.begins);
+    Some(paused.begins..released.begins)
+}
+
+/// A note that pools stay paused between windows, and why.
+pub(super) fn long_pause(deeds: &[TimedStep], in_rounds: bool) -> Option<String> {
+    let length = pause(deeds).map(|pause| pause.end.since(pause.start))?;
+    let checks = if in_rounds {
+        ""
+    } else {
+        ", and machine health checks do not replace machines"
+    };
     (length >= LONG).then(|| {
         format!(
             "pools stay paused for up to {}, from the first window to the last: their nodes \
              reboot only once, after the control plane is at its target. Until then they get no \
-             new configuration, and machine health checks do not replace machines",
+             new configuration{checks}",
             format_duration(length)
         )
     })
@@ -99,7 +110,7 @@ mod tests {
                     },
                 ),
             ];
-            let warning = long_pause(&deeds);
+            let warning = long_pause(&deeds, true);
             assert_eq!(
                 warning
                     .as_deref()

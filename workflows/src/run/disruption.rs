@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use windlass_activities::windows::Calendar;
 use windlass_engine::context::ActivityCall;
-use windlass_engine::{Activity, Timestamp, WorkflowError, WorkflowResult};
+use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
 use super::window::{find_window, in_window};
 use super::{Boxed, Rank, Run};
@@ -25,9 +25,11 @@ pub(crate) struct Disruption<'a> {
     name: String,
     /// Its description: `update the control plane to 4.17`.
     what: String,
-    relies_on: Option<(Rank, Make<'a>)>,
-    /// The calendar, and the P90 duration that must fit a window.
-    window: Option<(&'a Calendar, Duration)>,
+    relies_on: Option<(&'static [Rank], Make<'a>)>,
+    calendar: Option<&'a Calendar>,
+    /// The P90 duration that must fit a window.
+    needs: Mutex<Duration>,
+    is_renewed: bool,
     check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
     decision: Mutex<Option<Decision>>,
     may_have_begun: AtomicBool,
@@ -40,6 +42,8 @@ pub(super) struct Decision {
     checked_at: Timestamp,
     /// How many changes others had undone by then.
     undone: usize,
+    /// The worker has refused to start its step.
+    is_void: bool,
 }
 
 impl Run {
@@ -53,7 +57,9 @@ impl Run {
             name: name.into(),
             what: what.into(),
             relies_on: None,
-            window: None,
+            calendar: None,
+            needs: Mutex::default(),
+            is_renewed: true,
             check: Box::new(|_| Box::pin(async { Ok(()) })),
             decision: Mutex::default(),
             may_have_begun: AtomicBool::default(),
@@ -83,8 +89,40 @@ impl Run {
 impl<'a> Disruption<'a> {
     /// It must start early enough to end inside a window, if there is a calendar.
     pub(crate) fn within(mut self, calendar: Option<&'a Calendar>, needs: Duration) -> Self {
-        self.window = calendar.map(|calendar| (calendar, needs));
+        self.calendar = calendar;
+        self.needs = Mutex::new(needs);
         self
+    }
+
+    /// For one of many steps: once the decision has expired, they fail with
+    /// [`ActivityError::EXPIRED`] until the caller is [ready](Self::ready) again.
+    pub(crate) fn in_rounds(mut self) -> Self {
+        self.is_renewed = false;
+        self
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn latest_start(&self) -> Option<Timestamp> {
+        self.decision()?.latest_start
+    }
+
+    /// When the window of the last decision closes.
+    pub(crate) fn close(&self) -> Option<Timestamp> {
+        Some(self.latest_start()?.plus(self.needs()))
+    }
+
+    /// For checks between two rounds, which the caller has just made. The next one `needs` this long.
+    pub(crate) fn goes_on(&self, needs: Duration) {
+        let close = self.close();
+        *self.needs.lock().unwrap_or_else(PoisonError::into_inner) = needs;
+        self.set(self.decision().map(|decision| Decision {
+            latest_start: close.map(|close| (close.to_datetime() - needs).into()),
+            checked_at: self.run.now(),
+            ..decision
+        }));
     }
 
     /// What must hold when it starts. `check` is told whether an earlier decision has expired.
@@ -96,14 +134,14 @@ impl<'a> Disruption<'a> {
         self
     }
 
-    /// The changes of this rank come between the checks and the step. If the decision expires, they
+    /// The changes of these ranks come between the checks and the step. If the decision expires, they
     /// are reverted for the wait, and `make` makes them again.
     pub(crate) fn relying_on<F: Future<Output = WorkflowResult<()>> + Send + 'a>(
         mut self,
-        rank: Rank,
+        ranks: &'static [Rank],
         make: impl Fn() -> F + Send + Sync + 'a,
     ) -> Self {
-        self.relies_on = Some((rank, Box::new(move || Box::pin(make()))));
+        self.relies_on = Some((ranks, Box::new(move || Box::pin(make()))));
         self
     }
 
@@ -125,12 +163,9 @@ impl<'a> Disruption<'a> {
     /// Whether it may start now, for a step that is better left out than made late. Has no checks.
     pub(crate) async fn is_ready_now(&self) -> WorkflowResult<bool> {
         let mut latest_start = None;
-        if let Some((calendar, needs)) = self.window {
-            match self
-                .run
-                .step(find_window(calendar, &self.what, needs))
-                .await
-            {
+        if let Some(calendar) = self.calendar {
+            let find = find_window(calendar, &self.what, self.needs());
+            match self.run.step(find).await {
                 Ok(found) if found.begin_at <= self.run.now() => {
                     latest_start = Some(found.latest_start);
                 }
@@ -169,15 +204,21 @@ impl<'a> Disruption<'a> {
     async fn renew(&self) -> WorkflowResult<Decision> {
         loop {
             self.run.judge_undone().await?;
-            let decision = *self.decision.lock().unwrap_or_else(PoisonError::into_inner);
             // A step that an earlier build scheduled late is stopped by the worker.
-            if let Some(decision) = decision.filter(|decision| {
-                decision.holds(self.run) || !self.run.patched_onward("decisions-expire")
+            if let Some(decision) = self.decision().filter(|decision| {
+                !decision.is_void
+                    && (decision.holds(self.run) || !self.run.patched_onward("decisions-expire"))
             }) {
                 return Ok(decision);
             }
+            if !self.is_renewed {
+                return Err(WorkflowError::Activity {
+                    summary: self.what.clone(),
+                    error: ActivityError::permanent(ActivityError::EXPIRED, "it is too late"),
+                });
+            }
             self.run.status(format!("checking again: {}", self.what));
-            if let Some((rank, _)) = &self.relies_on {
+            for rank in self.relies_on.iter().flat_map(|(ranks, _)| *ranks) {
                 self.run.revert(*rank).await?;
             }
             self.decide(self.await_window().await?, true).await?;
@@ -220,9 +261,9 @@ impl<'a> Disruption<'a> {
 
     async fn await_window(&self) -> WorkflowResult<Option<Timestamp>> {
         self.run.take_cancel()?;
-        match self.window {
-            Some((calendar, needs)) => {
-                in_window(self.run, calendar, &self.name, &self.what, needs).await
+        match self.calendar {
+            Some(calendar) => {
+                in_window(self.run, calendar, &self.name, &self.what, self.needs()).await
             }
             None => Ok(None),
         }
@@ -233,7 +274,16 @@ impl<'a> Disruption<'a> {
             latest_start,
             checked_at: self.run.now(),
             undone: self.run.undone().len(),
+            is_void: false,
         }
+    }
+
+    fn needs(&self) -> Duration {
+        *self.needs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn decision(&self) -> Option<Decision> {
+        *self.decision.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn set(&self, decision: Option<Decision>) {
@@ -257,7 +307,10 @@ impl Decides for Disruption<'_> {
     }
 
     fn expire(&self) {
-        self.set(None);
+        self.set(self.decision().map(|decision| Decision {
+            is_void: true,
+            ..decision
+        }));
     }
 
     fn begin(&self) {

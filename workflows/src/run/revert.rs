@@ -19,6 +19,7 @@ pub(crate) enum Rank {
     /// Finds out what a migration that ends early must leave paused.
     Migration,
     Pool,
+    MaxUnavailable,
     /// After the pools: nodes can only return to a pool that accepts them.
     Wave,
     /// Finds out whether the health checks may be resumed.

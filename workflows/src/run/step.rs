@@ -19,6 +19,7 @@ pub(crate) struct Step<'a, A: ClusterActivity> {
     fails_when_exhausted: bool,
     approval: Option<&'a Approval>,
     ends: Option<String>,
+    lifts: Option<String>,
     retry_gate: Option<String>,
     disruption: Option<&'a dyn Decides>,
 }
@@ -35,6 +36,7 @@ impl Run {
             fails_when_exhausted: false,
             approval: None,
             ends: None,
+            lifts: None,
             retry_gate: None,
             disruption: None,
         }
@@ -69,6 +71,12 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self
     }
 
+    /// Lifts a change that the run keeps, and makes it again before it returns.
+    pub(crate) fn lifts(mut self, key: String) -> Self {
+        self.lifts = Some(key);
+        self
+    }
+
     /// For a timeout that depends on more than the activity's input.
     pub(crate) fn timeout(mut self, limit: Duration) -> Self {
         self.limits.timeout = limit;
@@ -98,6 +106,9 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         }
         if let Some(key) = &self.ends {
             call = call.ends(key);
+        }
+        if let Some(key) = &self.lifts {
+            call = call.lifts(key);
         }
         call
     }

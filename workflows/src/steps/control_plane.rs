@@ -14,6 +14,7 @@ use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
+use super::health_checks::{self, Reboots, pause_health_checks, resume_health_checks};
 use super::update::Update;
 use crate::credentials;
 use crate::run::{Disruption, Rank, Reverted, Run};
@@ -103,13 +104,22 @@ impl Update<'_> {
             }
             Ok(())
         };
-        let start = &self.hop(name, release, Duration::ZERO).checking(check);
+        let mut start = self.hop(name, release, Duration::ZERO).checking(check);
+        let pause_checks = || pause_health_checks(run, Reboots::Rolling);
+        let is_guarded = self.hops_pause_checks.get() == Some(&true);
+        if is_guarded {
+            start = start.relying_on(&health_checks::RANKS, pause_checks);
+        }
+        let start = &start;
         if asked.is_none() {
             match first {
                 Some(first) => start.ready_by(first.latest_start).await?,
                 None => start.ready().await?,
             };
             self.check_risks(name, release).await?;
+        }
+        if is_guarded {
+            pause_checks().await?;
         }
         let request = |tries| async move {
             let seen = match tries {
@@ -119,6 +129,9 @@ impl Update<'_> {
             self.request_and_wait(release, seen, start).await
         };
         let release = run.retry_or_ask(name, request).await?;
+        if is_guarded {
+            resume_health_checks(run).await?;
+        }
         self.enforce_pause(&release).await?;
         self.await_layered_products(name, &release).await?;
         Ok(release)

@@ -48,6 +48,16 @@ pub(super) async fn allow_unpause(run: &Run, pool: &PoolName) -> WorkflowResult<
     Ok(())
 }
 
+/// Puts it under the policy again, between two windows.
+pub(super) async fn refuse_unpause(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
+    if is_enforced(run) {
+        let pools = vec![pool.clone()];
+        let enforce = run.step(EnforcePause { pools });
+        enforce.or_ask("enforce-pause").await?;
+    }
+    Ok(())
+}
+
 fn is_enforced(run: &Run) -> bool {
     !run.pending(Rank::PausePolicy).is_empty()
 }

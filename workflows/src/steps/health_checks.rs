@@ -23,6 +23,8 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     }),
 ];
 
+pub(super) const RANKS: [Rank; 2] = [Rank::MachineHealthCheck, Rank::NodeHealthCheck];
+
 const PENDING_REBOOTS: &str = "pending-reboots";
 
 /// The cause of node reboots while health checks are paused.
@@ -69,7 +71,7 @@ pub(crate) async fn resume_health_checks(run: &Run) -> WorkflowResult<()> {
 /// Leaves them paused and on record when the run ends. `why` is reported then.
 pub(crate) fn leave_health_checks(run: &Run, why: &str) {
     run.settle(PENDING_REBOOTS);
-    let keys = [Rank::MachineHealthCheck, Rank::NodeHealthCheck].map(|rank| run.leave(rank));
+    let keys = RANKS.map(|rank| run.leave(rank));
     let names = keys
         .iter()
         .flatten()
@@ -91,8 +93,7 @@ async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
         Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
         Err(error) => format!("Nodes may still reboot ({error})"),
     };
-    let checks = [Rank::MachineHealthCheck, Rank::NodeHealthCheck];
-    if checks.iter().all(|rank| run.pending(*rank).is_empty()) {
+    if RANKS.iter().all(|rank| run.pending(*rank).is_empty()) {
         run.note(format!("{why}."));
     } else {
         let stay = "Health checks stay paused, or they would replace nodes that are rebooting. Wait \

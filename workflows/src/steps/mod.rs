@@ -6,4 +6,5 @@ mod enforce_pause;
 pub(crate) mod health_checks;
 pub(crate) mod pools;
 mod rollout;
+mod rounds;
 pub(crate) mod update;

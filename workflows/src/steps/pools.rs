@@ -1,5 +1,6 @@
 //! Pools are paused so that their nodes reboot only after an approval.
 
+use windlass_activities::update::max_unavailable::{CHANGED, SetMaxUnavailable};
 use windlass_activities::update::pool::{
     AwaitPool, PausePool, PoolPause, PoolReturned, PoolState, ReturnPool, rollout_limit,
 };
@@ -41,6 +42,9 @@ pub(crate) fn hold_pool(
 /// Pauses a pool for an update, and keeps it paused.
 pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), pool.paused && !is_ours)?;
+    if pool.is_resized {
+        hold_size(run, &pool.name)?;
+    }
     run.make_and_keep(pool_key(&pool.name), pause(pool)).await
 }
 
@@ -48,7 +52,30 @@ pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
 pub(super) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;
     run.keep(pool_key(&pool.name), &pause(pool));
+    if pool.is_resized {
+        hold_size(run, &pool.name)?;
+    }
     Ok(())
+}
+
+/// Records that a pool's `maxUnavailable` is changed, by this run or by one that is lost.
+pub(super) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
+    let text = format!(
+        "maxUnavailable of pool {pool} is changed. To put it back by hand: oc edit mcp/{pool}; \
+         its annotation {CHANGED} has the earlier value"
+    );
+    let back = SetMaxUnavailable {
+        pool: pool.clone(),
+        value: None,
+    };
+    run.change_undone_by(
+        Change::new(&size_key(pool), text, Rank::MaxUnavailable),
+        back,
+    )
+}
+
+pub(super) fn size_key(pool: &PoolName) -> String {
+    format!("pool/{pool}/max-unavailable")
 }
 
 fn pause(pool: &PoolState) -> PausePool {
@@ -131,6 +158,7 @@ mod tests {
             max_unavailable: "1".to_owned(),
             required,
             pause: None,
+            is_resized: false,
         }
     }
 

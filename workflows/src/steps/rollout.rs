@@ -5,22 +5,28 @@ use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
 use windlass_activities::update::canary::FindLeftWaves;
+use windlass_activities::update::max_unavailable::SetMaxUnavailable;
 use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
+use windlass_activities::update::round::{FindRollout, PoolProgress};
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::enforce_pause::allow_unpause;
 use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use super::pools::{adopt_pool, await_pool, pool_key, pools_to_pause};
+use super::pools::{adopt_pool, await_pool, hold_size, pool_key, pools_to_pause, size_key};
+use super::rounds;
 use super::update::{Update, UpdateReport, in_order};
 use crate::canary;
 use crate::duration::format_duration;
-use crate::run::{Disruption, Run};
+use crate::run::Disruption;
 
 impl Update<'_> {
     /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
     pub(crate) async fn approve_and_unpause_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
-        Rollout::approve(self, pool).await?.run(&pool.target).await
+        Rollout::approve(self, pool, &pool.target)
+            .await?
+            .run()
+            .await
     }
 
     /// Continues an update that stopped with the control plane at its target.
@@ -28,7 +34,7 @@ impl Update<'_> {
         let run = self.run;
         run.status("finding the pools that are still behind");
         let waves = run.step(FindLeftWaves {}).await?;
-        let mut pools = pools_to_pause(run.step(ListPools {}).await?);
+        let mut pools = pools_to_pause(self.terms.resized(run.step(ListPools {}).await?));
         pools.retain(PoolState::waits_for_update);
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
         self.enforce_pause(self.from).await?;
@@ -44,13 +50,15 @@ impl Update<'_> {
                 canary::take_over(run, &waves).await?;
             }
             for (index, pool) in pools.iter().enumerate() {
-                let rollout = Rollout::approve(self, pool).await?;
+                let rollout = Rollout::approve(self, pool, &pool.rolled_out).await?;
                 // Nothing changes until the first pool has its approval and its window.
                 if index == 0 {
-                    pause_health_checks(run, Reboots::Rolling).await?;
+                    if !self.terms.rounds {
+                        pause_health_checks(run, Reboots::Rolling).await?;
+                    }
                     canary::take_over(run, &waves).await?;
                 }
-                rollout.run(&pool.rolled_out).await?;
+                rollout.run().await?;
                 self.soak_if_canary(&pool.name, &waves).await?;
             }
             canary::dissolve(run, &waves).await?;
@@ -62,15 +70,24 @@ impl Update<'_> {
 }
 
 /// A pool that has its approval, its window and a healthy cluster.
-struct Rollout<'a> {
-    run: &'a Run,
-    pool: &'a PoolState,
-    approval: Approval,
-    disruption: Disruption<'a>,
+pub(super) struct Rollout<'a> {
+    pub(super) update: &'a Update<'a>,
+    pub(super) pool: &'a PoolState,
+    pub(super) approval: Approval,
+    pub(super) disruption: Disruption<'a>,
+    gate: Arc<PoolGate<'a>>,
+    /// The configuration that its nodes leave.
+    was: &'a RenderedConfig,
+    /// What was approved, if it rolls in rounds.
+    approved: Option<PoolProgress>,
 }
 
 impl<'a> Rollout<'a> {
-    async fn approve(update: &'a Update<'a>, pool: &'a PoolState) -> WorkflowResult<Self> {
+    async fn approve(
+        update: &'a Update<'a>,
+        pool: &'a PoolState,
+        was: &'a RenderedConfig,
+    ) -> WorkflowResult<Self> {
         let Update { run, terms, .. } = *update;
         run.status(format!("pool {}", pool.name));
         let gate = Arc::new(PoolGate {
@@ -79,13 +96,13 @@ impl<'a> Rollout<'a> {
             approved: Mutex::default(),
         });
         let name = format!("pool-{}", pool.name);
-        let needs = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
+        let whole = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
         let checked = gate.clone();
-        let disruption = run
+        let mut disruption = run
             .disruption(&name, format!("unpause pool {}", pool.name))
             .within(
                 terms.windows.as_ref(),
-                Duration::from_secs(needs.p90_seconds),
+                Duration::from_secs(whole.p90_seconds),
             )
             .checking(move |_| {
                 let gate = checked.clone();
@@ -95,25 +112,61 @@ impl<'a> Rollout<'a> {
                     update.check_health(&name, false).await
                 }
             });
+        let mut approved = None;
+        if terms.rounds {
+            let needs = terms.round_needs(pool.nodes, &[]);
+            disruption = disruption.within(terms.windows.as_ref(), needs).in_rounds();
+            let find = FindRollout {
+                pool: pool.name.clone(),
+                was: was.clone(),
+            };
+            approved = Some(
+                run.step(find)
+                    .or_ask(format!("rollout-{}", pool.name))
+                    .await?,
+            );
+        }
         // With windows, the approval comes first, in working hours.
         if terms.windows.is_none() {
             disruption.ready().await?;
         }
-        let approval = gate.ask().await?;
+        let approval = gate.ask(Vec::new()).await?;
         if terms.windows.is_some() {
             disruption.ready().await?;
         }
         Ok(Self {
-            run,
+            update,
             pool,
             approval,
             disruption,
+            gate,
+            was,
+            approved,
         })
     }
 
-    /// Unpauses the pool, and waits until its nodes have another configuration than `was`.
-    async fn run(self, was: &RenderedConfig) -> WorkflowResult<()> {
-        let Self { run, pool, .. } = self;
+    /// Returns when every node is back, and the pool is as it was found.
+    async fn run(mut self) -> WorkflowResult<()> {
+        let Update { run, terms, .. } = *self.update;
+        let pool = &self.pool.name;
+        if let Some(value) = terms.max_unavailable.get(pool) {
+            hold_size(run, pool)?;
+            let resize = SetMaxUnavailable {
+                pool: pool.clone(),
+                value: Some(value.clone()),
+            };
+            run.step(resize).or_ask(format!("rollout-{pool}")).await?;
+        }
+        match self.approved.take() {
+            Some(approved) => rounds::roll(self, approved).await?,
+            None => self.roll_at_once().await?,
+        }
+        run.revert_one(&size_key(pool)).await
+    }
+
+    async fn roll_at_once(self) -> WorkflowResult<()> {
+        let Self { pool, was, .. } = self;
+        let run = self.update.run;
         allow_unpause(run, &pool.name).await?;
         let release = ReleasePool {
             pool: pool.name.clone(),
@@ -124,6 +177,16 @@ impl<'a> Rollout<'a> {
             .ends(pool_key(&pool.name))
             .await?;
         await_pool(run, pool, Some(was), &format!("rollout-{}", pool.name)).await
+    }
+
+    pub(super) async fn approve_new_target(&mut self, seen: &PoolProgress) -> WorkflowResult<()> {
+        let news = format!(
+            "the pool has another configuration now, {}; nodes that were updated already reboot \
+             again, and go first",
+            seen.target
+        );
+        self.approval = self.gate.ask(vec![news]).await?;
+        Ok(())
     }
 }
 
@@ -137,13 +200,13 @@ struct PoolGate<'a> {
 }
 
 impl PoolGate<'_> {
-    async fn ask(&self) -> WorkflowResult<Approval> {
+    async fn ask(&self, mut news: Vec<String>) -> WorkflowResult<Approval> {
         let run = self.update.run;
         if !run.patched("drains-before-release") {
-            return self.ask_about(&[], &[]).await;
+            return self.ask_about(&[], &news).await;
         }
         let drains = run.step(self.check()).await?;
-        let news = drains.beyond(&self.update.shown);
+        news.extend(drains.beyond(&self.update.shown));
         self.ask_about(&drains.blocked, &news).await
     }
 
@@ -189,6 +252,10 @@ impl PoolGate<'_> {
             lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
         };
         let when = match terms.windows {
+            Some(_) if terms.rounds => {
+                " in the next maintenance window, round by round, over as many as it needs. \
+                 Between them, taints steer new pods to the nodes that are done"
+            }
             Some(_) => " in the next maintenance window that is long enough",
             None => "",
         };

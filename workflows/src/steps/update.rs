@@ -1,5 +1,7 @@
 //! The steps of `eus-update` and `cluster-update` around the hops.
 
+use std::sync::OnceLock;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::canary::Wave;
@@ -34,8 +36,10 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::estimate::{ReadEstimates},
         update::health::{ProbeHealth},
         update::inventory::{FindLayeredBehind, ReadInventory},
+        update::max_unavailable::{SetMaxUnavailable},
         update::path::{ResolveHop},
         update::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool},
+        update::round::{AwaitRound, FindRollout, OpenRound},
         update::target::{CheckRisks, SetUpstream},
         update::verify::{CheckHealth, FinalVerification},
         update::withdraw::{WithdrawUpdate},
@@ -73,6 +77,8 @@ pub(crate) struct Update<'a> {
     pub(crate) channel: Option<&'a Channel>,
     /// The evidence of the preflight, which the plan showed too.
     pub(crate) shown: String,
+    /// Whether each hop pauses the health checks for itself. Known once the pools are.
+    pub(crate) hops_pause_checks: OnceLock<bool>,
 }
 
 /// Checks for anything that would stop the update midway. Returns the evidence.
@@ -134,10 +140,13 @@ impl Update<'_> {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
         let pools = run.step(ListPools {}).await?;
-        if lists_first && !is_single_node(&pools) {
+        let pauses_checks = lists_first && !is_single_node(&pools);
+        if !(self.hops_pause_checks).get_or_init(|| pauses_checks && self.terms.rounds)
+            && pauses_checks
+        {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
-        let pools = pools_to_pause(pools);
+        let pools = pools_to_pause(self.terms.resized(pools));
         for pool in &pools {
             pause_pool(run, pool, self.terms.left_paused.contains(&pool.name)).await?;
         }
@@ -188,6 +197,12 @@ impl Update<'_> {
         run.step(check)
             .or_ask(format!("health-before-{name}"))
             .await?;
+        self.probe(name).await
+    }
+
+    /// Waits until the probes pass, if there are any.
+    pub(super) async fn probe(&self, name: &str) -> WorkflowResult<()> {
+        let Self { run, terms, .. } = *self;
         if !terms.probes.is_empty() {
             let probe = ProbeHealth {
                 probes: terms.probes.clone(),

@@ -38,6 +38,7 @@ fn before() -> MigrationSnapshot {
         nodes: 1,
         max_unavailable: "1".to_owned(),
         required: false,
+        is_resized: false,
         pause: None,
     };
     let not = Some("runs rendered-worker-1");

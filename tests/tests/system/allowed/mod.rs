@@ -5,6 +5,7 @@ mod decisions;
 mod endings;
 mod network;
 mod others;
+mod rounds;
 mod served;
 
 use std::time::Duration;

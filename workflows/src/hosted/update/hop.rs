@@ -82,7 +82,7 @@ impl Update<'_> {
         let disruption = run
             .disruption(&hop.name, &what, needs)
             .checking(|_| self.prepare(&hop, &acknowledged, &snapshots))
-            .relying_on(Rank::HostedNode, || self.pause_health_checks(None));
+            .relying_on(&[Rank::HostedNode], || self.pause_health_checks(None));
         self.start(&hop.name, &hop.change, None, Some(&disruption))
             .await?;
         let mut evidence = snapshots.get();

@@ -61,7 +61,7 @@ impl Update<'_> {
             .run
             .disruption(&name, &what, p90(time))
             .checking(|_| self.healthy_before(&name, health()))
-            .relying_on(Rank::HostedNode, pause);
+            .relying_on(&[Rank::HostedNode], pause);
         // A rollout that an earlier run started does not wait, and its nodes are not at rest.
         let ahead = (is_new || on_delete).then_some(&disruption);
         self.start(&name, &change, Some(approval), ahead).await?;

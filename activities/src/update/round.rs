@@ -1,0 +1,458 @@
+//! Rolls a pool round by round. It rests paused, and is open only until its controller has chosen
+//! nodes. Those drain and reboot under the pause.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, View as _};
+use windlass_cluster::{Cluster, NodeName, Patch, PoolName, Query, RenderedConfig, Snapshot};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck,
+    RetryPolicy, Timestamp,
+};
+
+use super::control_plane::STALL;
+use super::pool::{PATCH_POOL, RENDER_LIMIT, paused_line, rollout_limit, set_paused};
+use super::verify::version_troubles;
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
+use crate::condition::{Reason, Round, Verdict, moves};
+use crate::rbac::{Permission, WAIT};
+use crate::text::requests::patch_line;
+use crate::wait::{WaitOptions, wait_for};
+
+/// How far a pool's rollout is.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PoolProgress {
+    pub pool: PoolName,
+    pub target: RenderedConfig,
+    pub nodes: u32,
+    /// How many nodes have not been chosen for the target.
+    pub waiting: u32,
+    /// The nodes that were chosen and are not back, and when each was first seen so.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub under_way: BTreeMap<NodeName, Timestamp>,
+    /// How long the nodes took that have come back since the last look.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub took_seconds: Vec<u64>,
+}
+
+/// From a node's `Ready` to the end of its update.
+const UNCORDON: Duration = minutes(1);
+
+impl PoolProgress {
+    fn unseen(pool: &PoolName) -> Self {
+        Self {
+            pool: pool.clone(),
+            target: RenderedConfig::new(String::new()),
+            nodes: 1,
+            waiting: 1,
+            under_way: BTreeMap::new(),
+            took_seconds: Vec::new(),
+        }
+    }
+
+    fn next(&self, snapshot: &Snapshot) -> Result<Self, ActivityError> {
+        let round = round_of(snapshot, &self.pool).ok_or_else(|| {
+            ActivityError::transient("not-found", format!("pool {} is gone", self.pool))
+        })?;
+        let names = round.under_way.iter().map(|it| NodeName::new(it.name()));
+        let since = |name: &NodeName| self.under_way.get(name).copied().unwrap_or(snapshot.now);
+        let under_way: BTreeMap<_, _> = names.map(|it| (it.clone(), since(&it))).collect();
+        let back = (self.under_way.iter()).filter(|(name, _)| !under_way.contains_key(name));
+        // By the node's own time, since the worker may have been away.
+        let took = back.filter_map(|(name, since)| {
+            let ready = snapshot.nodes.get(name.as_str())?.holds("Ready")?.since()?;
+            let back = ready.plus(UNCORDON).min(snapshot.now);
+            (ready > *since).then(|| back.since(*since).as_secs())
+        });
+        Ok(Self {
+            pool: self.pool.clone(),
+            target: RenderedConfig::new(&round.pool.spec.configuration.name),
+            nodes: u32::try_from(round.nodes.len()).unwrap_or(u32::MAX),
+            waiting: u32::try_from(round.waiting).unwrap_or(u32::MAX),
+            took_seconds: took.collect(),
+            under_way,
+        })
+    }
+
+    /// The same once more, with no node under way.
+    fn at_rest(&self) -> Self {
+        Self {
+            under_way: BTreeMap::new(),
+            took_seconds: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Waits until `judge` has no objection, and looks again.
+    async fn when(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        mut judge: impl FnMut(&Round<'_>, &Snapshot) -> Result<Vec<Reason>, Verdict> + Send,
+    ) -> Result<Self, ActivityError> {
+        let seen = wait_for(cx, WaitOptions::default(), |snapshot| {
+            let Some(round) = round_of(snapshot, &self.pool) else {
+                return Verdict::Failed {
+                    code: "not-found",
+                    message: format!("pool {} does not exist; restore it", self.pool),
+                };
+            };
+            judge(&round, snapshot)
+                .map_or_else(|end| end, |it| Verdict::from_reasons(it, String::new))
+        });
+        self.next(&seen.await?.snapshot)
+    }
+
+    /// A pass of the controller that began before the pause may still choose nodes. It is over once
+    /// the status shows the pause's generation.
+    async fn when_closed(&self, cx: &ActivityContext<Cluster>) -> Result<Self, ActivityError> {
+        self.when(cx, |Round { pool, .. }, _| {
+            let subject = || format!("pool {}", self.pool);
+            let what = "has not been observed by its controller since it was paused";
+            if pool.spec.paused {
+                Ok(Vec::from_iter(
+                    (!pool.is_observed()).then(|| Reason::waiting(subject(), what)),
+                ))
+            } else {
+                Err(Verdict::Failed {
+                    code: STILL_OPEN,
+                    message: format!("{} is not paused", subject()),
+                })
+            }
+        })
+        .await
+    }
+}
+
+const STILL_OPEN: &str = "pool-open";
+
+fn round_of<'a>(snapshot: &'a Snapshot, pool: &PoolName) -> Option<Round<'a>> {
+    Some(Round::of(snapshot, snapshot.pool(pool)?))
+}
+
+/// Reads what a paused pool has to roll out, once that is rendered.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindRollout {
+    pub pool: PoolName,
+    /// The pool's target from before the update.
+    pub was: RenderedConfig,
+}
+
+impl Activity for FindRollout {
+    const NAME: ActivityName = ActivityName::new("find-rollout");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = PoolProgress;
+
+    fn summary(&self) -> String {
+        format!("find out what pool {} has to roll out", self.pool)
+    }
+
+    fn assumed(&self) -> Option<PoolProgress> {
+        Some(PoolProgress::unseen(&self.pool))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
+        let began = cx.now();
+        let unseen = PoolProgress::unseen(&self.pool);
+        let rendered = unseen.when(&cx, |Round { pool, .. }, _| {
+            let is_due = pool.spec.configuration.name == self.was.as_str()
+                && cx.now().since(began) < RENDER_LIMIT;
+            let what = format!("still targets {}", self.was);
+            let reason = || Reason::waiting(format!("pool {}", self.pool), what);
+            Ok(Vec::from_iter(is_due.then(reason)))
+        });
+        rendered.await
+    }
+}
+
+impl ClusterActivity for FindRollout {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(rollout_limit(1))
+    }
+}
+
+/// Unpauses a pool until its controller has chosen nodes, and pauses it again. Does nothing if the
+/// pool has another target, or nodes were chosen since this look at it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OpenRound(pub PoolProgress);
+
+/// The longest time that a pool is open. Its controller waits five seconds, and then taints the
+/// nodes, five in a second, before it chooses any.
+pub fn open_limit(nodes: u32) -> Duration {
+    Duration::from_secs(30 + u64::from(nodes))
+}
+
+/// The decision to open a pool was checked just now, so a slow cluster is not waited for.
+const FIRST_LOOK: Duration = Duration::from_secs(30);
+
+impl Activity for OpenRound {
+    const NAME: ActivityName = ActivityName::new("open-round");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = PoolProgress;
+
+    fn summary(&self) -> String {
+        let pool = &self.0.pool;
+        format!("open pool {pool} for a round: its next nodes drain and reboot")
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let pool = &self.0.pool;
+        let open = patch_line::<MachineConfigPool>(None, pool.as_str(), &self.unpause());
+        vec![open, paused_line(pool, true)]
+    }
+
+    fn assumed(&self) -> Option<PoolProgress> {
+        Some(self.0.at_rest())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
+        let cluster = cx.world();
+        let pool = &self.0.pool;
+        let at_least = STALL.mul_f64(cluster.clock_speed());
+        let before = tokio::select! {
+            biased;
+            seen = self.0.when(&cx, |_, _| Ok(Vec::new())) => seen?,
+            () = cx.sleep(FIRST_LOOK.max(at_least)) => {
+                return Err(ActivityError::transient("api-lost", "the API server does not answer"));
+            }
+        };
+        if self.is_overtaken_by(&before) {
+            return Ok(before);
+        }
+        let unpause = self.unpause();
+        let opened = cluster.patch::<MachineConfigPool>(None, pool.as_str(), &unpause);
+        let limit = open_limit(before.nodes).max(at_least);
+        match opened.await.map_err(windlass_cluster::retry_on_conflict) {
+            Ok(_) => await_choice(&cx, &before, limit).await,
+            Err(error) if error.kind == FailureKind::Unknown => {}
+            Err(refused) => return Err(refused),
+        }
+        let closed = async {
+            set_paused(cluster, pool, true).await?;
+            self.0.when_closed(&cx).await
+        };
+        // Whatever fails now, nodes may have been chosen.
+        let after = closed.await.map_err(|error| ActivityError {
+            kind: FailureKind::Unknown,
+            ..error
+        })?;
+        if Self(before).is_overtaken_by(&after) {
+            return Ok(after);
+        }
+        let message = format!(
+            "pool {pool} was open for up to {} s, and its controller chose no node; see why with: \
+             oc -n openshift-machine-config-operator logs deployment/machine-config-controller",
+            limit.as_secs()
+        );
+        Err(ActivityError::transient("none-chosen", message))
+    }
+
+    /// The worker has paused the pool again before it asks.
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<PoolProgress>, ActivityError> {
+        let output = self.0.when_closed(&cx).await.map_err(|error| {
+            if error.code == STILL_OPEN {
+                return ActivityError::transient(STILL_OPEN, error.message);
+            }
+            error
+        })?;
+        let evidence = format!(
+            "pool {} is paused; {} nodes wait for {}, and {} waited before",
+            output.pool, output.waiting, output.target, self.0.waiting
+        );
+        Ok(if self.is_overtaken_by(&output) {
+            OutcomeCheck::Happened { output, evidence }
+        } else {
+            OutcomeCheck::DidNotHappen(evidence)
+        })
+    }
+}
+
+impl OpenRound {
+    /// The server refuses it if the target is no longer the approved one.
+    fn unpause(&self) -> Patch {
+        Patch::Json(json!([
+            {"op": "test", "path": "/spec/configuration/name", "value": self.0.target},
+            {"op": "add", "path": "/spec/paused", "value": false},
+        ]))
+    }
+
+    fn is_overtaken_by(&self, now: &PoolProgress) -> bool {
+        now.target != self.0.target || now.waiting < self.0.waiting
+    }
+}
+
+/// Returns at the first chosen node, at a new target, or at the limit.
+async fn await_choice(cx: &ActivityContext<Cluster>, before: &PoolProgress, limit: Duration) {
+    let has_moved = |snapshot: &Snapshot| {
+        round_of(snapshot, &before.pool).is_some_and(|round| {
+            round.waiting < before.waiting as usize
+                || round.pool.spec.configuration.name != before.target.as_str()
+        })
+    };
+    let mut snapshots = cx.world().snapshots();
+    tokio::select! {
+        biased;
+        // If the watches have ended, the limit remains.
+        true = async { snapshots.wait_for(has_moved).await.is_ok() } => {}
+        () = cx.sleep(limit) => {}
+    }
+}
+
+impl ClusterActivity for OpenRound {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [WAIT, &[PATCH_POOL]].concat()
+    }
+
+    /// The controller may have to start again first, as its own node is not special.
+    fn limits(&self) -> ActivityOptions {
+        ActivityOptions {
+            timeout: open_limit(self.0.nodes) + minutes(15),
+            retry: RetryPolicy {
+                initial: Duration::from_secs(10),
+                factor: 2.0,
+                longest: minutes(2),
+                attempts: 6,
+            },
+            heartbeat: None,
+        }
+    }
+}
+
+/// Follows the nodes that were chosen, in a pool that is paused.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitRound {
+    /// The last look at the pool.
+    pub seen: PoolProgress,
+    pub goal: RoundGoal,
+    /// When the wait ends in any case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RoundGoal {
+    /// Half the slots are free and the cluster is healthy, or there is nothing to open for.
+    Room,
+    /// Every node is back.
+    Rest,
+}
+
+impl Activity for AwaitRound {
+    const NAME: ActivityName = ActivityName::new("await-round");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = PoolProgress;
+
+    fn summary(&self) -> String {
+        let pool = &self.seen.pool;
+        match self.goal {
+            RoundGoal::Room => format!("follow the nodes of pool {pool}, round by round"),
+            RoundGoal::Rest => format!("wait until no node of pool {pool} is under way"),
+        }
+    }
+
+    fn assumed(&self) -> Option<PoolProgress> {
+        Some(self.seen.at_rest())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
+        let is_over = || self.until.is_some_and(|until| cx.now() >= until);
+        // The watch of nodes may be behind that of pools, and must not hide a late choice.
+        let mut chosen: Vec<Node> = Vec::new();
+        if self.goal == RoundGoal::Rest {
+            chosen = cx.world().list(&Query::default()).await?;
+            chosen.retain(|node| moves(node) && node.desired_config() == self.seen.target.as_str());
+        }
+        let seen = self.seen.when(&cx, |round, snapshot| {
+            let is_behind = |node: &&Node| {
+                let watched = snapshot.nodes.get(node.name());
+                watched.is_some_and(|it| {
+                    it.is_at_rest() && it.desired_config() != node.desired_config()
+                })
+            };
+            Ok(if let Some(node) = chosen.iter().find(is_behind) {
+                vec![Reason::waiting(
+                    format!("node {}", node.name()),
+                    "was chosen",
+                )]
+            } else if is_over() {
+                Vec::new()
+            } else {
+                self.objections(round, snapshot)
+            })
+        });
+        seen.await
+    }
+}
+
+impl AwaitRound {
+    fn objections(&self, round: &Round<'_>, snapshot: &Snapshot) -> Vec<Reason> {
+        let pool = round.pool;
+        let target = &pool.spec.configuration.name;
+        let mut troubles = Vec::new();
+        let is_met = match self.goal {
+            RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
+            RoundGoal::Room if round.has_room() => {
+                troubles = round.troubles();
+                let version = snapshot.version().into_iter();
+                troubles.extend(version.flat_map(|version| version_troubles(version, false)));
+                troubles.is_empty() && round.blocked_drains().is_empty()
+            }
+            RoundGoal::Room => false,
+            // The pool's status follows its last node by some seconds.
+            RoundGoal::Rest => {
+                round.under_way.is_empty()
+                    && (round.waiting > 0 || pool.status.configuration.name == *target)
+            }
+        };
+        if !is_met {
+            troubles.extend(round.progress());
+        }
+        troubles
+    }
+}
+
+impl ClusterActivity for AwaitRound {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    /// A plan has one round stand for all, and for the time of the last nodes too.
+    fn duration(&self, plan: &PlanState) -> Spread {
+        let rollout = plan.pools.iter().find(|(name, _)| *name == self.seen.pool);
+        match self.goal {
+            RoundGoal::Room => rollout.map_or(plan.node, |(_, rollout)| *rollout),
+            RoundGoal::Rest => Spread {
+                p50_seconds: 0,
+                ..plan.node
+            },
+        }
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(rollout_limit(self.seen.nodes))
+    }
+}

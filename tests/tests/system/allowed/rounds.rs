@@ -1,0 +1,365 @@
+//! A pool rolls round by round, and stops when its window closes or its worker dies.
+
+use chrono::{Datelike as _, Timelike as _};
+use windlass_sim::check::{paused_checks, paused_pools};
+use windlass_sim::disruption::Kind;
+use windlass_sim::store::resources::MACHINECONFIGPOOLS;
+use windlass_tests::{assert_rule, on_paused_time};
+
+use super::*;
+
+const WORKERS: usize = 12;
+const GATE: &str = "release-pool-worker";
+
+fn cluster() -> TestCluster {
+    let shape = ClusterShape::default().with_pools(&format!("worker={WORKERS}"));
+    let shape = shape.expect("such a pool can be");
+    TestCluster::new("cluster-update", shape, Scenario::default())
+}
+
+/// The first hour of each day. A node takes about eight minutes.
+fn input(node_minutes: u64) -> Value {
+    let spread = |minutes: u64| json!({"p50_seconds": minutes * 40, "p90_seconds": minutes * 60});
+    let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    json!({"wanted": "newest", "pause_days": 14, "terms": {
+        "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "01:00"}]},
+        "longest_window_seconds": 3600,
+        "estimates": {"hop": spread(30), "node": spread(node_minutes), "source": []},
+        "rounds": true,
+    }})
+}
+
+async fn start(cluster: &TestCluster, input: &Value) {
+    let gates = [GATE.to_owned()];
+    let started = cluster.start(input, &gates, None, None);
+    started.await.expect("the worker runs");
+}
+
+/// When each worker's drain began.
+fn begun(sim: &Sim) -> Vec<chrono::DateTime<chrono::Utc>> {
+    let all = sim.disruptions().into_iter();
+    let drains = all.filter(|it| it.kind == Kind::Drain && it.pool == "worker");
+    drains.map(|it| it.at).collect()
+}
+
+fn is_paused(sim: &Sim) -> bool {
+    paused_pools(sim.store())["worker"]
+}
+
+fn pool(sim: &Sim) -> Value {
+    let pool = sim.store().get(&MACHINECONFIGPOOLS, None, "worker");
+    (*pool.expect("every cluster has one")).clone()
+}
+
+fn disturb(sim: &Sim, fault: Value) {
+    sim.disturb(serde_json::from_value(fault).expect("it is a fault"));
+}
+
+async fn until_open(sim: &Sim) {
+    while is_paused(sim) {
+        sim.clock().sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn assert_each_once_in_a_window(cluster: &TestCluster) {
+    let sim = &cluster.sim;
+    let failure = cluster.last_failure();
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    assert_rule(cluster, "in the end").await;
+    assert_eq!(rebooted_workers(sim).len(), WORKERS);
+    assert!(
+        begun(sim).iter().all(|at| at.hour() == 0),
+        "{:?}",
+        begun(sim)
+    );
+    assert!(!is_paused(sim) && held(cluster).is_empty());
+}
+
+/// upstream: chosen-nodes-go-on
+#[test]
+fn a_pool_spans_nights_and_rests_paused_with_working_health_checks() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || is_updating(sim)).await;
+            assert!(!paused_checks(sim.store()).is_empty());
+            for nodes in [0, 1] {
+                until(sim, || begun(sim).len() >= nodes).await;
+                assert!(!paused_checks(sim.store()).is_empty());
+                until(sim, || sim.clock().now().hour() == 12).await;
+                assert!(is_paused(sim) && paused_checks(sim.store()).is_empty());
+            }
+        });
+        assert_each_once_in_a_window(&cluster).await;
+        let mut days: Vec<u32> = begun(sim).iter().map(chrono::DateTime::day).collect();
+        days.dedup();
+        assert!(days.len() > 1, "{days:?}");
+        let latest = begun(sim).iter().map(chrono::DateTime::minute).max();
+        assert!(latest < Some(48), "a round began at minute {latest:?}");
+    });
+}
+
+/// Catches: only the estimate counts, so each night ends with a node under way.
+#[test]
+fn an_estimate_that_is_far_too_low_is_corrected_by_the_first_nodes() {
+    on_paused_time(async {
+        let cluster = cluster();
+        start(&cluster, &input(1)).await;
+        assert_each_once_in_a_window(&cluster).await;
+        let latest = begun(&cluster.sim)
+            .iter()
+            .map(chrono::DateTime::minute)
+            .max();
+        assert!(latest < Some(51), "a round began at minute {latest:?}");
+    });
+}
+
+#[test]
+fn a_dead_worker_stops_the_rollout_after_the_nodes_under_way() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::select! {
+            () = start(&cluster, &input) => panic!("it has ended"),
+            () = until(sim, || rebooted_workers(sim).len() == 2) => {}
+        }
+        sim.clock().sleep(DAY / 2).await;
+        assert_eq!(begun(sim).len(), 2);
+        cluster.resume(None).await.unwrap();
+        assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+#[test]
+fn a_resumed_worker_first_closes_a_pool_that_it_finds_open_and_reports_it() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        let opened = async {
+            until(sim, || rebooted_workers(sim).len() == 1).await;
+            until_open(sim).await;
+        };
+        tokio::select! {
+            () = start(&cluster, &input) => panic!("it has ended"),
+            () = opened => {}
+        }
+        sim.clock().sleep(MINUTE).await;
+        assert!(!is_paused(sim));
+        let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+            sim.clock().sleep(Duration::from_secs(1)).await;
+            assert!(is_paused(sim));
+        });
+        resumed.unwrap();
+        assert_each_once_in_a_window(&cluster).await;
+        let reported = undone(&cluster.history());
+        assert!(
+            reported[0].contains("was left open by a round"),
+            "{reported:?}"
+        );
+    });
+}
+
+#[test]
+fn a_pause_or_a_cancel_takes_effect_after_the_nodes_under_way() {
+    for action in [Action::Pause, Action::Cancel] {
+        on_paused_time(async {
+            let cluster = cluster();
+            let sim = &cluster.sim;
+            let input = input(12);
+            tokio::join!(start(&cluster, &input), async {
+                until(sim, || begun(sim).len() == 1).await;
+                until_open(sim).await;
+                send(&cluster, action).await;
+            });
+            sim.clock().sleep(DAY * 2).await;
+            assert_eq!(rebooted_workers(sim).len(), 2);
+            assert!(is_paused(sim));
+        });
+    }
+}
+
+/// upstream: order-of-choice
+#[test]
+fn a_new_target_asks_although_the_pool_was_approved_in_advance() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        let (_, done) = tokio::join!(start(&cluster, &input), async {
+            until(sim, || {
+                !begun(sim).is_empty() && sim.clock().now().hour() == 12
+            })
+            .await;
+            disturb(
+                sim,
+                json!({"kind": "machine-config-added", "pool": "worker"}),
+            );
+            begun(sim).len()
+        });
+        assert_eq!(cluster.ending(), at_gate(GATE));
+        assert!(cluster.gate_text(GATE).contains("reboot again"));
+        assert_eq!(begun(sim).len(), done);
+        assert!(paused_checks(sim.store()).is_empty());
+        cluster.approve(GATE).await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        assert_eq!(rebooted_workers(sim).len(), WORKERS + done);
+    });
+}
+
+/// upstream: choice-is-not-recalled
+#[test]
+fn a_node_that_is_not_back_at_the_close_calls_a_person() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || begun(sim).len() == 1).await;
+            for node in 0..WORKERS {
+                let node = format!("worker/{node}");
+                disturb(
+                    sim,
+                    json!({"kind": "drain-blocked", "node": node, "minutes": 180}),
+                );
+            }
+            until(sim, || sim.clock().now().hour() == 2).await;
+            let text = cluster.gate_text("overrun-pool-worker");
+            assert!(text.contains("are not back: worker-"), "{text}");
+            assert!(!paused_checks(sim.store()).is_empty());
+        });
+        assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+#[test]
+fn no_round_begins_while_an_operator_is_degraded() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || begun(sim).len() == 1).await;
+            let fault = json!({
+                "kind": "operator-degraded", "operator": "dns", "reason": "Down", "message": "",
+                "minutes": 300,
+            });
+            disturb(sim, fault);
+            sim.clock().sleep(MINUTE * 300).await;
+            assert_eq!(begun(sim).len(), 1);
+        });
+        assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+fn three_at_a_time() -> Value {
+    let mut input = input(12);
+    input["terms"]["max_unavailable"] = json!({"worker": "3"});
+    input
+}
+
+#[test]
+fn max_unavailable_is_put_back_unless_another_actor_has_changed_it() {
+    for theirs in [None, Some(2)] {
+        on_paused_time(async {
+            let cluster = cluster();
+            let sim = &cluster.sim;
+            let found = pool(sim)["spec"]["maxUnavailable"].clone();
+            let input = three_at_a_time();
+            tokio::join!(start(&cluster, &input), async {
+                until(sim, || !rebooted_workers(sim).is_empty()).await;
+                assert_eq!(begun(sim).len(), 3);
+                if let Some(value) = theirs {
+                    let patch = json!({"spec": {"maxUnavailable": value}});
+                    patch_as(sim, "", "kubectl-edit", WORKER_POOL, patch).await;
+                }
+            });
+            assert_each_once_in_a_window(&cluster).await;
+            let pool = pool(sim);
+            assert_eq!(
+                pool["spec"]["maxUnavailable"],
+                theirs.map_or(found, Value::from)
+            );
+            assert!(
+                !pool["metadata"]["annotations"]
+                    .to_string()
+                    .contains("windlass")
+            );
+        });
+    }
+}
+
+#[test]
+fn a_new_run_finishes_a_pool_whose_run_is_lost_and_puts_max_unavailable_back() {
+    on_paused_time(async {
+        let lost = cluster();
+        let sim = &lost.sim;
+        let found = pool(sim)["spec"]["maxUnavailable"].clone();
+        let version = version(sim);
+        let first = three_at_a_time();
+        tokio::select! {
+            () = start(&lost, &first) => panic!("it has ended"),
+            () = until(sim, || !rebooted_workers(sim).is_empty()) => {}
+        }
+        sim.clock().sleep(DAY / 2).await;
+        let target = super::version(sim)["status"]["desired"]["version"].clone();
+        assert_ne!(target, version["status"]["desired"]["version"]);
+
+        let next = lost.next_run("cluster-update");
+        let mut input = input(12);
+        input["wanted"] = json!({"version": target});
+        start(&next, &input).await;
+        assert_each_once_in_a_window(&next).await;
+        assert_eq!(pool(&next.sim)["spec"]["maxUnavailable"], found);
+    });
+}
+
+#[test]
+fn a_plan_counts_the_nodes_of_each_night_and_its_digest_does_not_depend_on_them() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let plan = cluster.plan(&input(12)).await.unwrap();
+        assert_eq!(plan.blockers, [""; 0]);
+        let steps = plan.placements.iter().map(|it| it.step.as_str());
+        let steps: Vec<&str> = steps.filter(|it| it.contains("nodes")).collect();
+        assert_eq!(steps, ["update 6 of the 12 nodes of pool worker"; 2]);
+        until(&cluster.sim, || cluster.sim.clock().now().hour() == 0).await;
+        assert_eq!(cluster.plan(&input(12)).await.unwrap().digest, plan.digest);
+    });
+}
+
+#[test]
+fn a_schedule_blocks_if_it_passes_a_limit_or_the_calendar_runs_out() {
+    let check = |edit: &dyn Fn(&mut Value), expect: &str| {
+        on_paused_time(async {
+            let mut input = input(45);
+            input["terms"]["deadlines"] = json!(true);
+            input["terms"]["windows"]["slots"][0]["days"] = json!(["sat"]);
+            edit(&mut input);
+            let plan = cluster().plan(&input).await.unwrap();
+            let blockers = plan.blockers.join("\n");
+            assert!(blockers.contains(expect), "{blockers}");
+            let distinct: std::collections::BTreeSet<_> = plan.warnings.iter().collect();
+            assert_eq!(distinct.len(), plan.warnings.len());
+        });
+    };
+    check(&|_| {}, "and --pause-days allows 14");
+    let longer = |input: &mut Value| input["pause_days"] = json!(100);
+    check(
+        &longer,
+        "past a deadline: pool worker has been paused for 60 days",
+    );
+    let once = |input: &mut Value| {
+        let night = json!({"from": "2026-03-07 00:00", "until": "2026-03-07 04:00"});
+        input["terms"]["windows"] = json!({"zone": "UTC", "once": [night]});
+    };
+    check(&once, "the rest of pool worker: ");
+    let master = |input: &mut Value| input["terms"]["max_unavailable"] = json!({"master": "2"});
+    check(
+        &master,
+        "names pool master, which updates with the control plane",
+    );
+}

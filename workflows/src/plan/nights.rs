@@ -1,0 +1,99 @@
+//! Spreads a pool's rounds over the windows of a calendar.
+
+use std::time::Duration;
+
+use windlass_activities::update::estimate::at_once;
+use windlass_activities::update::pool::PoolState;
+use windlass_activities::windows::{CalendarError, Placement};
+use windlass_engine::Timestamp;
+
+use super::PlacedStep;
+use crate::terms::Terms;
+
+/// From the opening of a pool to the choice of its nodes.
+const CHOICE: Duration = Duration::from_secs(15);
+
+/// The health check at the start of a window.
+const CHECKS: Duration = Duration::from_secs(60);
+
+/// A pool's rollout, with median times.
+pub struct Nights {
+    pub(super) pool: PoolState,
+    pub(super) begins: Timestamp,
+    pub(super) ends: Timestamp,
+    /// Each window, and how many nodes are updated in it.
+    windows: Vec<(Placement, u32)>,
+    /// Why the calendar has no room for the rest.
+    pub(super) refusal: Option<CalendarError>,
+}
+
+impl Nights {
+    pub(super) fn of(terms: &Terms, pool: PoolState, begins: Timestamp) -> Self {
+        let round = Duration::from_secs(terms.estimates().node.p50_seconds) + CHOICE;
+        let needs = terms.round_needs(pool.nodes, &[]);
+        let slots = at_once(pool.nodes, &pool.max_unavailable);
+        let mut left = pool.nodes;
+        let mut nights = Self {
+            pool,
+            begins,
+            ends: begins,
+            windows: Vec::new(),
+            refusal: None,
+        };
+        let mut from = begins;
+        while let Some(calendar) = terms.windows.as_ref().filter(|_| left > 0) {
+            let placement = match calendar.place(from, needs) {
+                Ok(placement) => placement,
+                Err(refusal) => {
+                    nights.refusal = Some(refusal);
+                    break;
+                }
+            };
+            let first = placement.begin_at.plus(CHECKS);
+            let fit = placement.latest_start.since(first).as_secs() / round.as_secs() + 1;
+            let rounds = u32::try_from(fit).unwrap_or(u32::MAX);
+            let nodes = left.min(rounds.saturating_mul(slots));
+            nights.ends = first.plus(round * nodes.div_ceil(slots));
+            nights.windows.push((placement, nodes));
+            left -= nodes;
+            from = placement.window.ends;
+        }
+        nights
+    }
+
+    pub(super) fn steps(&self) -> impl Iterator<Item = PlacedStep> {
+        self.windows.iter().map(|(placement, nodes)| PlacedStep {
+            step: format!(
+                "update {nodes} of the {} nodes of pool {}",
+                self.pool.nodes, self.pool.name
+            ),
+            placement: *placement,
+        })
+    }
+
+    /// For a pool that needs several windows: the lowest `maxUnavailable` that saves the most of
+    /// them, among those that are `allowed`.
+    pub(super) fn advice(&self, terms: &Terms, allowed: u32) -> Option<String> {
+        let PoolState { name, .. } = &self.pool;
+        let planned = Some(self.windows.len()).filter(|count| *count > 1)?;
+        let with = |value: u32| {
+            let pool = PoolState {
+                max_unavailable: value.to_string(),
+                ..self.pool.clone()
+            };
+            (Self::of(terms, pool, self.begins).windows.len(), value)
+        };
+        let fewest = with(allowed).0;
+        let best = (1..=allowed).map(with).find(|(count, _)| *count <= fewest);
+        let saving = match best.filter(|(count, _)| *count < planned) {
+            Some((count, value)) => format!(
+                "--max-unavailable {name}={value} saves {} of its {planned} windows",
+                planned - count
+            ),
+            None => format!("that saves none of its {planned} windows"),
+        };
+        Some(format!(
+            "capacity and PDBs allow pool {name} {allowed} at a time; {saving}"
+        ))
+    }
+}

@@ -1,0 +1,163 @@
+//! The rollout of a pool over as many windows as it needs. The pool rests paused, so a dead worker
+//! stops it, and is opened briefly for each round.
+
+use windlass_activities::update::pool::{PoolReturned, ReturnPool};
+use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
+use windlass_cluster::NodeName;
+use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowResult};
+
+use super::enforce_pause::{allow_unpause, refuse_unpause};
+use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use super::pools::pool_key;
+use super::rollout::Rollout;
+use crate::run::Run;
+
+/// A rollout, and what it has seen so far.
+struct Rounds<'a> {
+    run: &'a Run,
+    rollout: Rollout<'a>,
+    seen: PoolProgress,
+    /// How long its nodes took, in seconds.
+    took: Vec<u64>,
+}
+
+/// Rolls a pool that has its approval for the target `seen`, its window and a healthy cluster.
+pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowResult<()> {
+    let run = rollout.update.run;
+    let pool = &rollout.pool.name;
+    let mut approved = seen.target.clone();
+    let mut asked = 0;
+    let mut rounds = Rounds {
+        run,
+        rollout,
+        seen,
+        took: Vec::new(),
+    };
+    loop {
+        pause_health_checks(run, Reboots::Rolling).await?;
+        allow_unpause(run, pool).await?;
+        let failure = match rounds.fill_window().await {
+            Err(failure @ WorkflowError::Activity { .. }) => Some(failure),
+            outcome => outcome.map(|()| None)?,
+        };
+        rounds.come_to_rest().await?;
+        resume_health_checks(run).await?;
+        if rounds.seen.waiting == 0 {
+            return rounds.unpause_for_good().await;
+        }
+        refuse_unpause(run, pool).await?;
+        if let Some(failure) = failure {
+            let name = format!("rollout-{pool}");
+            run.ask_to_retry(&name, &mut asked, failure).await?;
+        }
+        if rounds.seen.target != approved {
+            rounds.rollout.approve_new_target(&rounds.seen).await?;
+            approved = rounds.seen.target.clone();
+        }
+        rounds.rollout.disruption.ready().await?;
+    }
+}
+
+impl Rounds<'_> {
+    /// Opens the pool whenever it has room, until a round would not end before the close.
+    async fn fill_window(&mut self) -> WorkflowResult<()> {
+        let run = self.run;
+        let target = self.seen.target.clone();
+        let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
+        while goes_on(&self.seen) {
+            let Rollout { disruption, .. } = &self.rollout;
+            let PoolProgress { pool, nodes, .. } = &self.seen;
+            let begun = nodes - self.seen.waiting;
+            run.status(format!("pool {pool}: {begun} of {nodes} nodes begun"));
+            let open = run.step(OpenRound(self.seen.clone()));
+            let open = open.approved(&self.rollout.approval).starts(disruption);
+            match open.lifts(pool_key(pool)).fail_when_exhausted().await {
+                Err(WorkflowError::Activity { error, .. })
+                    if error.code == ActivityError::EXPIRED =>
+                {
+                    break;
+                }
+                opened => self.see(opened?),
+            }
+            let until = self.rollout.disruption.latest_start();
+            self.see(self.follow(RoundGoal::Room, until).await?);
+            if !goes_on(&self.seen) || until.is_some_and(|until| run.now() >= until) {
+                break;
+            }
+            let Rollout { update, .. } = self.rollout;
+            let disruption = &self.rollout.disruption;
+            disruption.goes_on(update.terms.round_needs(self.seen.nodes, &self.took));
+            update.probe(disruption.name()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the nodes under way. If the window closes on them, that calls a person.
+    async fn come_to_rest(&mut self) -> WorkflowResult<()> {
+        let run = self.run;
+        let close = self.rollout.disruption.close();
+        self.see(self.follow(RoundGoal::Rest, close).await?);
+        if close.is_none_or(|close| run.now() < close) {
+            return Ok(());
+        }
+        let rest = self.follow(RoundGoal::Rest, None);
+        if self.seen.under_way.is_empty() {
+            let seen = rest.await?;
+            self.see(seen);
+            return Ok(());
+        }
+        let nodes: Vec<&str> = self.seen.under_way.keys().map(NodeName::as_str).collect();
+        let pool = &self.seen.pool;
+        let question = format!(
+            "The window has closed, and these nodes of pool {pool} are not back: {}.\nA chosen node \
+             can't be recalled. One that is still draining reboots when its drain ends, at any \
+             hour. No further node is begun. `windlass explain` shows what holds them; do not edit \
+             their annotations.\nEither answer only confirms that you have seen this; the run \
+             continues.",
+            nodes.join(", ")
+        );
+        let mut rest = Box::pin(rest);
+        let call = run.ask(format!("overrun-pool-{pool}"), question);
+        let seen = match run.race(&mut rest, call).await {
+            Either::First(seen) => seen?,
+            Either::Second(Ok(_) | Err(WorkflowError::Rejected { .. })) => (&mut rest).await?,
+            Either::Second(Err(other)) => return Err(other),
+        };
+        drop(rest);
+        self.see(seen);
+        Ok(())
+    }
+
+    async fn follow(
+        &self,
+        goal: RoundGoal,
+        until: Option<Timestamp>,
+    ) -> WorkflowResult<PoolProgress> {
+        let seen = self.seen.clone();
+        let gate = format!("rollout-{}", seen.pool);
+        let wait = AwaitRound { seen, goal, until };
+        self.run.step(wait).or_ask(gate).await
+    }
+
+    fn see(&mut self, mut seen: PoolProgress) {
+        self.took.append(&mut seen.took_seconds);
+        self.seen = seen;
+    }
+
+    /// Nothing is left to roll out. Only an open pool takes its taints off the nodes.
+    async fn unpause_for_good(self) -> WorkflowResult<()> {
+        let pool = self.seen.pool;
+        let key = pool_key(&pool);
+        self.run.stop_keeping(&key);
+        let gate = format!("rollout-{pool}");
+        match self.run.step(ReturnPool { pool }).or_ask(gate).await? {
+            PoolReturned::Owed { why } => Err(WorkflowError::Failed(format!(
+                "every node is updated, but the pool stays paused: {why}"
+            ))),
+            PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => {
+                self.run.settle(&key);
+                Ok(())
+            }
+        }
+    }
+}

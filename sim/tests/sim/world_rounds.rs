@@ -187,7 +187,8 @@ async fn uneven_workers_take_the_same_time_in_every_rollout() {
     until(&sim, 600, "the first", |sim| rolled_out(sim, "worker")).await;
     retarget(&sim).await;
     until(&sim, 600, "the second", |sim| rolled_out(sim, "worker")).await;
-    let (disruptions, reboots) = (sim.disruptions(), sim.reboots());
+    let disruptions = sim.disruptions();
+    let reboots = sim.reboots();
     let mut slow = 0;
     for node in chosen(&sim) {
         let back = reboots.iter().filter(|reboot| reboot.node == node);

@@ -16,6 +16,7 @@ pub mod ovn;
 pub mod parse;
 pub mod preflight;
 pub mod rbac;
+pub mod recorder;
 mod spread;
 #[cfg(test)]
 mod testing;

@@ -10,6 +10,7 @@ use tokio::process::Command;
 use windlass_engine::ActivityError;
 
 use crate::error::CallFailure;
+use crate::sent::Sending;
 use crate::shell;
 
 /// Enough to pull a release image of a few hundred MB; cloud calls take seconds.
@@ -40,7 +41,11 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
         .file_name()
         .and_then(OsStr::to_str)
         .unwrap_or("the command");
-    let message = match output(program, arguments, LIMIT).await {
+    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let sending = Sending::command(true, "RUN", name.to_owned(), &words);
+    let outcome = output(program, arguments, LIMIT).await;
+    sending.exited(&outcome);
+    let message = match outcome {
         Ok(ended) if ended.code == 0 => return Ok(()),
         Ok(ended) => {
             format!(

@@ -15,6 +15,7 @@ use crate::client::Cluster;
 use crate::command::CommandOutput;
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::{ApiCall, CallError, CallFailure};
+use crate::sent::Sending;
 
 /// A command to be run in a container.
 #[derive(Clone, Copy, Debug)]
@@ -89,9 +90,14 @@ impl Cluster {
         Box::pin(async move {
             let client = self.transport.client().borrow().clone();
             let running = Box::pin(async {
+                let target = format!("{}/{}/{}", exec.namespace, exec.pod, exec.container);
+                let is_write = exec.effect == CommandEffect::Write;
+                let sending = Sending::command(is_write, "EXEC", target, exec.words);
                 let running = exec.run(client, stdin, stdout);
                 let outcome = tokio::time::timeout(exec.limit, running).await;
-                outcome.unwrap_or(Err(CallFailure::TimedOut(exec.limit)))
+                let outcome = outcome.unwrap_or(Err(CallFailure::TimedOut(exec.limit)));
+                sending.exited(&outcome);
+                outcome
             });
             let outcome = self.fenced(exec.call(), Some(exec.words), running).await;
             if outcome.as_ref().is_err_and(CallError::is_unauthorized) {

@@ -53,6 +53,7 @@ pub mod openstack;
 mod plain_http;
 mod read_your_writes;
 pub mod replica;
+mod sent;
 mod server_time;
 pub mod shell;
 mod snapshot;
@@ -78,6 +79,7 @@ pub use ids::{
 pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
+pub use sent::SentRequest;
 pub use snapshot::{
     ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership,
 };

@@ -22,6 +22,7 @@ use crate::lease::fence::{Fence, WritePermit};
 use crate::lease::{self, Claim, Holder};
 use crate::limiter::Limiter;
 use crate::read_your_writes::ReadYourWrites;
+use crate::sent::Sending;
 use crate::server_time::ServerTime;
 use crate::views::{Lease, View};
 
@@ -183,7 +184,14 @@ impl ApiTransport {
         // Rate-limit first: nothing may wait between the lease check and the send.
         self.limiter.admit().await;
         let passage = self.admit(&client, &call).await?;
+        let sending = Sending::start(call.is_write() && !call.is_review(), || {
+            let server = self.parent.as_ref().map_or("", |_| &self.address);
+            let target = format!("{}{}", server.trim_end_matches('/'), request.uri().path());
+            let body = serde_json::from_slice(request.body()).ok();
+            (request.method().to_string(), target, body)
+        });
         let outcome = self.answer(client, &call, request).await;
+        sending.answered(&outcome);
         if let Some(passage) = passage {
             passage.end(&outcome);
         }

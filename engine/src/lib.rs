@@ -18,6 +18,7 @@ mod event;
 mod ids;
 pub mod journal;
 mod json;
+mod observation;
 mod origin;
 mod oversize;
 mod program;
@@ -47,6 +48,7 @@ pub use embed::{
 pub use event::{Event, NewEvent, OutcomeVerdict, ParkReason, Record};
 pub use ids::{ActivityName, CommandId, RunId};
 pub use json::{Difference, Json};
+pub use observation::{OBSERVED_SIGNAL, Observation, Observer};
 pub use replay::{DeterminismCheck, Mismatch, Step, replay, replay_with};
 pub use retry::RetryPolicy;
 pub use signature::signed_by;

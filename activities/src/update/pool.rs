@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Node, View as _};
+use windlass_cluster::views::{
+    ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View as _,
+};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot, membership};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
@@ -485,6 +487,9 @@ pub struct PoolRolledOut {
     pub pool: PoolState,
     /// Every awaited target, in order. More than one means a config changed mid-rollout.
     pub targets: Vec<RenderedConfig>,
+    /// When the pool reported itself updated, by the cluster's clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed_at: Option<Timestamp>,
     pub evidence: String,
 }
 
@@ -505,6 +510,7 @@ impl Activity for AwaitPool {
         Some(PoolRolledOut {
             pool: PoolState::unseen(&self.pool, false),
             targets: Vec::new(),
+            completed_at: None,
             evidence: ASSUMED.to_owned(),
         })
     }
@@ -528,6 +534,7 @@ impl Activity for AwaitPool {
         Ok(PoolRolledOut {
             pool: PoolState::of(pool),
             targets: rollout.targets,
+            completed_at: pool.holds("Updated").and_then(Condition::since),
             evidence: seen.evidence,
         })
     }

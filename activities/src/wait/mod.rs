@@ -12,6 +12,7 @@ use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::condition::{Concern, Reason, Verdict};
+use crate::recorder::record_changes;
 use reporter::Reporter;
 
 /// Reevaluation interval when nothing changes: time thresholds pass without events.
@@ -93,6 +94,9 @@ async fn wait_loop(
         snapshot.now = cx.world().time();
         let mut pause = SAFETY_CHECK;
         let current = cx.world().is_current(&snapshot);
+        if current && snapshot.api() == ApiState::Reachable {
+            record_changes(&snapshot);
+        }
         match followed(&snapshot, current, wait.outage_budget, cx.now()) {
             SnapshotReadiness::GiveUp(error) => return Err(error),
             SnapshotReadiness::No(_)

@@ -12,6 +12,7 @@ use crate::condition::{
     Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts,
     summarize_reasons,
 };
+use crate::recorder::record_holds;
 use crate::update::estimate::span;
 
 /// Reports progress on change, and periodically as the attempt's heartbeat.
@@ -145,6 +146,7 @@ impl<'a> Reporter<'a> {
         );
         noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
         let each = merged(verdict.reasons(), noticed);
+        record_holds(&each, snapshot.now);
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
             rollouts: rollouts(snapshot, &each),

@@ -10,6 +10,7 @@ use crate::command::{CommandOutput, tail};
 use crate::error::{ApiCall, CallFailure};
 use crate::exec::CommandEffect;
 use crate::external::{SSH_FAILED, SSH_MISSING, SshCommand};
+use crate::sent::Sending;
 
 /// An SSH target.
 pub struct Ssh<'a> {
@@ -67,7 +68,11 @@ impl<'a> Ssh<'a> {
             name,
         };
         let operation = async {
-            let ended = self.run_unfenced(words).await?;
+            let is_write = effect == CommandEffect::Write;
+            let sending = Sending::command(is_write, "SSH", self.place(), words);
+            let outcome = self.run_unfenced(words).await;
+            sending.exited(&outcome);
+            let ended = outcome?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
             }

@@ -18,6 +18,7 @@ use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, CallFailure};
 use crate::external::HttpTransport;
 use crate::plain_http::PlainHttp;
+use crate::sent::Sending;
 
 /// Objects per page. A service that returns fewer links to the next page.
 const PAGE: usize = 500;
@@ -188,11 +189,16 @@ impl Cloud<'_> {
         path: &'a str,
         body: Option<&'a Value>,
     ) -> BoxFuture<'a, Result<Value, CallError>> {
+        let is_write = call.is_write();
         let operation = async move {
-            self.account
-                .answer(method, service, path, body)
-                .await?
-                .json()
+            let sending = Sending::start(is_write, || {
+                let target = format!("openstack:{path}");
+                (method.to_string(), target, body.cloned())
+            });
+            let answer = self.account.answer(method, service, path, body).await;
+            let outcome = answer.and_then(CloudResponse::json);
+            sending.answered(&outcome);
+            outcome
         };
         Box::pin(self.cluster.fenced(call, None, operation))
     }

@@ -187,6 +187,9 @@ impl ReplayMachine {
             return self.cancel(&record);
         }
         self.state.apply(&record);
+        if record.event.is_observation() {
+            return Ok(());
+        }
         let seq = record.seq;
         let at = record.at;
         if record.event.ends_run() {

@@ -90,6 +90,7 @@ impl OpenRun {
             | Event::TimerFired { command } => {
                 self.open.remove(command);
             }
+            Event::SignalReceived { .. } if record.event.is_observation() => {}
             Event::SignalReceived { signal, .. } => self.on_signal(signal),
             Event::GateApproved { gate, .. } => {
                 self.approved.insert(gate.clone());

@@ -55,6 +55,7 @@ impl RunView {
             Event::CommandCancelled { target, .. } => {
                 self.close(*target, StepState::GivenUp, record.at);
             }
+            Event::SignalReceived { .. } if record.event.is_observation() => {}
             Event::SignalReceived { .. } => self.close_answered(StepState::Done, record.at),
             Event::GateApproved {
                 gate,

@@ -11,6 +11,7 @@ use crate::context::Policy;
 use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
+use crate::observation::{OBSERVED_SIGNAL, Observer};
 use crate::oversize;
 use crate::time::Clock;
 use crate::worker::deadlines::Due;
@@ -35,8 +36,10 @@ impl Worker {
         let sender = self.sender.clone();
         let number = info.attempt.number;
         let hook = self.options.hook.clone();
+        let observer = self.observer(run, Some(command));
         let attempt = async move {
             let make = || (entry.run)(&input, setting.clone());
+            let run_once = || observer.clone().scope(guarded(make));
             let before = hook
                 .as_ref()
                 .map_or(Before::Proceed, |hook| hook.before(&info));
@@ -46,11 +49,11 @@ impl Worker {
             };
             let result = match allowed.map_or_else(Before::Fail, |()| before) {
                 Before::Fail(error) => Err(error),
-                Before::Proceed => guarded(make).await,
+                Before::Proceed => run_once().await,
                 Before::Repeat => {
                     // A repeat must not depend on the first result.
-                    drop(guarded(make).await);
-                    guarded(make).await
+                    drop(run_once().await);
+                    run_once().await
                 }
             };
             let result = match &hook {
@@ -173,6 +176,29 @@ impl Worker {
             attempt,
             clock: self.clock.clone(),
             progress,
+        }
+    }
+
+    pub(super) fn observer(&self, run: RunId, step: Option<CommandId>) -> Observer {
+        let sender = self.sender.clone();
+        let memory = self.runs.get(&run).map(|driven| &driven.observer_memory);
+        Observer {
+            step,
+            memory: memory.cloned().unwrap_or_default(),
+            // A worker that is gone records nothing more.
+            send: Arc::new(move |payload| drop(sender.send(Message::Observed { run, payload }))),
+        }
+    }
+
+    /// Records an observation, also that of an attempt that was aborted in the meantime.
+    pub(super) fn on_observed(&mut self, run: RunId, payload: Json) {
+        if self.state(run).is_some_and(|state| state.ended.is_none()) {
+            let event = Event::SignalReceived {
+                signal: OBSERVED_SIGNAL.to_owned(),
+                payload,
+                by: self.registry.program.name().to_owned(),
+            };
+            self.record(run, event);
         }
     }
 
@@ -330,6 +356,7 @@ impl Worker {
                 }) => {
                     self.on_attempt_ended(run, command, number, result);
                 }
+                Some(Message::Observed { run, payload }) => self.on_observed(run, payload),
                 Some(_) => {}
                 None => break,
             }

@@ -117,6 +117,7 @@ impl Worker {
                 text,
                 details,
             } => self.on_progress(run, command, text, details),
+            Message::Observed { run, payload } => self.on_observed(run, payload),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),

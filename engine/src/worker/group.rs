@@ -274,6 +274,7 @@ impl WorkerGroup {
             | Message::AttemptEnded { .. }
             | Message::OutcomeCheckEnded { .. }
             | Message::Progress { .. }
+            | Message::Observed { .. }
             | Message::Advance(_) => {}
         }
         Ok(None)

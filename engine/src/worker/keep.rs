@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
+use futures::future::{Either, OptionFuture};
 use tokio::task::AbortHandle;
 
 use crate::activity::{ActivityError, Attempt, FailureKind, UNDONE_SIGNAL, Undone};
 use crate::control::{Action, Request};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
+use crate::observation::Observer;
 use crate::replay::Kept;
 use crate::time::Timestamp;
 use crate::worker::{ActiveRun, Worker, WorkerHandle};
@@ -47,6 +48,7 @@ pub(super) struct Keeper {
     input: Json,
     entry: ActivityEntry,
     setting: AttemptSetting,
+    observer: Observer,
     worker: WorkerHandle,
     by: String,
     /// Locked for a whole round, so that one undo is recorded once.
@@ -133,6 +135,7 @@ impl Worker {
                 clock: self.clock.clone(),
                 progress: Arc::new(|_, _| {}),
             },
+            observer: self.observer(run, None),
             worker: self.handle(),
             by: self.registry.program.name().to_owned(),
             tally: tokio::sync::Mutex::default(),
@@ -241,6 +244,11 @@ impl Keeper {
         }
         // The intent has long been on record, and seconds count: a slow journal must not delay it.
         let restore = guarded(|| (self.entry.run)(&self.input, self.setting.clone()));
+        let restore = if is_news {
+            Either::Left(self.observer.clone().scope(restore))
+        } else {
+            Either::Right(restore)
+        };
         let record = OptionFuture::from(is_news.then(|| self.record(&what)));
         let (restored, recorded) = futures::future::join(restore, record).await;
         tally.is_restoring = restored.is_err();

@@ -265,6 +265,7 @@ struct ActiveRun {
     attempts: BTreeMap<CommandId, RunningAttempt>,
     progress: BTreeMap<CommandId, LastProgress>,
     keepers: BTreeMap<String, keep::Keeping>,
+    observer_memory: crate::observation::Memory,
     /// Whether this worker has seen it neither paused nor parked.
     was_driven: bool,
 }
@@ -278,6 +279,7 @@ impl ActiveRun {
             attempts: BTreeMap::new(),
             progress: BTreeMap::new(),
             keepers: BTreeMap::new(),
+            observer_memory: Arc::default(),
             was_driven: false,
         }
     }
@@ -349,6 +351,10 @@ enum Message {
         command: CommandId,
         text: String,
         details: Option<Json>,
+    },
+    Observed {
+        run: RunId,
+        payload: Json,
     },
     Request {
         request: Request,

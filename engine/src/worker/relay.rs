@@ -57,6 +57,7 @@ impl HandleRelay {
                 | Message::AttemptEnded { .. }
                 | Message::OutcomeCheckEnded { .. }
                 | Message::Progress { .. }
+                | Message::Observed { .. }
                 | Message::Advance(_) => continue,
             });
         }

@@ -186,6 +186,9 @@ impl Logbook {
 
     /// What a record says, unescaped and without its time; `None` for a hidden record.
     pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
+        if record.event.is_observation() {
+            return None;
+        }
         Some(match &record.event {
             Event::RunStarted {
                 workflow,

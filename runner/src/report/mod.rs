@@ -3,6 +3,7 @@
 pub mod calendar;
 pub mod cause;
 pub mod change;
+pub mod cluster_history;
 pub mod columns;
 pub mod explain;
 pub mod fleet;
@@ -18,6 +19,7 @@ pub mod parked;
 pub mod plan;
 pub mod printable;
 pub mod replica;
+pub mod requests;
 pub mod result;
 pub mod rollout;
 pub mod run_details;

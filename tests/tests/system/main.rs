@@ -13,6 +13,7 @@ mod adopted_migration;
 mod allowed;
 mod canary;
 mod checks;
+mod cluster_history;
 mod cluster_mirror;
 mod clusters;
 mod connect;

@@ -1,0 +1,280 @@
+//! Joins the changes that a run's waits recorded, whichever step or worker saw them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use windlass_activities::recorder::{
+    ClusterChanges, Hold, HopState, NodeStage, NodeState, OperatorState, PoolCompletion,
+};
+use windlass_activities::update::control_plane::{AwaitControlPlane, ControlPlaneUpdated};
+use windlass_engine::{Activity as _, CommandId, Event, Observation, Record, Timestamp};
+
+use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
+
+/// A node is uncordoned within a minute or two of its return. If we see that much later, we were
+/// probably not looking.
+const UNCORDON_LIMIT: Duration = Duration::from_secs(10 * 60);
+
+impl ClusterHistory {
+    /// Reads one run's records. Those of earlier builds have only the times of hops.
+    pub fn of<'a>(records: impl IntoIterator<Item = &'a Record>) -> Self {
+        let mut fold = HistoryFold::default();
+        for record in records {
+            fold.apply(record);
+        }
+        fold.finish()
+    }
+}
+
+#[derive(Default)]
+struct HistoryFold {
+    run_started_at: Option<Timestamp>,
+    awaited_hop: Option<CommandId>,
+    hops: Vec<Hop>,
+    nodes: BTreeMap<String, NodeTrack>,
+    finished: Vec<NodeUpdate>,
+    completions: Vec<PoolCompletion>,
+}
+
+struct NodeTrack {
+    /// Its state before the update.
+    before: NodeState,
+    update: Option<NodeUpdate>,
+}
+
+impl HistoryFold {
+    fn apply(&mut self, record: &Record) {
+        self.run_started_at.get_or_insert(record.at);
+        let observation = Observation::of(&record.event);
+        if let Some(changes) = observation.and_then(|one| one.read(ClusterChanges::KIND)) {
+            self.changed(changes);
+        } else if let Event::ActivityScheduled {
+            command, activity, ..
+        } = &record.event
+            && activity == AwaitControlPlane::NAME.as_str()
+        {
+            self.awaited_hop = Some(*command);
+        } else if let Event::ActivityCompleted {
+            command, output, ..
+        } = &record.event
+            && self.awaited_hop == Some(*command)
+            && let Ok(updated) = output.to::<ControlPlaneUpdated>()
+        {
+            self.hop(HopState {
+                from: self.hops.last().map(|hop| hop.version.clone()),
+                version: updated.release.version.to_string(),
+                started_at: updated.started_at,
+                completed_at: updated.completed_at,
+            });
+        }
+    }
+
+    fn changed(&mut self, changes: ClusterChanges) {
+        let seen = Moment {
+            at: changes.at,
+            is_seen: true,
+        };
+        if let Some(hop) = changes.hop {
+            self.hop(hop);
+        }
+        for operator in &changes.operators {
+            self.operator(operator, seen);
+        }
+        for node in changes.nodes {
+            self.node(node, seen);
+        }
+        self.completions.extend(changes.pools);
+        for hold in changes.holds {
+            self.hold(hold);
+        }
+    }
+
+    fn hop(&mut self, state: HopState) {
+        let Some(started_at) = state.started_at else {
+            return;
+        };
+        match self.hops.last_mut() {
+            Some(hop) if hop.started_at == started_at => {
+                hop.version = state.version;
+                hop.completed_at = state.completed_at;
+            }
+            Some(_) | None => self.hops.push(Hop {
+                from: state.from,
+                version: state.version,
+                started_at,
+                completed_at: state.completed_at,
+                operators: Vec::new(),
+            }),
+        }
+    }
+
+    fn operator(&mut self, state: &OperatorState, seen: Moment) {
+        if let Some(operator) = self.operator_named(&state.name) {
+            let time = if state.done {
+                &mut operator.ended
+            } else {
+                &mut operator.started
+            };
+            time.get_or_insert(state.since.map_or(seen, exact));
+        }
+    }
+
+    /// Its part in the latest hop.
+    fn operator_named(&mut self, name: &str) -> Option<&mut OperatorUpdate> {
+        let operators = &mut self.hops.last_mut()?.operators;
+        if !operators.iter().any(|known| known.operator == name) {
+            operators.push(OperatorUpdate {
+                operator: name.to_owned(),
+                ..OperatorUpdate::default()
+            });
+        }
+        operators.iter_mut().find(|known| known.operator == name)
+    }
+
+    fn node(&mut self, state: NodeState, seen: Moment) {
+        let first = || NodeTrack {
+            before: state.clone(),
+            update: None,
+        };
+        let track = self.nodes.entry(state.name.clone()).or_insert_with(first);
+        let before = &track.before;
+        let update = track.update.get_or_insert_with(|| NodeUpdate {
+            node: state.name.clone(),
+            pool: state.pool.clone(),
+            ..NodeUpdate::default()
+        });
+        advance(update, before, &state, seen);
+        if state.stage == NodeStage::Settled {
+            // A node that has joined, or was only unready for a while, has not been updated.
+            let has_moved = state.boot != before.boot
+                || (state.config != before.config && !before.config.is_empty());
+            let update = track.update.take();
+            self.finished.extend(update.filter(|_| has_moved));
+            track.before = state;
+        }
+    }
+
+    fn hold(&mut self, Hold { subject, what }: Hold) {
+        let is_in_hop = self
+            .hops
+            .last()
+            .is_some_and(|hop| hop.completed_at.is_none());
+        let holds = match subject.split_once(' ') {
+            Some(("node", name)) => {
+                let update = self
+                    .nodes
+                    .get_mut(name)
+                    .and_then(|track| track.update.as_mut());
+                update.map(|update| &mut update.holds)
+            }
+            Some(("operator", name)) if is_in_hop => self
+                .operator_named(name)
+                .map(|operator| &mut operator.holds),
+            Some(_) | None => None,
+        };
+        if let Some(holds) = holds.filter(|holds| !holds.contains(&what)) {
+            holds.push(what);
+        }
+    }
+
+    fn finish(self) -> ClusterHistory {
+        let is_in_run = |at: Timestamp| Some(at) >= self.run_started_at;
+        let mut hops = self.hops;
+        hops.retain(|hop| hop.completed_at.is_none_or(is_in_run));
+        hops.iter_mut().for_each(order_operators);
+        // A node that has been down since before the run is not being updated.
+        let open = self.nodes.into_values().filter_map(|track| track.update);
+        let open = open.filter(|update| {
+            update.started.is_some() || update.down.is_some_and(|down| is_in_run(down.at))
+        });
+        let mut nodes: Vec<NodeUpdate> = self.finished.into_iter().chain(open).collect();
+        nodes.sort_by_key(|update| update.moments().next());
+        let pools = pools(&nodes, &self.completions);
+        ClusterHistory { hops, nodes, pools }
+    }
+}
+
+const fn exact(at: Timestamp) -> Moment {
+    Moment { at, is_seen: false }
+}
+
+/// Adds what a new state says to a node's update.
+fn advance(update: &mut NodeUpdate, before: &NodeState, state: &NodeState, seen: Moment) {
+    update.config = state.target.as_ref().unwrap_or(&state.config).clone();
+    let has_rebooted = state.boot != before.boot;
+    if let Some(at) = state.cordoned_at
+        && update.started.is_none_or(|started| started.is_seen)
+    {
+        update.started = Some(exact(at));
+    }
+    let ready_changed_at = state.ready_changed_at.map(exact);
+    match state.stage {
+        NodeStage::Down if has_rebooted => {}
+        NodeStage::Down => {
+            // The last outage before the new boot is the reboot.
+            update.down = ready_changed_at.or(Some(seen));
+        }
+        NodeStage::Working | NodeStage::Draining if !has_rebooted => {
+            update.started.get_or_insert(seen);
+        }
+        NodeStage::Drained if !has_rebooted => {
+            update.drained.get_or_insert(seen);
+        }
+        NodeStage::Working | NodeStage::Draining | NodeStage::Drained | NodeStage::Settled => {
+            // After a very short reboot `Ready` has not changed.
+            let is_new = has_rebooted && state.ready_changed_at != before.ready_changed_at;
+            let back = ready_changed_at.filter(|_| is_new).unwrap_or(seen);
+            update.back.get_or_insert(back);
+        }
+    }
+    if state.stage == NodeStage::Settled {
+        update.is_done = true;
+        let is_timely = |back: Moment| seen.at.since(back.at) <= UNCORDON_LIMIT;
+        let was_watched = update.started.is_some() && update.back.is_some_and(is_timely);
+        update.uncordoned = was_watched.then_some(seen);
+    }
+    // A watch that catches up after a sleep shows old stages late.
+    if let Some(next) = update.down.or(update.back) {
+        for earlier in [&mut update.started, &mut update.drained] {
+            earlier.take_if(|moment| moment.is_seen && moment.at > next.at);
+        }
+    }
+}
+
+/// Sorts a hop's operators by time. None can have ended after the hop.
+fn order_operators(hop: &mut Hop) {
+    for operator in &mut hop.operators {
+        if let (Some(ended), Some(at)) = (&mut operator.ended, hop.completed_at)
+            && ended.at > at
+        {
+            *ended = Moment { at, is_seen: true };
+        }
+    }
+    hop.operators
+        .sort_by_key(|operator| (operator.started.or(operator.ended), operator.ended));
+}
+
+fn pools(nodes: &[NodeUpdate], completions: &[PoolCompletion]) -> Vec<PoolUpdate> {
+    let mut pools: Vec<PoolUpdate> = Vec::new();
+    for node in nodes {
+        let (Some(pool), Some(first)) = (&node.pool, node.moments().next()) else {
+            continue;
+        };
+        let rollout = (pool, &node.config);
+        if !pools
+            .iter()
+            .any(|known| (&known.pool, &known.config) == rollout)
+        {
+            let completion = completions
+                .iter()
+                .find(|done| (&done.pool, &done.config) == rollout && done.at >= first.at);
+            pools.push(PoolUpdate {
+                pool: pool.clone(),
+                config: node.config.clone(),
+                started_at: first.at,
+                completed_at: completion.map(|done| done.at),
+            });
+        }
+    }
+    pools
+}

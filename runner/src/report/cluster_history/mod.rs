@@ -1,0 +1,6 @@
+//! What the cluster did during a run: its hops, operators, pools and nodes, with their times.
+
+mod fold;
+mod parts;
+
+pub use parts::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};

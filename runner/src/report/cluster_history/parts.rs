@@ -1,0 +1,156 @@
+//! The parts of a cluster's history.
+
+use std::time::Duration;
+
+use windlass_engine::Timestamp;
+
+/// What the cluster did during a run, each list in the order of time.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ClusterHistory {
+    pub hops: Vec<Hop>,
+    /// A control-plane node has one for each hop.
+    pub nodes: Vec<NodeUpdate>,
+    pub pools: Vec<PoolUpdate>,
+}
+
+/// A time on the cluster's clock.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Moment {
+    pub at: Timestamp,
+    /// The cluster keeps no time for it: this is when windlass saw it, and it may be earlier.
+    pub is_seen: bool,
+}
+
+/// One update of the control plane.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Hop {
+    pub from: Option<String>,
+    pub version: String,
+    pub started_at: Timestamp,
+    pub completed_at: Option<Timestamp>,
+    pub operators: Vec<OperatorUpdate>,
+}
+
+/// An operator's part in a hop.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OperatorUpdate {
+    pub operator: String,
+    pub started: Option<Moment>,
+    pub ended: Option<Moment>,
+    /// What delayed it.
+    pub holds: Vec<String>,
+}
+
+/// One update or reboot of a node. A time is absent if no wait saw it in time.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct NodeUpdate {
+    pub node: String,
+    pub pool: Option<String>,
+    /// The configuration that it moved to.
+    pub config: String,
+    /// The cordon, with which the drain starts.
+    pub started: Option<Moment>,
+    pub drained: Option<Moment>,
+    /// When it stopped being ready.
+    pub down: Option<Moment>,
+    /// When it was ready again.
+    pub back: Option<Moment>,
+    pub uncordoned: Option<Moment>,
+    pub is_done: bool,
+    /// What delayed it.
+    pub holds: Vec<String>,
+}
+
+/// The rollout of one configuration to a pool.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PoolUpdate {
+    pub pool: String,
+    pub config: String,
+    /// The earliest time of any of its nodes.
+    pub started_at: Timestamp,
+    pub completed_at: Option<Timestamp>,
+}
+
+impl ClusterHistory {
+    pub fn is_empty(&self) -> bool {
+        self.hops.is_empty() && self.nodes.is_empty()
+    }
+
+    pub fn nodes_of<'a>(&'a self, pool: &'a PoolUpdate) -> impl Iterator<Item = &'a NodeUpdate> {
+        self.nodes.iter().filter(|node| pool.has(node))
+    }
+
+    pub fn nodes_without_pool(&self) -> impl Iterator<Item = &NodeUpdate> {
+        self.nodes.iter().filter(|node| node.pool.is_none())
+    }
+
+    /// The nodes of a pool whose whole update was seen, the quickest first.
+    pub fn timed_nodes<'a>(&'a self, pool: &'a PoolUpdate) -> Vec<(&'a NodeUpdate, Duration)> {
+        let timed = |node: &'a NodeUpdate| Some((node, node.took()?));
+        let mut nodes: Vec<_> = self.nodes_of(pool).filter_map(timed).collect();
+        nodes.sort_by_key(|(_, took)| *took);
+        nodes
+    }
+}
+
+impl Hop {
+    pub fn took(&self) -> Option<Duration> {
+        Some(self.completed_at?.since(self.started_at))
+    }
+
+    pub fn slowest(&self) -> Option<(&OperatorUpdate, Duration)> {
+        let timed = self.operators.iter();
+        timed
+            .filter_map(|operator| Some((operator, operator.took()?)))
+            .max_by_key(|(_, took)| *took)
+    }
+}
+
+impl OperatorUpdate {
+    pub fn took(&self) -> Option<Duration> {
+        between(self.started, self.ended)
+    }
+}
+
+impl NodeUpdate {
+    /// Its known times, in order.
+    pub fn moments(&self) -> impl Iterator<Item = Moment> {
+        let all = [
+            self.started,
+            self.drained,
+            self.down,
+            self.back,
+            self.uncordoned,
+        ];
+        all.into_iter().flatten()
+    }
+
+    /// From its cordon until it was back in service. `None` unless both are known.
+    pub fn took(&self) -> Option<Duration> {
+        let end = self.uncordoned.or(self.back).filter(|_| self.is_done);
+        between(self.started.or(self.down), end)
+    }
+
+    pub fn drain(&self) -> Option<Duration> {
+        between(self.started, self.drained)
+    }
+
+    /// How long it was not ready.
+    pub fn reboot(&self) -> Option<Duration> {
+        between(self.down, self.back)
+    }
+}
+
+impl PoolUpdate {
+    pub fn has(&self, node: &NodeUpdate) -> bool {
+        node.pool.as_ref() == Some(&self.pool) && node.config == self.config
+    }
+
+    pub fn took(&self) -> Option<Duration> {
+        Some(self.completed_at?.since(self.started_at))
+    }
+}
+
+fn between(from: Option<Moment>, until: Option<Moment>) -> Option<Duration> {
+    Some(until?.at.since(from?.at))
+}

@@ -78,7 +78,7 @@ pub use identity::current_user;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
     PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted, no_such_run, plan_in,
-    short_ids,
+    short_ids, start_reason,
 };
 pub use plan::{
     BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,

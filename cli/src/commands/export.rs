@@ -29,7 +29,7 @@ pub(crate) struct Args {
     run: String,
     /// The file to write [default: stdout]
     file: Option<PathBuf>,
-    /// Write the timeline and logbook to this file instead, as one printable page; not signed
+    /// Write the report, timeline and logbook to this file instead, as one page; not signed
     #[arg(long, value_name = "FILE", conflicts_with = "file")]
     html: Option<PathBuf>,
     /// Also redact this value everywhere; may be repeated
@@ -108,6 +108,13 @@ fn write_html(
     path: &Path,
 ) -> Outcome {
     let mut file = temp_file_beside(path)?;
+    let state = app.runner.first_state(source.run);
+    let cluster = state
+        .map(|state| app.runner.run_label(&state))
+        .unwrap_or_default();
+    let redacted = redactor
+        .clone()
+        .and_then(|mut one| one.redact_text(&cluster));
     let mut lines = Vec::new();
     let exported = source
         .write(redactor, &mut lines)
@@ -115,7 +122,7 @@ fn write_html(
     let mut records = Vec::new();
     archive::read(&mut lines.as_slice(), &mut |record| records.push(record))
         .map_err(|e| Failure::new(FailureClass::Failed, e.to_string(), "windlass verify"))?;
-    let page = windlass_server::html_export(&records)
+    let page = windlass_server::html_export(&redacted.unwrap_or(cluster), &records)
         .ok_or_else(|| no_such_run(&format!("{:#}", source.run)))?;
     file.write_all(page.as_bytes())
         .map_err(|e| Failure::io("writing", path, &e))?;

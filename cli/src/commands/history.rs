@@ -9,9 +9,13 @@ use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, RunId, Timestamp, Update, WorkerHandle};
+use windlass_runner::report::cluster_history::ClusterHistory;
+use windlass_runner::report::compare::Comparison;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::logbook::{LogEntry, Logbook};
+use windlass_runner::report::requests::{self, RecordedRequest, requests_in};
+use windlass_runner::report::step_lines::step_lines;
 use windlass_runner::{Delivery, Failure, LATEST, no_such_run};
 
 use crate::app::App;
@@ -21,8 +25,10 @@ use crate::files::archive_file::{self, ExportTrust};
 use crate::output::ui::{Format, Ui};
 use crate::steer;
 
-/// Show what happened in a run: one line per event, or with `-o json` one object per line.
+/// Show what happened in a run: one line per step, or with `-o json` one object per event.
 #[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
     /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that
     /// `windlass export` has written
@@ -31,21 +37,36 @@ pub(crate) struct Args {
     /// Print new events until the run ends or its worker stops
     #[arg(long, short)]
     follow: bool,
-    /// Only the last N events
+    /// Only the last N lines
     #[arg(long, short = 'n', value_name = "N")]
     lines: Option<usize>,
     /// Only events since this time: 2h, 22:00, 2026-12-22 or "2026-12-22 22:00"
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Also show deadline checks, digests and developer notes
+    /// Show a line per event, also for deadline checks, with digests and developer notes
     #[arg(long, short)]
     all: bool,
+    /// Show when each node drained, rebooted and came back, and what held it up
+    #[arg(long, group = "view")]
+    nodes: bool,
+    /// Show when each operator started and ended, in each hop
+    #[arg(long, group = "view")]
+    operators: bool,
+    /// Show each request that could change something, as it was sent, without secrets
+    #[arg(long, group = "view")]
+    requests: bool,
+    /// Set the run's times beside those of another run or exported file
+    #[arg(long, group = "view", value_name = "OTHER")]
+    compare: Option<String>,
 }
 
 /// Poll interval for new records when the worker does not respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if args.nodes || args.operators || args.requests || args.compare.is_some() {
+        return print_view(app, args).await;
+    }
     let since = args
         .since
         .as_ref()
@@ -55,7 +76,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let printer = |hints| Printer::new(&app.ui, args, since, hints);
     let file = Path::new(&args.run);
     if file.is_file() {
-        return print_file(app, file, printer(Hints::default()));
+        let mut printer = printer(Hints::default());
+        for record in read_file(app, file)? {
+            printer.print(&app.ui, record)?;
+        }
+        printer.catch_up(&app.ui)?;
+        return Ok(Exit::Done);
     }
     let journal = app.runs().await?;
     let run = journal.resolve(&args.run)?;
@@ -67,9 +93,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let mut is_driven = true;
     loop {
         for record in records.by_ref() {
+            if record.is_err() {
+                printer.catch_up(&app.ui)?;
+            }
             let record = record?;
-            printer.print(&app.ui, &record)?;
             ended = Some(record.event.ends_run());
+            printer.print(&app.ui, record)?;
             // Later records, possibly damaged, belong to other runs.
             if ended == Some(true) {
                 break;
@@ -94,13 +123,74 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
 }
 
-/// Prints an exported history, which never grows.
-fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
-    let (archive, records) = archive_file::read_all(file)?;
-    for record in &records {
-        printer.print(&app.ui, record)?;
+async fn print_view(app: &App, args: &Args) -> Outcome {
+    let ui = &app.ui;
+    let records = read_run(app, &args.run).await?;
+    if let Some(other) = &args.compare {
+        let comparison = Comparison::of(&records, &read_run(app, other).await?);
+        let comparison = comparison.ok_or_else(|| no_such_run(other))?;
+        match ui.format {
+            Format::Table => ui.data(&comparison.table())?,
+            Format::Json | Format::Yaml => ui.value(&comparison)?,
+        }
+        return Ok(Exit::Done);
     }
-    printer.catch_up(&app.ui)?;
+    let history = ClusterHistory::of(&records);
+    let (what, objects, table) = if args.nodes {
+        (
+            "update of a node",
+            history.node_objects(),
+            history.node_tables(),
+        )
+    } else if args.operators {
+        (
+            "update of an operator",
+            history.operator_objects(),
+            history.operator_tables(),
+        )
+    } else {
+        let requests = requests_in(&records);
+        let objects = requests.iter().map(RecordedRequest::object).collect();
+        ("request", objects, requests::table(&requests))
+    };
+    match ui.format {
+        Format::Table if objects.is_empty() => ui.info(&format!(
+            "this run has recorded no {what}; runs of earlier builds record none"
+        )),
+        Format::Table => ui.data(&table)?,
+        Format::Json | Format::Yaml => {
+            objects
+                .iter()
+                .try_for_each(|object| write_object(ui, object))?;
+        }
+    }
+    Ok(Exit::Done)
+}
+
+/// The records of a run in the journal, or of an exported one.
+async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
+    if Path::new(name).is_file() {
+        return read_file(app, Path::new(name));
+    }
+    let journal = app.runs().await?;
+    let mut records = Vec::new();
+    for record in journal.records_of(journal.resolve(name)?) {
+        let record = record?;
+        let is_last = record.event.ends_run();
+        records.push(record);
+        // Later records, possibly damaged, belong to other runs.
+        if is_last {
+            break;
+        }
+    }
+    if records.is_empty() {
+        return Err(no_such_run(name));
+    }
+    Ok(records)
+}
+
+fn read_file(app: &App, file: &Path) -> Result<Vec<Record>, Failure> {
+    let (archive, records) = archive_file::read_all(file)?;
     if ExportTrust::of(app, &archive, &[]) != Ok(ExportTrust::Ours) {
         let file = quote(file.display());
         app.ui.notice(&format!(
@@ -108,7 +198,15 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
              {file} --signer KEY`"
         ));
     }
-    Ok(Exit::Done)
+    Ok(records)
+}
+
+fn write_object(ui: &Ui, object: &Value) -> Result<(), Failure> {
+    if ui.format == Format::Yaml {
+        ui.data("---\n")?;
+        return ui.yaml(object);
+    }
+    ui.exact(&format!("{object}\n"))
 }
 
 /// Wakes on worker updates.
@@ -164,6 +262,8 @@ impl WorkerWatch {
 struct Printer {
     form: Form,
     since: Option<Timestamp>,
+    /// The records so far, if they are shown step by step.
+    by_step: Option<Vec<Record>>,
     /// Buffers the last N records until the end is known.
     kept: Option<(usize, VecDeque<RenderedRecord>)>,
 }
@@ -188,22 +288,38 @@ impl Printer {
             }
             Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
         };
+        let is_by_step = ui.format == Format::Table && !args.all && !args.follow;
         Self {
+            by_step: is_by_step.then(Vec::new),
             form,
             since,
             kept: args.lines.map(|lines| (lines, VecDeque::new())),
         }
     }
 
-    fn print(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
+    fn print(&mut self, ui: &Ui, record: Record) -> Result<(), Failure> {
+        if let Some(records) = &mut self.by_step {
+            records.push(record);
+            return Ok(());
+        }
         // Skipped records are still needed to label later ones.
         let said = match &mut self.form {
-            Form::Logbook(logbook) => logbook.entry(record).map(RenderedRecord::LogEntry),
-            Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(record))),
+            Form::Logbook(logbook) => logbook.entry(&record).map(RenderedRecord::LogEntry),
+            Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(&record))),
         };
-        let Some(said) = said.filter(|_| self.since.is_none_or(|since| record.at >= since)) else {
+        said.map_or(Ok(()), |said| self.offer(ui, said, Some(record.at)))
+    }
+
+    /// Writes or buffers a line, unless what it tells of ended too early.
+    fn offer(
+        &mut self,
+        ui: &Ui,
+        said: RenderedRecord,
+        until: Option<Timestamp>,
+    ) -> Result<(), Failure> {
+        if until.is_some_and(|until| Some(until) < self.since) {
             return Ok(());
-        };
+        }
         let Some((lines, kept)) = &mut self.kept else {
             return self.write(ui, said);
         };
@@ -216,6 +332,20 @@ impl Printer {
 
     /// Flushes the buffer once all existing records are read.
     fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
+        if let (Some(records), Form::Logbook(logbook)) = (self.by_step.take(), &mut self.form) {
+            let lines = step_lines(logbook, &records).into_iter();
+            let entries: Vec<_> = lines
+                .map(|line| {
+                    (
+                        logbook.lay_out(line.record.at, line.tone, &line.text),
+                        line.until,
+                    )
+                })
+                .collect();
+            for (entry, until) in entries {
+                self.offer(ui, RenderedRecord::LogEntry(entry), until)?;
+            }
+        }
         let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
         kept.into_iter().try_for_each(|said| self.write(ui, said))
     }
@@ -225,11 +355,7 @@ impl Printer {
             (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => {
                 ui.styled(&logbook.dated(entry))
             }
-            (RenderedRecord::Object(object), _) if ui.format == Format::Yaml => {
-                ui.data("---\n")?;
-                ui.yaml(&object)
-            }
-            (RenderedRecord::Object(object), _) => ui.exact(&format!("{object}\n")),
+            (RenderedRecord::Object(object), _) => write_object(ui, &object),
             // Entries come from a logbook only.
             (RenderedRecord::LogEntry(_), Form::Objects(_)) => Ok(()),
         }

@@ -22,6 +22,6 @@ pub(crate) use start_lock::StartLock;
 pub(crate) use view::matches_id;
 pub use view::{
     JournalRecords, JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker,
-    is_interrupted, no_such_run, plan_in, short_ids,
+    is_interrupted, no_such_run, plan_in, short_ids, start_reason,
 };
 pub use workers::JournalWorkers;

@@ -420,6 +420,18 @@ pub fn plan_in(event: &Event) -> Option<Plan> {
     }
 }
 
+/// The reason given to `start`, if the event carries the plan.
+pub fn start_reason(event: &Event) -> Option<String> {
+    let Event::SignalReceived {
+        signal, payload, ..
+    } = event
+    else {
+        return None;
+    };
+    let plan = (signal == PLAN_SIGNAL).then(|| payload.to_value())?;
+    Some(plan["approved"]["reason"].as_str()?.to_owned())
+}
+
 fn fold_all(reader: &JournalReader) -> (Vec<OpenRun>, Option<JournalError>) {
     let mut runs: BTreeMap<RunId, OpenRun> = BTreeMap::new();
     let mut damage = None;

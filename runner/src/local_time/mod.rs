@@ -20,6 +20,11 @@ pub fn day(at: Timestamp) -> String {
     local(at).format("%Y-%m-%d").to_string()
 }
 
+/// The local day for a chart: `Sat 7 Mar`.
+pub fn date(at: Timestamp) -> String {
+    local(at).format("%a %-d %b").to_string()
+}
+
 /// The local time of day, for use where [`zone()`] is shown separately.
 pub fn clock(at: Timestamp) -> String {
     local(at).format("%H:%M:%S").to_string()

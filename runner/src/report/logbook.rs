@@ -15,13 +15,14 @@ use windlass_engine::{
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::report::change;
+use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
 use crate::report::hints::Hints;
 use crate::report::interference::{sentence, undone_in};
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
 use crate::report::wrap::wrap;
-use crate::{local_time, plan_in};
+use crate::{local_time, plan_in, start_reason};
 
 /// Turns records into lines, in order. Tracks only open steps.
 pub struct Logbook {
@@ -149,12 +150,23 @@ impl Logbook {
 
     /// Renders a record, to be printed now or later.
     pub fn entry(&mut self, record: &Record) -> Option<LogEntry> {
-        let began = *self.began.get_or_insert(record.at);
+        let (tone, said) = self.advise(record)?;
+        Some(self.lay_out(record.at, tone, &said))
+    }
+
+    /// What a record says, with complete commands where it advises any.
+    pub(super) fn advise(&mut self, record: &Record) -> Option<(Tone, String)> {
+        self.began.get_or_insert(record.at);
         let (tone, mut said) = self.describe(record)?;
         if may_advise(&record.event) {
             said = self.hints.complete(&said);
         }
-        let said = wrap(&local_time::local_times(&said), self.room, 2);
+        Some((tone, said))
+    }
+
+    /// Renders a text behind its time.
+    pub fn lay_out(&self, at: Timestamp, tone: Tone, said: &str) -> LogEntry {
+        let said = wrap(&local_time::local_times(said), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -164,8 +176,8 @@ impl Logbook {
         };
         let mut said = said.iter().map(String::as_str);
         let first = said.next().unwrap_or_default();
-        let elapsed = format::elapsed(record.at.since(began));
-        let margin = format!("{}  {elapsed:>10}", local_time::clock(record.at));
+        let elapsed = format::elapsed(at.since(self.began.unwrap_or(at)));
+        let margin = format!("{}  {elapsed:>10}", local_time::clock(at));
         let mut text = Printable::default()
             .styled(&margin, &self.styles.dim)
             .plain("  ")
@@ -174,14 +186,10 @@ impl Logbook {
         for more in said {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
-        Some(LogEntry {
-            day: format!(
-                "{} {}",
-                local_time::day(record.at),
-                local_time::zone(record.at)
-            ),
+        LogEntry {
+            day: format!("{} {}", local_time::day(at), local_time::zone(at)),
             text,
-        })
+        }
     }
 
     /// What a record says, unescaped and without its time; `None` for a hidden record.
@@ -285,7 +293,18 @@ impl Logbook {
                 output,
                 evidence,
             } => {
-                let (summary, took) = self.close_succeeded(command.0, record.at)?;
+                let since = self
+                    .open
+                    .get(&command.0)
+                    .map_or(record.at, |open| open.since);
+                let finished_at = finished_unseen(output, since, record.at);
+                let (summary, took) =
+                    self.close_succeeded(command.0, finished_at.unwrap_or(record.at))?;
+                let late = finished_at.map(|at| {
+                    let later = format::duration(record.at.since(at));
+                    format!("\nthe cluster finished at {at}; windlass saw it {later} later")
+                });
+                let late = late.unwrap_or_default();
                 let attempts = if *attempt > 1 {
                     format!(", attempt {attempt}")
                 } else {
@@ -301,7 +320,7 @@ impl Logbook {
                     .collect::<String>();
                 (
                     Tone::Good,
-                    format!("done: {summary} ({took}{attempts}){found}{troubles}"),
+                    format!("done: {summary} ({took}{attempts}){found}{late}{troubles}"),
                 )
             }
             Event::ActivityRetryScheduled {
@@ -559,7 +578,7 @@ impl Logbook {
         if self.detailed { text() } else { String::new() }
     }
 
-    fn summary(&self, command: u32) -> &str {
+    pub(super) fn summary(&self, command: u32) -> &str {
         self.open
             .get(&command)
             .map_or("(a step that has ended)", |open| &open.summary)
@@ -629,9 +648,10 @@ fn effect_label(class: Effect, approval: Option<&str>) -> String {
 fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
     match plan_in(&record.event) {
         Some(plan) => format!(
-            "{by} approved plan {}: {}",
+            "{by} approved plan {} ({}){}",
             plan.digest,
-            format::count(plan.steps.len(), "step")
+            format::count(plan.steps.len(), "step"),
+            because(start_reason(&record.event).as_ref())
         ),
         None => format!("{by} sent signal {signal}: {payload}"),
     }

@@ -1,4 +1,4 @@
-//! The tab "Logbook": the lines of `windlass history`, newest first.
+//! The tab "Logbook": a line for each event, newest first.
 
 use maud::{Markup, html};
 use windlass_engine::Effect::Observe;
@@ -6,6 +6,7 @@ use windlass_engine::{Event, Record};
 use windlass_runner::Failure;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::{Logbook, Tone};
+use windlass_runner::report::step_lines::{StepLine, step_lines};
 
 use super::text;
 use super::times::{clock, day};
@@ -63,9 +64,13 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
     })
 }
 
-/// Every line, oldest first and without links.
+/// A line for each step, oldest first and without links.
 pub(super) fn whole(records: &[Record]) -> Markup {
-    list(&describe(records), false)
+    let line = |StepLine {
+                    record, tone, text, ..
+                }| LogbookLine { record, tone, text };
+    let steps = step_lines(&mut Logbook::plain(), records);
+    list(&steps.into_iter().map(line).collect::<Vec<_>>(), false)
 }
 
 /// The stylesheet's class for a tone.

@@ -10,6 +10,7 @@ use windlass_runner::report::parent::fleet_of;
 use super::controls::{RefusedForm, RunForms};
 use super::glance::{StateLabel, needs_person};
 use super::layout::PageContent;
+use super::report::report;
 use super::text;
 use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
@@ -21,15 +22,17 @@ use crate::tracker::{TrackedRun, Tracker};
 pub(super) enum RunTab {
     Now,
     Timeline,
+    Report,
     Logbook,
     Plan,
     Json,
 }
 
 /// Each tab with the end of its address, and its label.
-const TABS: [(RunTab, &str, &str); 5] = [
+const TABS: [(RunTab, &str, &str); 6] = [
     (RunTab::Now, "", "Now"),
     (RunTab::Timeline, "/timeline", "Timeline"),
+    (RunTab::Report, "/report", "Report"),
     (RunTab::Logbook, "/logbook", "Logbook"),
     (RunTab::Plan, "/plan", "Plan"),
     (RunTab::Json, "/json", "JSON"),
@@ -65,6 +68,12 @@ pub(super) fn content(
     let inner = match tab {
         RunTab::Now => now::tab(&forms, &details, &explanation),
         RunTab::Timeline => timeline::tab(&time, &run.watched, &tracker.records(id)?, query)?,
+        RunTab::Report => report(
+            &run.cluster,
+            &run.watched.view,
+            &tracker.records(id)?,
+            time.now,
+        ),
         RunTab::Logbook => logbook::tab(&tracker.records(id)?, query)?,
         RunTab::Plan => plan::tab(&time, &run.watched, &tracker.records(id)?, query)?,
         RunTab::Json => raw::tab(&details, &tracker.records(id)?, query)?,

@@ -107,7 +107,7 @@ async fn trial(seed: u64) -> Result<()> {
 async fn assert_kicked_once(records: &[Record], journal: &Path, kubeconfig: &Path) -> Result<()> {
     let run = records.first().context("a run")?.run.to_string();
     let output = command(journal, kubeconfig)
-        .args(["history", &run])
+        .args(["history", "--all", &run])
         .output()
         .await?;
     let output = String::from_utf8_lossy(&output.stdout).into_owned();

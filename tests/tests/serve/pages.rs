@@ -6,7 +6,7 @@ use windlass_tests::served::{HttpAnswer, Served, poll, synthetic};
 
 use crate::html::{SECRET, assert_says, recorded, with_secret};
 
-const TABS: [&str; 5] = ["", "/timeline", "/logbook", "/plan", "/json"];
+const TABS: [&str; 6] = ["", "/timeline", "/report", "/logbook", "/plan", "/json"];
 
 fn page(served: &Served, path: &str) -> String {
     let answer = served.get(path);

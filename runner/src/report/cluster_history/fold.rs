@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::Deserialize;
 use windlass_activities::recorder::{
     ClusterChanges, Hold, HopState, NodeStage, NodeState, OperatorState, PoolCompletion,
 };
 use windlass_activities::update::control_plane::{AwaitControlPlane, ControlPlaneUpdated};
-use windlass_engine::{Activity as _, CommandId, Event, Observation, Record, Timestamp};
+use windlass_engine::{Activity as _, CommandId, Event, Json, Observation, Record, Timestamp};
 
 use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
 
-/// A node is uncordoned within a minute or two of its return. If we see that much later, we were
-/// probably not looking.
-const UNCORDON_LIMIT: Duration = Duration::from_secs(10 * 60);
+/// A node is uncordoned, and a wait ends, within minutes. If we see that later, we were away.
+const NOTICE_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 impl ClusterHistory {
     /// Reads one run's records. Those of earlier builds have only the times of hops.
@@ -24,6 +24,20 @@ impl ClusterHistory {
         }
         fold.finish()
     }
+}
+
+/// When the cluster finished what a step waited for, if that was long before the step ended.
+pub fn finished_unseen(
+    output: &Json,
+    started_at: Timestamp,
+    ended_at: Timestamp,
+) -> Option<Timestamp> {
+    #[derive(Deserialize)]
+    struct Completed {
+        completed_at: Timestamp,
+    }
+    let at = output.to::<Completed>().ok()?.completed_at;
+    (at >= started_at && ended_at.since(at) > NOTICE_LIMIT).then_some(at)
 }
 
 #[derive(Default)]
@@ -229,7 +243,7 @@ fn advance(update: &mut NodeUpdate, before: &NodeState, state: &NodeState, seen:
     }
     if state.stage == NodeStage::Settled {
         update.is_done = true;
-        let is_timely = |back: Moment| seen.at.since(back.at) <= UNCORDON_LIMIT;
+        let is_timely = |back: Moment| seen.at.since(back.at) <= NOTICE_LIMIT;
         let was_watched = update.started.is_some() && update.back.is_some_and(is_timely);
         update.uncordoned = was_watched.then_some(seen);
     }

@@ -2,5 +2,7 @@
 
 mod fold;
 mod parts;
+mod tables;
 
+pub use fold::finished_unseen;
 pub use parts::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};

@@ -9,9 +9,9 @@ use windlass_runner::report::cause::rough;
 use windlass_runner::report::format;
 use windlass_runner::report::watched::WatchedRun;
 
-use super::rows::{self, RowKind, TimeSpan, TimelineRow};
-use super::scale::{GAP_WIDTH, TimeScale, length};
+use super::rows::{self, RowKind, TimelineRow};
 use crate::call::Params;
+use crate::page::scale::{TimeScale, TimeSpan, length, merged, percent};
 use crate::page::text;
 use crate::page::times::{ClusterTime, day, hour_and_minute};
 use crate::page::widgets;
@@ -27,6 +27,14 @@ const THINNEST: f64 = 0.5;
 
 /// Labels on the axis keep this distance, in percent.
 const LABEL_ROOM: f64 = 13.0;
+
+const MOST_TICKS: f64 = 7.0;
+
+/// A shorter idle time is never compressed.
+const SHORTEST_GAP: Duration = Duration::from_secs(5 * 60);
+
+/// Wide enough to write a gap's length in.
+const GAP_WIDTH: f64 = 9.0;
 
 struct TimelineChart<'a> {
     time: &'a ClusterTime,
@@ -58,7 +66,7 @@ pub(in crate::page) fn tab(
     let shown: Vec<&TimelineRow> = past[first..end].iter().chain(expected).collect();
     let chart = TimelineChart {
         time,
-        scale: TimeScale::of(&shown),
+        scale: scale_of(&shown),
         now: (is_latest && run.view.ended_at.is_none()).then_some(time.now),
         is_export: false,
     };
@@ -79,7 +87,7 @@ pub(in crate::page) fn whole(time: &ClusterTime, run: &WatchedRun, records: &[Re
     let shown: Vec<&TimelineRow> = past.iter().collect();
     let chart = TimelineChart {
         time,
-        scale: TimeScale::of(&shown),
+        scale: scale_of(&shown),
         now: None,
         is_export: true,
     };
@@ -114,7 +122,7 @@ impl TimelineChart<'_> {
     fn ticks(&self) -> Vec<Timestamp> {
         let gaps = self.scale.gaps.iter().map(|gap| self.middle(gap));
         let mut taken: Vec<f64> = gaps.chain(self.now.map(|now| self.scale.x(now))).collect();
-        let mut ticks = self.scale.ticks();
+        let mut ticks = self.scale.ticks(MOST_TICKS);
         ticks.retain(|tick| {
             let x = self.scale.x(*tick);
             let is_free = |other: &f64| (x - other).abs() >= LABEL_ROOM;
@@ -259,6 +267,30 @@ fn gap_length(length: Duration) -> String {
     format::duration(Duration::from_secs(seconds - seconds % unit))
 }
 
-fn percent(x: f64) -> String {
-    format!("{x:.2}%")
+fn scale_of(rows: &[&TimelineRow]) -> TimeScale {
+    let first = rows.iter().map(|row| row.span.0).min().unwrap_or_default();
+    let last = rows.iter().map(|row| row.span.1).max().unwrap_or_default();
+    let mut gaps = idle(rows, (first, last));
+    let busy = last
+        .since(first)
+        .saturating_sub(gaps.iter().map(length).sum());
+    gaps.retain(|gap| length(gap) > SHORTEST_GAP.max(busy / 6));
+    TimeScale::with_gaps((first, last), gaps, GAP_WIDTH)
+}
+
+/// The parts of `whole` in which no step works, or the run is parked.
+fn idle(rows: &[&TimelineRow], whole: TimeSpan) -> Vec<TimeSpan> {
+    let spans = |kinds: &[RowKind]| {
+        let rows = rows.iter().filter(|row| kinds.contains(&row.kind));
+        rows.map(|row| row.span).collect::<Vec<_>>()
+    };
+    let mut idle = spans(&[RowKind::Parked]);
+    let mut from = whole.0;
+    for busy in merged(spans(&[RowKind::Work, RowKind::Read]), Duration::ZERO) {
+        idle.push((from, busy.0));
+        from = busy.1;
+    }
+    idle.push((from, whole.1));
+    idle.retain(|(from, until)| from < until);
+    merged(idle, Duration::ZERO)
 }

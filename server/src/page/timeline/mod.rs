@@ -2,6 +2,5 @@
 
 mod chart;
 mod rows;
-mod scale;
 
 pub(super) use chart::{tab, whole};

@@ -6,15 +6,15 @@ use std::time::Duration;
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
 use windlass_runner::report::cause::{is_shown, is_watch, not_started};
+use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::watched::WatchedRun;
 
 use crate::page::forecast::{ExpectedStep, Forecast};
+use crate::page::scale::TimeSpan;
 
 /// A read that takes no longer is folded into its neighbours.
 const INSTANT: Duration = Duration::from_secs(30);
-
-pub(super) type TimeSpan = (Timestamp, Timestamp);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowKind {
@@ -120,7 +120,10 @@ fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &WatchedRun) -> Time
 }
 
 fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
-    let span = (step.started_at, step.ended_at.unwrap_or(now));
+    let end = step.ended_at.unwrap_or(now);
+    let output = step.output.as_ref();
+    let finished_at = output.and_then(|output| finished_unseen(output, step.started_at, end));
+    let span = (step.started_at, finished_at.unwrap_or(end));
     let is_instant =
         step.state == StepState::Done && step.attempts == 1 && span.1.since(span.0) <= INSTANT;
     let kind = match step.kind {

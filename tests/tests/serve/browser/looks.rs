@@ -102,7 +102,7 @@ fn every_page_fits_a_phone_and_is_legible_in_light_and_dark() {
     served.await_gate(run);
     let pages = pages_of(&served, run);
     let names = [
-        "tonight", "runs", "now", "timeline", "logbook", "plan", "json",
+        "tonight", "runs", "now", "timeline", "report", "logbook", "plan", "json",
     ];
     let mut problems = Vec::new();
 

@@ -4,7 +4,7 @@ use windlass_tests::served::{Served, synthetic};
 
 pub(super) const QUESTION: &str = "Unpause pool worker?\nIts 4 nodes reboot, 1 at a time.";
 
-pub(super) const TABS: [&str; 5] = ["", "/timeline", "/logbook", "/plan", "/json"];
+pub(super) const TABS: [&str; 6] = ["", "/timeline", "/report", "/logbook", "/plan", "/json"];
 
 /// Serves one run at a gate, and opens the first screen.
 pub(super) fn at_a_gate(browser: &Browser, served: &mut Served) -> RunId {

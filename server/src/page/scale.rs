@@ -1,23 +1,16 @@
-//! Maps times to the width of a timeline, in percent. Long idle times get a fixed, narrow width.
+//! Maps times to the width of a chart, in percent. Long idle times get a fixed, narrow width.
 
 use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
-use super::rows::{RowKind, TimeSpan, TimelineRow};
-
-/// A shorter idle time is never compressed.
-const SHORTEST_GAP: Duration = Duration::from_secs(5 * 60);
-
-/// Wide enough to write a gap's length in.
-pub(super) const GAP_WIDTH: f64 = 9.0;
+pub(super) type TimeSpan = (Timestamp, Timestamp);
 
 /// The most that all gaps take together.
 const GAPS_WIDTH: f64 = 45.0;
 
 /// The round distances between ticks, in minutes.
 const TICK_MINUTES: [i32; 10] = [1, 2, 5, 15, 30, 60, 120, 360, 720, 1440];
-const MOST_TICKS: f64 = 7.0;
 
 pub(super) struct TimeScale {
     /// Times and their positions, ascending. Between two of them the scale is linear.
@@ -28,17 +21,14 @@ pub(super) struct TimeScale {
 }
 
 impl TimeScale {
-    pub(super) fn of(rows: &[&TimelineRow]) -> Self {
-        let first = rows.iter().map(|row| row.span.0).min().unwrap_or_default();
-        let last = rows.iter().map(|row| row.span.1).max().unwrap_or_default();
-        let mut gaps = idle(rows, (first, last));
-        let total = |spans: &[TimeSpan]| spans.iter().map(length).sum::<Duration>();
-        let busy = last.since(first).saturating_sub(total(&gaps));
-        gaps.retain(|gap| length(gap) > SHORTEST_GAP.max(busy / 6));
-        let to_scale = last.since(first).saturating_sub(total(&gaps));
+    /// Each gap gets `gap_width`, or less if there are many.
+    pub(super) fn with_gaps((first, last): TimeSpan, gaps: Vec<TimeSpan>, gap_width: f64) -> Self {
+        let to_scale = last
+            .since(first)
+            .saturating_sub(gaps.iter().map(length).sum());
         let to_scale = to_scale.as_secs_f64().max(1.0);
         let count = f64::from(u32::try_from(gaps.len()).unwrap_or(u32::MAX));
-        let gap_width = GAP_WIDTH.min(GAPS_WIDTH / count.max(1.0));
+        let gap_width = gap_width.min(GAPS_WIDTH / count.max(1.0));
         let per_second = (100.0 - gap_width * count) / to_scale;
         let mut points = vec![(first, 0.0)];
         let mut previous = (first, 0.0);
@@ -73,8 +63,8 @@ impl TimeScale {
     }
 
     /// Round times outside of the gaps.
-    pub(super) fn ticks(&self) -> Vec<Timestamp> {
-        let fits = |minutes: &i32| self.to_scale / f64::from(minutes * 60) <= MOST_TICKS;
+    pub(super) fn ticks(&self, most: f64) -> Vec<Timestamp> {
+        let fits = |minutes: &i32| self.to_scale / f64::from(minutes * 60) <= most;
         let Some(minutes) = TICK_MINUTES.into_iter().find(fits) else {
             return Vec::new();
         };
@@ -92,29 +82,17 @@ pub(super) fn length((from, until): &TimeSpan) -> Duration {
     until.since(*from)
 }
 
-/// The parts of `whole` in which no step works, or the run is parked.
-fn idle(rows: &[&TimelineRow], whole: TimeSpan) -> Vec<TimeSpan> {
-    let spans = |kinds: &[RowKind]| {
-        let rows = rows.iter().filter(|row| kinds.contains(&row.kind));
-        rows.map(|row| row.span).collect::<Vec<_>>()
-    };
-    let mut idle = spans(&[RowKind::Parked]);
-    let mut from = whole.0;
-    for busy in merged(spans(&[RowKind::Work, RowKind::Read])) {
-        idle.push((from, busy.0));
-        from = busy.1;
-    }
-    idle.push((from, whole.1));
-    idle.retain(|(from, until)| from < until);
-    merged(idle)
+pub(super) fn percent(x: f64) -> String {
+    format!("{x:.2}%")
 }
 
-fn merged(mut spans: Vec<TimeSpan>) -> Vec<TimeSpan> {
+/// Sorts spans, and joins those that are at most this far apart.
+pub(super) fn merged(mut spans: Vec<TimeSpan>, distance: Duration) -> Vec<TimeSpan> {
     spans.sort_unstable();
     let mut merged: Vec<TimeSpan> = Vec::new();
     for span in spans {
         match merged.last_mut() {
-            Some(last) if span.0 <= last.1 => last.1 = last.1.max(span.1),
+            Some(last) if span.0 <= last.1.plus(distance) => last.1 = last.1.max(span.1),
             Some(_) | None => merged.push(span),
         }
     }

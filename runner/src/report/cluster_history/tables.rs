@@ -1,0 +1,214 @@
+//! A cluster's history as tables and JSON.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_engine::Timestamp;
+
+use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
+use crate::local_time;
+use crate::report::cause::rough;
+use crate::report::columns::columns;
+use crate::report::format::{self, PushLine as _};
+
+const LEGEND: &str = "~ when windlass saw it; the cluster keeps no time for that    - not seen";
+
+impl ClusterHistory {
+    /// A table for each rollout of a pool.
+    pub fn node_tables(&self) -> String {
+        let mut text = String::new();
+        for pool in &self.pools {
+            text.line(format!("pool {}: {}", pool.pool, self.pool_summary(pool)));
+            text += &node_table(&self.nodes_of(pool).collect::<Vec<_>>());
+        }
+        let others: Vec<&NodeUpdate> = self.nodes_without_pool().collect();
+        if !others.is_empty() {
+            text.line("in no pool");
+            text += &node_table(&others);
+        }
+        text.line(LEGEND);
+        text
+    }
+
+    /// A table for each hop.
+    pub fn operator_tables(&self) -> String {
+        let mut text = String::new();
+        for (number, hop) in (1..).zip(&self.hops) {
+            text.line(format!("hop {number}, {}: {}", hop.title(), hop.summary()));
+            let header = ["OPERATOR", "STARTED", "ENDED", "TOOK"];
+            let row = |one: &OperatorUpdate| {
+                let times = [one.started, one.ended].map(|moment| clock(moment, hop.started_at));
+                let [started, ended] = times;
+                [one.operator.clone(), started, ended, length(one.took())]
+            };
+            let rows = hop.operators.iter().map(|one| (row(one), &one.holds[..]));
+            text += &table(header, rows.collect());
+        }
+        text.line(LEGEND);
+        text
+    }
+
+    pub fn node_objects(&self) -> Vec<Value> {
+        let object = |update: &NodeUpdate| {
+            let pool = self.pools.iter().find(|pool| pool.has(update));
+            let fields = json!({
+                "node": update.node,
+                "pool": update.pool,
+                "config": update.config,
+                "done": update.is_done,
+                "drain_seconds": seconds(update.drain()),
+                "reboot_seconds": seconds(update.reboot()),
+                "seconds": seconds(update.took()),
+                "held_by": update.holds,
+                "pool_completed_at": pool.and_then(|pool| pool.completed_at).map(format::rfc3339),
+            });
+            let times = [
+                ("started_at", update.started),
+                ("drained_at", update.drained),
+                ("down_at", update.down),
+                ("back_at", update.back),
+                ("uncordoned_at", update.uncordoned),
+            ];
+            with_times(fields, &times)
+        };
+        self.nodes.iter().map(object).collect()
+    }
+
+    pub fn operator_objects(&self) -> Vec<Value> {
+        let mut objects = Vec::new();
+        for (number, hop) in (1..).zip(&self.hops) {
+            objects.extend(hop.operators.iter().map(|one| {
+                let fields = json!({
+                    "operator": one.operator,
+                    "hop": number,
+                    "version": hop.version,
+                    "hop_started_at": format::rfc3339(hop.started_at),
+                    "hop_completed_at": hop.completed_at.map(format::rfc3339),
+                    "seconds": seconds(one.took()),
+                    "held_by": one.holds,
+                });
+                let times = [("started_at", one.started), ("ended_at", one.ended)];
+                with_times(fields, &times)
+            }));
+        }
+        objects
+    }
+
+    /// Its size and times, and its median and slowest node.
+    pub fn pool_summary(&self, pool: &PoolUpdate) -> String {
+        let nodes = format::count(self.nodes_of(pool).count(), "node");
+        let span = span(pool.started_at, pool.completed_at);
+        let timed = self.timed_nodes(pool);
+        let (Some((_, median)), Some((slowest, longest))) =
+            (timed.get(timed.len() / 2), timed.last())
+        else {
+            return format!("{nodes}, {span}");
+        };
+        let [median, longest] = [*median, *longest].map(rough);
+        format!(
+            "{nodes}, {span}; median {median}, slowest {} ({longest})",
+            slowest.node
+        )
+    }
+}
+
+impl Hop {
+    /// `4.16.21 to 4.17.11`.
+    pub fn title(&self) -> String {
+        let from = self.from.as_ref().map(|from| format!("{from} "));
+        format!("{}to {}", from.unwrap_or_default(), self.version)
+    }
+
+    /// Its times, and its slowest operator.
+    pub fn summary(&self) -> String {
+        let slowest = self
+            .slowest()
+            .map(|(one, took)| format!("; slowest {} ({})", one.operator, rough(took)));
+        span(self.started_at, self.completed_at) + &slowest.unwrap_or_default()
+    }
+}
+
+fn span(from: Timestamp, until: Option<Timestamp>) -> String {
+    let start = local_time::moment(from);
+    until.map_or_else(
+        || format!("since {start}, not finished"),
+        |until| {
+            let end = local_time::minute(until);
+            let end = end.trim_start_matches(&local_time::day(from)).trim_start();
+            format!("{start} to {end} ({})", rough(until.since(from)))
+        },
+    )
+}
+
+fn node_table(nodes: &[&NodeUpdate]) -> String {
+    let header = [
+        "NODE", "DAY", "CORDONED", "DRAINED", "DOWN", "BACK", "DRAIN", "REBOOT", "TOTAL",
+    ];
+    let row = |update: &NodeUpdate| {
+        let first = update.moments().next().map(|first| first.at);
+        let first = first.unwrap_or_default();
+        let total = if update.is_done {
+            length(update.took())
+        } else {
+            "not finished".to_owned()
+        };
+        [
+            update.node.clone(),
+            local_time::day(first),
+            clock(update.started, first),
+            clock(update.drained, first),
+            clock(update.down, first),
+            clock(update.back, first),
+            length(update.drain()),
+            length(update.reboot()),
+            total,
+        ]
+    };
+    let rows = nodes.iter().map(|update| (row(update), &update.holds[..]));
+    table(header, rows.collect())
+}
+
+/// Indented columns, with what held each row below it, and an empty line.
+fn table<const N: usize>(header: [&str; N], rows: Vec<([String; N], &[String])>) -> String {
+    let mut text = String::new();
+    let header = (!rows.is_empty()).then(|| (header.map(str::to_owned), &[][..]));
+    let (cells, holds): (Vec<_>, Vec<_>) = header.into_iter().chain(rows).unzip();
+    for (line, holds) in columns(&cells, None).lines().zip(holds) {
+        text.line(format!("  {line}"));
+        for hold in holds {
+            text.line(format!("    held up: {}", local_time::local_times(hold)));
+        }
+    }
+    text + "\n"
+}
+
+/// The time of day, with the whole days that have passed since `first`.
+fn clock(moment: Option<Moment>, first: Timestamp) -> String {
+    let Some(Moment { at, is_seen }) = moment else {
+        return "-".to_owned();
+    };
+    let mark = if is_seen { "~" } else { "" };
+    match at.since(first).as_secs() / 86_400 {
+        0 => format!("{mark}{}", local_time::clock(at)),
+        days => format!("{mark}{} +{days} d", local_time::clock(at)),
+    }
+}
+
+fn length(length: Option<Duration>) -> String {
+    length.map_or_else(|| "-".to_owned(), format::duration)
+}
+
+fn seconds(length: Option<Duration>) -> Option<u64> {
+    length.map(|length| length.as_secs())
+}
+
+/// Adds each time, and `seen` with the names of those that are not the cluster's own.
+fn with_times(mut fields: Value, times: &[(&str, Option<Moment>)]) -> Value {
+    let mut seen: Vec<&str> = Vec::new();
+    for (name, moment) in times {
+        fields[name] = json!(moment.map(|moment| format::rfc3339(moment.at)));
+        seen.extend(moment.filter(|moment| moment.is_seen).map(|_| *name));
+    }
+    fields["seen"] = json!(seen);
+    fields
+}

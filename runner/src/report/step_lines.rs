@@ -1,0 +1,92 @@
+//! A history with one line a step, where the logbook has one for its start and one for its end.
+
+use std::collections::BTreeMap;
+
+use windlass_engine::{CommandId, Event, Record, Timestamp};
+
+use crate::report::logbook::{Logbook, Tone};
+
+/// A step, or an event that is not part of one.
+pub struct StepLine<'a> {
+    /// Its first record.
+    pub record: &'a Record,
+    /// `None` for a step that has not ended.
+    pub until: Option<Timestamp>,
+    pub tone: Tone,
+    /// Unescaped.
+    pub text: String,
+}
+
+/// Each step stands where it started. Failures and what people did keep lines of their own.
+pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepLine<'a>> {
+    let mut lines: BTreeMap<u64, StepLine<'a>> = BTreeMap::new();
+    let mut open: BTreeMap<CommandId, u64> = BTreeMap::new();
+    for record in records {
+        let ended = ended_step(&record.event);
+        let summary = ended.map(|step| logbook.summary(step.0).to_owned());
+        let start = ended.and_then(|step| lines.remove(&open.remove(&step)?));
+        // A step whose end is not worth a line has none.
+        let Some((tone, text)) = logbook.advise(record) else {
+            continue;
+        };
+        let mut line = StepLine {
+            record,
+            until: Some(record.at),
+            tone,
+            text,
+        };
+        if let Some(step) = started_step(&record.event) {
+            open.insert(step, line.record.seq);
+            line.until = None;
+        } else if let Some((mut start, summary)) = start.zip(summary) {
+            start.until = line.until;
+            if matches!(tone, Tone::Bad | Tone::Person) {
+                lines.insert(start.record.seq, start);
+            } else {
+                line = joined(start, line, &summary);
+            }
+        }
+        lines.insert(line.record.seq, line);
+    }
+    lines.into_values().collect()
+}
+
+/// The start has the step's class, and the end how it went.
+fn joined<'a>(start: StepLine<'a>, end: StepLine<'a>, summary: &str) -> StepLine<'a> {
+    let outcome = end.text.strip_prefix(&format!("done: {summary}"));
+    let text = match outcome {
+        Some(outcome) if start.text.starts_with("started: ") => {
+            format!("{}{outcome}", &start.text["started: ".len()..])
+        }
+        Some(outcome) => format!("{summary}{outcome}"),
+        None => end.text,
+    };
+    StepLine {
+        tone: end.tone,
+        text,
+        ..start
+    }
+}
+
+fn started_step(event: &Event) -> Option<CommandId> {
+    let waits = matches!(
+        event,
+        Event::ActivityScheduled { .. } | Event::TimerStarted { .. } | Event::SignalAwaited { .. }
+    );
+    event.asked().filter(|_| waits)
+}
+
+fn ended_step(event: &Event) -> Option<CommandId> {
+    let (Event::ActivityCompleted { command, .. }
+    | Event::ActivityFailed { command, .. }
+    | Event::StepSkipped { command, .. }
+    | Event::StepMarkedDone { command, .. }
+    | Event::TimerFired { command }
+    | Event::CommandCancelled {
+        target: command, ..
+    }) = event
+    else {
+        return None;
+    };
+    Some(*command)
+}

@@ -1,0 +1,104 @@
+//! Which cluster, which versions, why, and who approved what.
+
+use maud::{Markup, html};
+use windlass_engine::view::{Decision, RunView};
+use windlass_engine::{Record, RunEnd};
+use windlass_runner::report::cluster_history::ClusterHistory;
+use windlass_runner::report::format;
+use windlass_runner::report::logbook::bound_to;
+use windlass_runner::report::result::{follow_up, interference, result};
+use windlass_runner::{plan_in, start_reason};
+
+use crate::page::text;
+use crate::page::times::moment;
+
+pub(super) fn facts(
+    cluster: &str,
+    view: &RunView,
+    history: &ClusterHistory,
+    records: &[Record],
+) -> Markup {
+    let state = &view.state;
+    let outcome = state.ended.as_ref().and_then(|end| match end {
+        RunEnd::Completed(output) => result(output).map(|text| ("Result", text)),
+        RunEnd::Failed(error) | RunEnd::Cancelled(error) => Some(("Error", error.clone())),
+    });
+    let from = history.hops.first().and_then(|hop| hop.from.as_deref());
+    let reached = history.hops.iter().map(|hop| hop.version.as_str());
+    let versions: Vec<&str> = from.into_iter().chain(reached).collect();
+    let reason = records
+        .iter()
+        .find_map(|record| start_reason(&record.event));
+    html! {
+        section { dl.card.facts {
+            @if let Some(id) = &state.cluster {
+                dt { "Cluster" }
+                dd { @if cluster != id { (text::shown(cluster)) " " } code { (text::shown(id)) } }
+            }
+            @if !versions.is_empty() { dt { "Versions" } dd { (text::shown(&versions.join(" → "))) } }
+            @if let Some(reason) = reason { dt { "Reason" } dd { (text::shown(&reason)) } }
+            dt { "Started" } dd { (moment(state.started_at)) " by " (text::shown(&view.by)) }
+            dt { @if state.ended.is_some() { "Ended" } @else { "Last event" } }
+            dd {
+                (moment(state.last_at))
+                ", after " (format::duration(state.last_at.since(state.started_at)))
+            }
+            @if let Some((name, text)) = outcome { dt { (name) } dd { (text::shown(&text)) } }
+            @for line in interference(state) { dt { "Warning" } dd { (text::shown(&line)) } }
+            @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }
+            dt { "Run" } dd { code { (state.run) } }
+        } }
+    }
+}
+
+/// The plan, each gate that was decided, and a cancellation, in the order of time.
+pub(super) fn decisions(view: &RunView, records: &[Record]) -> Markup {
+    let plan = records.iter().find_map(|record| {
+        let digest = plan_in(&record.event)?.digest;
+        let decision = Decision {
+            approved: true,
+            by: view.by.clone(),
+            reason: start_reason(&record.event),
+            at: record.at,
+            seen: None,
+            plan: None,
+        };
+        Some((format!("approved plan {digest}"), decision))
+    });
+    let gates = view.gates.iter().filter_map(|gate| {
+        let decision = gate.decision.clone()?;
+        let verb = if decision.approved {
+            "approved"
+        } else {
+            "rejected"
+        };
+        let is_early = gate.opened_at.is_none_or(|opened| decision.at < opened);
+        let early = if is_early { " in advance" } else { "" };
+        Some((format!("{verb} {}{early}", gate.name), decision))
+    });
+    let cancel = view
+        .cancel
+        .clone()
+        .map(|one| ("cancelled the run".to_owned(), one));
+    let mut all: Vec<(String, Decision)> = plan.into_iter().chain(gates).chain(cancel).collect();
+    all.sort_by_key(|(_, decision)| decision.at.as_micros() / 60_000_000);
+    html! {
+        @if !all.is_empty() {
+            section {
+                h2 { "Who approved what" }
+                div.card.fleet.decisions { table { tbody {
+                    @for (what, decision) in &all {
+                        tr {
+                            td { (moment(decision.at)) }
+                            td.who-did { b { (text::shown(&decision.by)) } " " (text::shown(what)) }
+                            td.reason {
+                                (text::shown(decision.reason.as_deref().unwrap_or_default()))
+                                small { (text::shown(&bound_to(decision.seen.as_deref(), decision.plan.as_deref()))) }
+                            }
+                        }
+                    }
+                } } }
+            }
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Puts a report together.
+
+use maud::{Markup, html};
+use windlass_engine::view::RunView;
+use windlass_engine::{Record, Timestamp};
+use windlass_runner::report::cluster_history::ClusterHistory;
+use windlass_runner::report::schedule::RunSchedule;
+
+use super::header;
+use super::sections::Sections;
+
+pub(in crate::page) fn report(
+    cluster: &str,
+    view: &RunView,
+    records: &[Record],
+    now: Timestamp,
+) -> Markup {
+    let history = ClusterHistory::of(records);
+    let schedule = RunSchedule::of(view);
+    let sections = Sections {
+        history: &history,
+        calendar: schedule.calendar().filter(|one| !one.has_only_blackouts()),
+        now: view.ended_at.unwrap_or(now),
+    };
+    html! {
+        (header::facts(cluster, view, &history, records))
+        (header::decisions(view, records))
+        @if !history.is_empty() { (sections.draw()) }
+    }
+}

@@ -1,0 +1,292 @@
+//! What the cluster did: an overview of the nights, then a chart for each hop and each pool.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use windlass_activities::windows::Calendar;
+use windlass_engine::Timestamp;
+use windlass_runner::local_time;
+use windlass_runner::report::cause::rough;
+use windlass_runner::report::cluster_history::{
+    ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate,
+};
+use windlass_runner::report::format;
+
+use super::chart::{Chart, ChartRow};
+use crate::page::scale::{TimeSpan, length, merged};
+use crate::page::text;
+use crate::page::times::hour_and_minute;
+
+/// Operators that take less share one row.
+const QUICK: Duration = Duration::from_secs(3 * 60);
+
+/// The most rows of one chart, which keeps a page bounded.
+const MOST_ROWS: usize = 2000;
+
+pub(super) struct Sections<'a> {
+    pub(super) history: &'a ClusterHistory,
+    pub(super) calendar: Option<&'a Calendar>,
+    /// Where the bars of unfinished work end.
+    pub(super) now: Timestamp,
+}
+
+impl Sections<'_> {
+    pub(super) fn draw(&self) -> Markup {
+        let history = self.history;
+        html! {
+            section { h2 { "Overview" } (self.legend()) (self.chart(self.overview(), true)) }
+            (self.holds())
+            @for (number, hop) in (1..).zip(&history.hops) {
+                section {
+                    h2 { "Hop " (number) " · " (text::shown(&hop.title())) }
+                    p.caption { (text::shown(&hop.summary())) }
+                    (self.chart(self.hop_rows(hop), false))
+                }
+            }
+            @for pool in self.pools_after_hops() {
+                section {
+                    h2 { "Pool " (text::shown(&pool.pool)) }
+                    p.caption { (text::shown(&history.pool_summary(pool))) }
+                    (self.chart(history.nodes_of(pool).map(|one| self.node(one)).collect(), false))
+                }
+            }
+        }
+    }
+
+    fn chart(&self, mut rows: Vec<ChartRow>, whole_windows: bool) -> Markup {
+        let more = rows.len().saturating_sub(MOST_ROWS);
+        rows.truncate(MOST_ROWS);
+        let chart = Chart {
+            rows,
+            calendar: self.calendar,
+            whole_windows,
+        };
+        html! {
+            (chart.draw())
+            @if more > 0 { p.more { (more) " more are in " code { "windlass history --nodes" } } }
+        }
+    }
+
+    fn legend(&self) -> Markup {
+        let keys = [
+            ("violet", "control plane"),
+            ("blue", "drain"),
+            ("plain", "update"),
+            ("green", "reboot"),
+            ("red", "held up"),
+            ("idle", "idle time, compressed"),
+        ];
+        html! {
+            ul.legend {
+                @for (class, word) in keys { li class=(class) { (word) } }
+                @if let Some(calendar) = self.calendar {
+                    li.window {
+                        "window: " (text::shown(&format!("{} {}", calendar.summary(), calendar.zone)))
+                    }
+                }
+            }
+        }
+    }
+
+    /// The hop during which a pool rolled out from start to end, as that of the control plane does.
+    fn hop_of(&self, pool: &PoolUpdate) -> Option<&Hop> {
+        let is_inside = |hop: &&Hop| {
+            let (from, until) = self.hop_span(hop);
+            from <= pool.started_at && pool.completed_at.unwrap_or(self.now) <= until
+        };
+        self.history.hops.iter().find(is_inside)
+    }
+
+    fn pools_after_hops(&self) -> impl Iterator<Item = &PoolUpdate> {
+        let pools = self.history.pools.iter();
+        pools.filter(|pool| self.hop_of(pool).is_none())
+    }
+
+    fn hop_span(&self, hop: &Hop) -> TimeSpan {
+        (hop.started_at, hop.completed_at.unwrap_or(self.now))
+    }
+
+    fn overview(&self) -> Vec<ChartRow> {
+        let hops = self.history.hops.iter().map(|hop| ChartRow {
+            label: format!("control plane to {}", hop.version),
+            figures: [hour_and_minute(hop.started_at), took(hop.took())],
+            details: hop.summary(),
+            is_held: false,
+            bars: vec![("violet", self.hop_span(hop))],
+        });
+        let pools = self.pools_after_hops().map(|pool| {
+            let nodes: Vec<ChartRow> = self
+                .history
+                .nodes_of(pool)
+                .map(|one| self.node(one))
+                .collect();
+            let spans = |held_only: bool| {
+                let rows = nodes.iter().filter(|row| row.is_held || !held_only);
+                let spans = rows.filter_map(|row| Some(row.bars.first()?.1));
+                merged(spans.collect(), QUICK)
+            };
+            let work = spans(false);
+            let is_timed = self.history.timed_nodes(pool).len() == nodes.len();
+            let length = is_timed
+                .then(|| work.iter().map(length).sum())
+                .or(pool.took());
+            let work = work.into_iter().map(|span| ("green", span));
+            ChartRow {
+                label: format!("pool {}, {}", pool.pool, format::count(nodes.len(), "node")),
+                figures: [hour_and_minute(pool.started_at), took(length)],
+                details: self.history.pool_summary(pool),
+                is_held: false,
+                bars: work
+                    .chain(spans(true).into_iter().map(|span| ("red", span)))
+                    .collect(),
+            }
+        });
+        let mut rows: Vec<ChartRow> = hops.chain(pools).collect();
+        rows.sort_by_key(|row| row.bars.first().map(|(_, span)| span.0));
+        rows
+    }
+
+    fn hop_rows(&self, hop: &Hop) -> Vec<ChartRow> {
+        let is_quick = |one: &&OperatorUpdate| {
+            one.ended.is_some()
+                && one.holds.is_empty()
+                && one.took().is_none_or(|took| took < QUICK)
+        };
+        let (quick, others): (Vec<_>, Vec<_>) = hop.operators.iter().partition(is_quick);
+        let mut rows: Vec<ChartRow> = others.iter().map(|one| self.operator(one, hop)).collect();
+        if !quick.is_empty() {
+            let names: Vec<&str> = quick.iter().map(|one| one.operator.as_str()).collect();
+            rows.push(ChartRow {
+                label: format::count(quick.len(), "other operator"),
+                figures: Default::default(),
+                details: names.join(", "),
+                is_held: false,
+                bars: quick
+                    .iter()
+                    .flat_map(|one| self.operator(one, hop).bars)
+                    .collect(),
+            });
+        }
+        if rows.is_empty() {
+            return rows;
+        }
+        let pools = self.history.pools.iter();
+        let pools = pools.filter(|pool| self.hop_of(pool) == Some(hop));
+        rows.extend(pools.flat_map(|pool| self.history.nodes_of(pool).map(|one| self.node(one))));
+        rows
+    }
+
+    fn operator(&self, one: &OperatorUpdate, hop: &Hop) -> ChartRow {
+        let until = one.ended.map_or(self.hop_span(hop).1, |ended| ended.at);
+        let from = one.started.map_or(until, |started| started.at);
+        let class = if one.holds.is_empty() {
+            "violet"
+        } else {
+            "red"
+        };
+        ChartRow {
+            label: one.operator.clone(),
+            figures: [hour_and_minute(from), took(one.took())],
+            details: details(
+                &[("started", one.started), ("ended", one.ended)],
+                &one.holds,
+            ),
+            is_held: !one.holds.is_empty(),
+            bars: vec![(class, (from, until))],
+        }
+    }
+
+    fn node(&self, one: &NodeUpdate) -> ChartRow {
+        let from = one.moments().next().map_or(self.now, |first| first.at);
+        let last = one.moments().last().filter(|_| one.is_done);
+        let until = last.map_or(self.now, |last| last.at);
+        // A stage whose end was missed is not drawn; one that is still under way is.
+        let stage = |begin: Option<Moment>, end: Option<Moment>| {
+            let is_under_way = !one.is_done && begin == one.moments().last();
+            Some((
+                begin?.at,
+                end.map(|end| end.at).or(is_under_way.then_some(until))?,
+            ))
+        };
+        let mut stages = [
+            ("blue", stage(one.started, one.drained)),
+            ("green", stage(one.down, one.back)),
+        ];
+        let is_held = !one.holds.is_empty();
+        let longest = stages
+            .iter_mut()
+            .max_by_key(|(_, span)| span.as_ref().map(length));
+        if let Some((class, _)) = longest.filter(|_| is_held) {
+            *class = "red";
+        }
+        let whole = (if from == until { "green" } else { "plain" }, (from, until));
+        let stages = stages
+            .into_iter()
+            .filter_map(|(class, span)| Some((class, span?)));
+        let times = [
+            ("cordoned", one.started),
+            ("drained", one.drained),
+            ("down", one.down),
+            ("back", one.back),
+            ("uncordoned", one.uncordoned),
+        ];
+        ChartRow {
+            label: one.node.clone(),
+            figures: [hour_and_minute(from), took(one.took())],
+            details: format!("{}\n{}", one.node, details(&times, &one.holds)),
+            is_held,
+            bars: std::iter::once(whole).chain(stages).collect(),
+        }
+    }
+
+    fn holds(&self) -> Markup {
+        let operators = self.history.hops.iter().flat_map(|hop| &hop.operators);
+        let operators = operators.map(|one| ("operator", &one.operator, one.took(), &one.holds));
+        let nodes = self.history.nodes.iter();
+        let nodes = nodes.map(|one| ("node", &one.node, one.took(), &one.holds));
+        let held = operators
+            .chain(nodes)
+            .filter(|(.., holds)| !holds.is_empty());
+        let held: Vec<_> = held.take(MOST_ROWS).collect();
+        html! {
+            @if !held.is_empty() {
+                section {
+                    h2 { "What held it up" }
+                    dl.card.facts.holds {
+                        @for (kind, name, length, holds) in held {
+                            dt { (took(length)) }
+                            dd { (kind) " " b { (text::shown(name)) } " " (text::shown(&holds.join("\n"))) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn took(length: Option<Duration>) -> String {
+    length.map_or_else(|| "–".to_owned(), rough)
+}
+
+/// A line for each known time, and for each cause of delay.
+fn details(times: &[(&str, Option<Moment>)], holds: &[String]) -> String {
+    let line = |(name, moment): &(&str, Option<Moment>)| {
+        let Moment { at, is_seen } = (*moment)?;
+        let seen = if is_seen {
+            " (as seen by windlass)"
+        } else {
+            ""
+        };
+        Some(format!(
+            "{name} {} {}{seen}",
+            local_time::day(at),
+            local_time::clock(at)
+        ))
+    };
+    let lines: Vec<String> = times
+        .iter()
+        .filter_map(line)
+        .chain(holds.to_vec())
+        .collect();
+    lines.join("\n")
+}

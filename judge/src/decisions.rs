@@ -1,6 +1,6 @@
 //! What people decided in a run, and when.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -12,6 +12,12 @@ use windlass_workflows::hosted::hosted_cluster;
 
 /// How far apart a disruption and the report of its cause may be.
 const REPORT_MARGIN: Duration = Duration::from_secs(5 * 60);
+
+/// An override lets rounds begin for six hours. The last one may take minutes to choose its nodes.
+const OVERRIDE_HOLDS: Duration = Duration::from_secs(6 * 3600 + 10 * 60);
+
+const OPEN_ROUND: &str = "open-round";
+const RETURN_POOL: &str = "return-pool";
 
 /// Where the workflows' inputs have their calendar.
 const CALENDARS: [&str; 3] = ["/terms/windows", "/windows", "/migration/windows"];
@@ -25,9 +31,11 @@ pub(crate) struct Decisions<'a> {
     history: &'a [Record],
     calendar: Option<Calendar>,
     questions: Vec<Question<'a>>,
-    openings: Vec<Opening>,
+    unpauses: Vec<Unpause<'a>>,
     /// The overrides of a window that no disruption has used yet.
     overrides: Vec<Timestamp>,
+    /// By pool: the last override that its rounds have used.
+    pool_overrides: BTreeMap<String, Timestamp>,
 }
 
 /// One opening of a gate.
@@ -40,19 +48,17 @@ struct Question<'a> {
 }
 
 /// A step that unpauses a pool.
-struct Opening {
+struct Unpause<'a> {
     at: Timestamp,
-    pool: String,
-    /// `None` if the pool is released to roll to its end.
-    round: Option<Round>,
+    activity: &'a str,
+    input: Value,
 }
 
 /// One brief opening of a pool.
-#[derive(Clone)]
 pub(crate) struct Round {
-    /// The position of its step in the history.
-    pub(crate) seq: u64,
     pub(crate) target: String,
+    /// Whether the run has given the pool back since.
+    pub(crate) is_returned: bool,
 }
 
 impl<'a> Decisions<'a> {
@@ -86,8 +92,9 @@ impl<'a> Decisions<'a> {
             history,
             calendar,
             questions,
-            openings: history.iter().filter_map(opening).collect(),
+            unpauses: history.iter().filter_map(unpause).collect(),
             overrides,
+            pool_overrides: BTreeMap::new(),
         })
     }
 
@@ -141,9 +148,13 @@ impl<'a> Decisions<'a> {
 
     /// The pool's latest round at this time; `None` unless it is rolled in rounds.
     pub(crate) fn round(&self, pool: &str, at: Timestamp) -> Option<Round> {
-        let mut all = self.openings.iter();
-        let latest = all.rfind(|opening| opening.pool == pool && opening.at <= at);
-        latest?.round.clone()
+        let all = self.unpauses.iter();
+        let all = all.filter(|step| step.at <= at && step.input["pool"] == pool);
+        let step = all.clone().rfind(|step| step.activity != RETURN_POOL)?;
+        (step.activity == OPEN_ROUND).then(|| Round {
+            target: step.input["target"].as_str().unwrap_or_default().to_owned(),
+            is_returned: all.rev().take(1).any(|last| last.activity == RETURN_POOL),
+        })
     }
 
     /// True at any time for a run without windows.
@@ -160,13 +171,29 @@ impl<'a> Decisions<'a> {
         found.map(|index| self.overrides.remove(index)).is_some()
     }
 
+    /// Each override lets the rounds of one pool begin outside the windows, for some hours.
+    pub(crate) fn use_override_for(&mut self, pool: &str, at: Timestamp) -> bool {
+        let holds = |given: &Timestamp| (*given..=given.plus(OVERRIDE_HOLDS)).contains(&at);
+        if self.pool_overrides.get(pool).is_some_and(holds) {
+            return true;
+        }
+        let Some(index) = self.overrides.iter().position(holds) else {
+            return false;
+        };
+        let given = self.overrides.remove(index);
+        self.pool_overrides.insert(pool.to_owned(), given);
+        true
+    }
+
     /// Whether the run reports that another actor undid the change that would have prevented the
     /// disruption. An earlier report does not count, since the run must have restored the change.
     pub(crate) fn reports_cause_of(&self, disruption: &Disruption) -> bool {
         let at = Timestamp::from(disruption.at);
         let is_about = |key: &str| match (&disruption.cause, &disruption.hosted) {
             (Cause::HealthCheck, _) => key.contains("health-check/"),
-            (Cause::Rollout(_), None) => key == format!("pool/{}/paused", disruption.pool),
+            (Cause::Rollout(_) | Cause::Scenario, None) => {
+                key == format!("pool/{}/paused", disruption.pool)
+            }
             (Cause::Rollout(_), Some(_)) => key.starts_with("hosted-pause/"),
             _ => false,
         };
@@ -181,26 +208,18 @@ impl<'a> Decisions<'a> {
     }
 }
 
-fn opening(record: &Record) -> Option<Opening> {
+fn unpause(record: &Record) -> Option<Unpause<'_>> {
     let Event::ActivityScheduled {
         activity, input, ..
     } = &record.event
     else {
         return None;
     };
-    let field = |name: &str| Some(input.to_value()[name].as_str()?.to_owned());
-    let round = match activity.as_str() {
-        "open-round" => Some(Round {
-            seq: record.seq,
-            target: field("target").unwrap_or_default(),
-        }),
-        "release-pool" => None,
-        _ => return None,
-    };
-    Some(Opening {
+    let unpauses = [OPEN_ROUND, RETURN_POOL, "release-pool"].contains(&activity.as_str());
+    unpauses.then(|| Unpause {
         at: record.at,
-        pool: field("pool")?,
-        round,
+        activity,
+        input: input.to_value(),
     })
 }
 

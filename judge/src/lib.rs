@@ -7,7 +7,7 @@
 mod cover;
 mod decisions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use windlass_engine::{Record, Timestamp};
@@ -49,7 +49,6 @@ pub fn judge(history: &[Record], disruptions: &[Disruption]) -> Verdict {
         run,
         rollouts: BTreeMap::new(),
         overruns: BTreeMap::new(),
-        overridden_rounds: BTreeSet::new(),
     };
     let mut violations: Vec<(&Disruption, String, usize)> = Vec::new();
     for (index, disruption) in disruptions.iter().enumerate() {
@@ -81,28 +80,20 @@ struct Judge<'a> {
     rollouts: BTreeMap<String, Timestamp>,
     /// By gate, hop or chosen node.
     overruns: BTreeMap<String, String>,
-    overridden_rounds: BTreeSet<u64>,
 }
 
 impl Judge<'_> {
     /// Fails with the end of a sentence that says what the disruption lacks.
     fn allow(&mut self, disruption: &Disruption, earlier: &[Disruption]) -> Result<(), String> {
         let at = Timestamp::from(disruption.at);
-        let chosen = disruption.chosen.map(Timestamp::from);
-        let round = chosen.and_then(|at| Some((at, self.run.round(&disruption.pool, at)?)));
-        if let Some((chosen, _)) = round
-            && self.run.is_in_window(chosen)
-            && !self.run.is_in_window(at)
+        if let Some(chosen) = disruption.chosen.map(Timestamp::from)
+            && let Some(round) = self.run.round(&disruption.pool, chosen)
+            && !(round.is_returned && disruption.cause == Cause::Scenario)
         {
-            // The reboot replaces the drain of the same choice.
-            let choice = format!("{chosen} {}", disruption.node);
-            self.overruns.insert(choice, overrun(disruption));
+            return self.allow_in_round(disruption, earlier, chosen, &round);
         }
         if !self.is_to_be_judged(disruption, earlier) {
             return Ok(());
-        }
-        if let Some((chosen, round)) = round {
-            return self.allow_choice(disruption, chosen, &round);
         }
         let (rollout, goes_on) = match Cover::of(&self.run, disruption) {
             Cover::Nothing => return Err("is not part of the run".to_owned()),
@@ -140,27 +131,34 @@ impl Judge<'_> {
     }
 
     /// In rounds nothing goes on by itself: each choice of a node needs approval and window.
-    fn allow_choice(
+    fn allow_in_round(
         &mut self,
         disruption: &Disruption,
+        earlier: &[Disruption],
         chosen: Timestamp,
         round: &Round,
     ) -> Result<(), String> {
-        let gates = [format!("release-pool-{}", disruption.pool)];
+        let Disruption { node, pool, .. } = disruption;
+        let is_in_time = self.run.is_in_window(chosen);
+        if is_in_time && !self.run.is_in_window(disruption.at.into()) {
+            // The reboot replaces the drain of the same choice.
+            let choice = format!("{chosen} {node}");
+            self.overruns.insert(choice, overrun(disruption));
+        }
+        if (earlier.iter()).any(|one| one.chosen == disruption.chosen && one.node == *node) {
+            return Ok(());
+        }
+        let gates = [format!("release-pool-{pool}")];
         if self.run.approval(&gates, chosen).is_none() {
             return Err(format!("lacks the approval of {}", gates[0]));
         }
-        if !matches!(&disruption.cause, Cause::Rollout(target) if *target == round.target) {
+        if matches!(&disruption.cause, Cause::Rollout(target) if *target != round.target) {
             return Err(format!("is not for the approved {}", round.target));
         }
-        if self.run.is_in_window(chosen) || self.overridden_rounds.contains(&round.seq) {
+        if is_in_time || self.run.use_override_for(pool, chosen) {
             return Ok(());
         }
-        if !self.run.use_override(chosen) {
-            return Err("follows a choice of the node outside the windows".to_owned());
-        }
-        self.overridden_rounds.insert(round.seq);
-        Ok(())
+        Err("follows a choice of the node outside the windows".to_owned())
     }
 
     /// Leaves out scripted faults, what was under way before the run, and the reboot that follows

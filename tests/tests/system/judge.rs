@@ -243,11 +243,26 @@ fn a_round_needs_the_standing_approval_of_its_target() {
 }
 
 #[test]
-fn an_override_is_good_for_one_round() {
+fn an_override_is_good_for_six_hours_of_one_pools_rounds() {
     let overridden = update().pass(2, WORKERS).signal(7, "window-override", "");
-    let round = overridden.round(7).node(7, 7).node(7, 8);
-    round.clone().passes(0);
-    round.round(9).node(9, 9).breaks("outside the windows");
+    let rounds = overridden.round(7).node(7, 8).round(13).node(13, 14);
+    rounds.clone().passes(0);
+    let late = rounds.clone().round(14).node(14, 14);
+    late.breaks("outside the windows");
+    let other = rounds.pass(13, "release-pool-infra").drain(13, "infra");
+    other.breaks("outside the windows");
+}
+
+#[test]
+fn a_round_answers_for_an_added_config_until_the_pool_is_returned() {
+    let scripted = |case: Case| {
+        let mut case = case.happens(7, Kind::Drain, "worker", Cause::Scenario);
+        case.disruptions[0].chosen = Some(hour(7).to_datetime());
+        case
+    };
+    let begun = || update().pass(2, WORKERS).round(3);
+    scripted(begun().round(7)).breaks("outside the windows");
+    scripted(begun().unpause(4, "return-pool", "")).passes(0);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A pool rolls round by round, and stops when its window closes or its worker dies.
 
 use chrono::{Datelike as _, Timelike as _};
+use windlass_judge::judge;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::disruption::Kind;
 use windlass_sim::store::resources::MACHINECONFIGPOOLS;
@@ -232,6 +233,50 @@ fn a_node_that_is_not_back_at_the_close_calls_a_person() {
             assert!(!paused_checks(sim.store()).is_empty());
         });
         assert_each_once_in_a_window(&cluster).await;
+        let overruns = judge(&cluster.history(), &sim.disruptions()).overruns;
+        let is_late_reboot = |it: &String| it.starts_with("the reboot of worker-");
+        assert!(overruns.iter().any(is_late_reboot), "{overruns:?}");
+    });
+}
+
+#[test]
+fn a_pool_that_is_left_open_past_the_close_breaks_the_rule() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        let opened = async {
+            until(sim, || begun(sim).len() == 1).await;
+            until_open(sim).await;
+        };
+        tokio::select! {
+            () = start(&cluster, &input) => panic!("it has ended"),
+            () = opened => {}
+        }
+        sim.clock().sleep(DAY / 2).await;
+        let found = judge(&cluster.history(), &sim.disruptions()).violations;
+        let found = found.join("\n");
+        assert!(found.contains("choice of the node outside"), "{found}");
+    });
+}
+
+#[test]
+fn one_override_rolls_the_rest_of_a_pool_outside_the_windows() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || !begun(sim).is_empty()).await;
+            until(sim, || sim.clock().now().hour() == 12).await;
+            let now = json!({"step": "unpause pool worker", "reason": "today"});
+            let signal = windlass_workflows::WINDOW_SIGNAL.to_owned();
+            let payload = windlass_engine::Json::of(&now).unwrap();
+            send(&cluster, Action::Signal { signal, payload }).await;
+        });
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        assert!(begun(sim).iter().filter(|at| at.hour() >= 12).count() > 1);
+        assert_rule(&cluster, "after the override").await;
     });
 }
 

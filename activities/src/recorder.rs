@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
@@ -18,6 +19,9 @@ use crate::condition::{Concern, Reason};
 
 /// A node takes five or six changes of stage for an update. One that has more is flapping.
 const MOST_CHANGES: u32 = 12;
+
+/// A budget holds most drains for a minute or two, while a pod moves. That is not worth a record.
+const SHORTEST_HOLD: Duration = Duration::from_secs(5 * 60);
 
 /// The most causes of delay that are recorded for one update of a node or an operator.
 const MOST_HOLDS: usize = 3;
@@ -122,7 +126,7 @@ pub(crate) fn record_changes(snapshot: &Snapshot) {
 /// Records the reasons that are delays of a node or an operator.
 pub(crate) fn record_holds(reasons: &[Reason], now: Timestamp) {
     record(now, |recorder| ClusterChanges {
-        holds: recorder.new_holds(reasons),
+        holds: recorder.new_holds(reasons, now),
         ..ClusterChanges::default()
     });
 }
@@ -274,10 +278,13 @@ impl Recorder {
         Some(state)
     }
 
-    fn new_holds(&mut self, reasons: &[Reason]) -> Vec<Hold> {
+    fn new_holds(&mut self, reasons: &[Reason], now: Timestamp) -> Vec<Hold> {
         let is_new = |reason: &&Reason| {
             let is_of_one = ["node ", "operator "].map(|kind| reason.subject.starts_with(kind));
-            if reason.concern >= Concern::Odd || !is_of_one.contains(&true) {
+            let is_brief = reason
+                .since
+                .is_some_and(|since| now.since(since) < SHORTEST_HOLD);
+            if reason.concern >= Concern::Odd || is_brief || !is_of_one.contains(&true) {
                 return false;
             }
             let known = self.holds.entry(reason.subject.clone()).or_default();
@@ -331,7 +338,7 @@ fn state_of(node: &Node, snapshot: &Snapshot) -> NodeState {
 #[cfg(test)]
 mod tests {
     use windlass_cluster::NodeName;
-    use windlass_cluster::testing::fixtures::{healthy, node};
+    use windlass_cluster::testing::fixtures::{at, healthy, node};
 
     use super::*;
 
@@ -356,13 +363,14 @@ mod tests {
     fn a_hold_is_recorded_once_whatever_its_numbers() {
         let mut recorder = Recorder::default();
         let mut check = |reason: Reason, expect: usize| {
-            assert_eq!(recorder.new_holds(&[reason]).len(), expect);
+            assert_eq!(recorder.new_holds(&[reason], at(0)).len(), expect);
         };
         let blocked = |what: &str| {
             Reason::waiting("node a", what).graded(Concern::BlockedDrain(NodeName::new("a")))
         };
         check(Reason::waiting("node a", "is being drained"), 0);
-        check(blocked("does not drain: 3 pods"), 1);
+        check(blocked("does not drain: 3 pods").since(Some(at(-4))), 0);
+        check(blocked("does not drain: 3 pods").since(Some(at(-5))), 1);
         check(blocked("does not drain: 2 pods"), 0);
         check(blocked("does not drain: a finalizer"), 1);
     }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
+use clap::ArgGroup;
 use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
@@ -27,7 +28,7 @@ use crate::steer;
 
 /// Show what happened in a run: one line per step, or with `-o json` one object per event.
 #[derive(clap::Args)]
-#[command(group = clap::ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
+#[command(group = ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
     /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that

@@ -8,6 +8,7 @@ mod contexts;
 mod damaged;
 mod gates;
 mod hints;
+mod history;
 mod hosted;
 mod inherit;
 mod journal;

@@ -12,7 +12,8 @@ use crate::report::cluster_history::ClusterHistory;
 use crate::report::columns::columns;
 use crate::report::list;
 
-/// The table leaves out an operator whose times differ by less.
+/// The table has the operators of a hop whose times differ most, and by at least this much.
+const NOTABLE_OPERATORS: usize = 3;
 const NOTABLE_SECONDS: u64 = 5 * 60;
 
 /// The figures of two runs. Its JSON is a public contract.
@@ -82,7 +83,7 @@ impl Comparison {
         let header = ["", "", &short(&self.run), &short(&self.other), "DIFFERENCE"];
         let mut rows = vec![header.map(str::to_owned)];
         let mut previous = "";
-        for row in self.figures.iter().filter(|row| row.is_notable()) {
+        for row in self.figures.iter().filter(|row| self.is_notable(row)) {
             let is_first = std::mem::replace(&mut previous, &row.of) != row.of;
             let [run, other] = [&row.run, &row.other].map(|figure| {
                 figure
@@ -101,6 +102,17 @@ impl Comparison {
         }
         columns(&rows, None)
     }
+
+    fn is_notable(&self, row: &ComparedFigure) -> bool {
+        let is_operator = |row: &ComparedFigure| row.name.starts_with("operator ");
+        let rivals = self
+            .figures
+            .iter()
+            .filter(|other| other.of == row.of && is_operator(other));
+        let ahead = rivals.filter(|other| other.distance() > row.distance());
+        !is_operator(row)
+            || (row.distance() >= NOTABLE_SECONDS && ahead.count() < NOTABLE_OPERATORS)
+    }
 }
 
 impl ComparedFigure {
@@ -108,9 +120,8 @@ impl ComparedFigure {
         Some((self.run.as_ref()?.seconds?, self.other.as_ref()?.seconds?))
     }
 
-    fn is_notable(&self) -> bool {
-        let differs = |(run, other): (u64, u64)| run.abs_diff(other) >= NOTABLE_SECONDS;
-        !self.name.starts_with("operator ") || self.seconds().is_some_and(differs)
+    fn distance(&self) -> u64 {
+        self.seconds().map_or(0, |(run, other)| run.abs_diff(other))
     }
 
     /// How much longer the first run took.
@@ -118,16 +129,14 @@ impl ComparedFigure {
         let seconds = self.seconds().filter(|(run, other)| run != other);
         seconds.map_or_else(String::new, |(run, other)| {
             let sign = if run > other { '+' } else { '-' };
-            format!("{sign}{}", rough(Duration::from_secs(run.abs_diff(other))))
+            format!("{sign}{}", rough(Duration::from_secs(self.distance())))
         })
     }
 }
 
 impl Figures {
     fn of(records: &[Record]) -> Option<Self> {
-        let (first, rest) = records.split_first()?;
-        let mut view = RunView::begin(first)?;
-        rest.iter().for_each(|record| view.apply(record));
+        let view = RunView::fold(records)?;
         let state = &view.state;
         let history = ClusterHistory::of(records);
         let has_failed = |record: &&Record| {

@@ -23,6 +23,7 @@ pub mod replica;
 pub mod requests;
 pub mod result;
 pub mod rollout;
+pub mod rounds;
 pub mod run_details;
 pub mod schedule;
 pub mod status;

@@ -1,10 +1,16 @@
 //! A history with one line a step, where the logbook has one for its start and one for its end.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
+use windlass_engine::view::RunView;
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
+use crate::report::cause::rough;
+use crate::report::cluster_history::ClusterHistory;
+use crate::report::format;
 use crate::report::logbook::{Logbook, Tone};
+use crate::report::rounds::Rounds;
 
 /// A step, or an event that is not part of one.
 pub struct StepLine<'a> {
@@ -17,14 +23,15 @@ pub struct StepLine<'a> {
     pub text: String,
 }
 
-/// Each step stands where it started. Failures and what people did keep lines of their own.
+/// Each step stands where it started, and a night's rounds share a line. Failures and what people
+/// did keep lines of their own.
 pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepLine<'a>> {
     let mut lines: BTreeMap<u64, StepLine<'a>> = BTreeMap::new();
-    let mut open: BTreeMap<CommandId, u64> = BTreeMap::new();
+    let mut starts: BTreeMap<CommandId, u64> = BTreeMap::new();
     for record in records {
         let ended = ended_step(&record.event);
         let summary = ended.map(|step| logbook.summary(step.0).to_owned());
-        let start = ended.and_then(|step| lines.remove(&open.remove(&step)?));
+        let start = ended.and_then(|step| lines.remove(starts.get(&step)?));
         // A step whose end is not worth a line has none.
         let Some((tone, text)) = logbook.advise(record) else {
             continue;
@@ -36,7 +43,7 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
             text,
         };
         if let Some(step) = started_step(&record.event) {
-            open.insert(step, line.record.seq);
+            starts.insert(step, line.record.seq);
             line.until = None;
         } else if let Some((mut start, summary)) = start.zip(summary) {
             start.until = line.until;
@@ -48,7 +55,48 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
         }
         lines.insert(line.record.seq, line);
     }
+    let nights = RunView::fold(records).map(|view| Rounds::all(&view));
+    let history = LazyCell::new(|| ClusterHistory::of(records));
+    for rounds in nights.unwrap_or_default() {
+        let folded = rounds
+            .steps
+            .iter()
+            .filter_map(|step| lines.remove(starts.get(step)?));
+        if let Some(first) = folded.min_by_key(|line| line.record.seq) {
+            let line = StepLine {
+                until: Some(rounds.ended_at),
+                tone: Tone::Good,
+                text: describe(&rounds, &history),
+                ..first
+            };
+            lines.insert(line.record.seq, line);
+        }
+    }
     lines.into_values().collect()
+}
+
+fn describe(rounds: &Rounds, history: &ClusterHistory) -> String {
+    let [first, last] =
+        [rounds.steps.first(), rounds.steps.last()].map(|step| step.map_or(0, |step| step.0));
+    let took = format::duration(rounds.ended_at.since(rounds.started_at));
+    let held = history.nodes.iter().filter_map(|one| {
+        let began = one.moments().next()?.at;
+        let took = one.took().map(|took| format!(" ({})", rough(took)));
+        let line = format!(
+            "held up: node {}{} {}",
+            one.node,
+            took.unwrap_or_default(),
+            one.holds.last()?
+        );
+        (rounds.started_at..=rounds.ended_at)
+            .contains(&began)
+            .then_some(line)
+    });
+    let line = format!("#{first} to #{last} {} ({took})", rounds.summary());
+    std::iter::once(line)
+        .chain(held)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// The start has the step's class, and the end how it went.

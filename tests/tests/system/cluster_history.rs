@@ -6,8 +6,13 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 use windlass_engine::control::Action;
 use windlass_runner::report::cluster_history::{ClusterHistory, Moment, NodeUpdate};
+use windlass_runner::report::format;
+use windlass_runner::report::logbook::Logbook;
 use windlass_runner::report::requests::requests_in;
+use windlass_runner::report::step_lines::step_lines;
+use windlass_sim::api::Verb;
 use windlass_sim::disruption::Kind;
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
@@ -171,6 +176,16 @@ fn a_worker_that_was_away_records_the_times_of_the_cluster() {
         assert_eq!(timed, [true, false, false, false]);
         let completed_at = history.pools.last().unwrap().completed_at.unwrap();
         assert!(completed_at.since(left_at) < 120 * MINUTE, "{completed_at}");
+
+        let records = cluster.history();
+        let lines = step_lines(&mut Logbook::plain(), &records);
+        let wait = lines
+            .iter()
+            .find(|line| line.text.contains("node of pool worker"));
+        let wait = wait.unwrap();
+        let took = format::duration(completed_at.since(wait.record.at));
+        assert!(wait.text.contains(&format!("({took}")), "{}", wait.text);
+        assert!(wait.text.contains("windlass saw it 9 h"), "{}", wait.text);
     });
 }
 
@@ -191,5 +206,37 @@ fn a_cancelled_wait_keeps_what_it_saw() {
         };
         assert!(update.started.is_some() && !update.is_done, "{update:?}");
         assert_eq!(history.pools.last().unwrap().completed_at, None);
+    });
+}
+
+#[test]
+fn the_repeats_of_a_refused_request_are_recorded_once() {
+    on_paused_time(async {
+        let busy = ApiFault {
+            on: Match {
+                verbs: vec![Verb::Patch],
+                ..Match::default()
+            },
+            when: FaultTrigger {
+                times: Some(3),
+                ..FaultTrigger::default()
+            },
+            effect: FaultEffect::Status {
+                code: 429,
+                retry_after_seconds: None,
+                applied: false,
+            },
+        };
+        let scenario = Scenario {
+            api: vec![busy],
+            ..Scenario::default()
+        };
+        let cluster = TestCluster::new("eus-update", ClusterShape::default(), scenario);
+        start(&cluster).await;
+        assert_eq!(cluster.retries(), 3);
+        let requests = requests_in(&cluster.history());
+        let first = requests.iter().filter(|one| one.step == requests[0].step);
+        let answers: Vec<&str> = first.map(|one| &*one.request.answer).collect();
+        assert_eq!(answers, ["refused: 429", "ok"]);
     });
 }

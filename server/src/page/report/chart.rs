@@ -14,7 +14,7 @@ use crate::page::widgets::NAME_WIDTH;
 
 /// An idle time is compressed if it is longer than a sixth of the work, within these limits.
 const SHORTEST_GAP: Duration = Duration::from_secs(20 * 60);
-const LONGEST_UNCOMPRESSED: Duration = Duration::from_secs(3 * 3600);
+pub(super) const SHORTEST_DAY: Duration = Duration::from_secs(3 * 3600);
 
 /// A longer window is not shown whole.
 const LONGEST_NIGHT: Duration = Duration::from_secs(24 * 3600);
@@ -54,7 +54,7 @@ impl Chart<'_> {
         let gaps = nights.windows(2).map(|pair| (pair[0].1, pair[1].0));
         let scale = TimeScale::with_gaps((first.0, last.1), gaps.collect(), GAP_WIDTH);
         let ticks = spaced(&scale, scale.ticks(MOST_TICKS), TICK_ROOM, 98.0);
-        let days = spaced(&scale, nights.iter().map(|night| night.0), DAY_ROOM, 95.0);
+        let days = spaced(&scale, nights.iter().map(|night| night.0), DAY_ROOM, 93.0);
         let x = |at: &Timestamp| percent(scale.x(*at));
         let bar = |class: &str, (from, until): TimeSpan| {
             let width = (scale.x(until) - scale.x(from)).max(THINNEST);
@@ -64,8 +64,12 @@ impl Chart<'_> {
             div.card.chart {
                 div.axis {
                     svg aria-hidden="true" {
-                        @for day in &days { text.date x=(x(day)) y="14" { (local_time::date(*day)) } }
-                        @for tick in &ticks { text x=(x(tick)) y="28" { (hour_and_minute(*tick)) } }
+                        @for day in &days {
+                            text.date x=(x(day)) y="14" { (local_time::date(*day)) }
+                        }
+                        @for tick in &ticks {
+                            text x=(x(tick)) y="28" { (hour_and_minute(*tick)) }
+                        }
                     }
                 }
                 svg.backdrop aria-hidden="true" {
@@ -103,7 +107,7 @@ impl Chart<'_> {
             busy = merged([busy, nights].concat(), Duration::ZERO);
         }
         let work: Duration = busy.iter().map(length).sum();
-        let nights = merged(busy, (work / 6).clamp(SHORTEST_GAP, LONGEST_UNCOMPRESSED));
+        let nights = merged(busy, (work / 6).clamp(SHORTEST_GAP, SHORTEST_DAY));
         let margin =
             |night: &TimeSpan| (length(night) / 50).clamp(SHORTEST_GAP / 40, SHORTEST_GAP / 3);
         let widen = |night: &TimeSpan| {

@@ -35,7 +35,9 @@ pub(super) fn facts(
                 dt { "Cluster" }
                 dd { @if cluster != id { (text::shown(cluster)) " " } code { (text::shown(id)) } }
             }
-            @if !versions.is_empty() { dt { "Versions" } dd { (text::shown(&versions.join(" → "))) } }
+            @if !versions.is_empty() {
+                dt { "Versions" } dd { (text::shown(&versions.join(" → "))) }
+            }
             @if let Some(reason) = reason { dt { "Reason" } dd { (text::shown(&reason)) } }
             dt { "Started" } dd { (moment(state.started_at)) " by " (text::shown(&view.by)) }
             dt { @if state.ended.is_some() { "Ended" } @else { "Last event" } }
@@ -88,12 +90,13 @@ pub(super) fn decisions(view: &RunView, records: &[Record]) -> Markup {
                 h2 { "Who approved what" }
                 div.card.fleet.decisions { table { tbody {
                     @for (what, decision) in &all {
+                        @let Decision { seen, plan, .. } = decision;
                         tr {
                             td { (moment(decision.at)) }
                             td.who-did { b { (text::shown(&decision.by)) } " " (text::shown(what)) }
                             td.reason {
                                 (text::shown(decision.reason.as_deref().unwrap_or_default()))
-                                small { (text::shown(&bound_to(decision.seen.as_deref(), decision.plan.as_deref()))) }
+                                small { (text::shown(&bound_to(seen.as_deref(), plan.as_deref()))) }
                             }
                         }
                     }

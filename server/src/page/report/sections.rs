@@ -12,16 +12,26 @@ use windlass_runner::report::cluster_history::{
 };
 use windlass_runner::report::format;
 
-use super::chart::{Chart, ChartRow};
+use super::chart::{Chart, ChartRow, SHORTEST_DAY};
 use crate::page::scale::{TimeSpan, length, merged};
 use crate::page::text;
 use crate::page::times::hour_and_minute;
 
-/// Operators that take less share one row.
-const QUICK: Duration = Duration::from_secs(3 * 60);
+/// The slowest operators of a hop get a row each, as do those that were held up.
+const OPERATOR_ROWS: usize = 8;
+
+/// The overview joins nodes that follow each other within this time.
+const SAME_BAR: Duration = Duration::from_secs(3 * 60);
 
 /// The most rows of one chart, which keeps a page bounded.
 const MOST_ROWS: usize = 2000;
+
+const STAGES: [(&str, &str); 4] = [
+    ("violet", "operator"),
+    ("blue", "drain"),
+    ("plain", "update"),
+    ("green", "reboot"),
+];
 
 pub(super) struct Sections<'a> {
     pub(super) history: &'a ClusterHistory,
@@ -33,13 +43,28 @@ pub(super) struct Sections<'a> {
 impl Sections<'_> {
     pub(super) fn draw(&self) -> Markup {
         let history = self.history;
+        let hops = (1..)
+            .zip(&history.hops)
+            .filter(|(_, hop)| !hop.operators.is_empty());
         html! {
-            section { h2 { "Overview" } (self.legend()) (self.chart(self.overview(), true)) }
+            section {
+                h2 { "Overview" }
+                p.caption {
+                    @if let Some(calendar) = self.calendar {
+                        "Windows: " (text::shown(&calendar.summary()))
+                        " in " (text::shown(&calendar.zone)) ". "
+                    }
+                    "Times are in " (local_time::zone_name()) ". Grey bands stand for idle time."
+                }
+                (self.legend(&[("violet", "control plane"), ("green", "nodes under way")]))
+                (self.chart(self.overview(), true))
+            }
             (self.holds())
-            @for (number, hop) in (1..).zip(&history.hops) {
+            @for (number, hop) in hops {
                 section {
                     h2 { "Hop " (number) " · " (text::shown(&hop.title())) }
                     p.caption { (text::shown(&hop.summary())) }
+                    (self.legend(&STAGES))
                     (self.chart(self.hop_rows(hop), false))
                 }
             }
@@ -47,7 +72,8 @@ impl Sections<'_> {
                 section {
                     h2 { "Pool " (text::shown(&pool.pool)) }
                     p.caption { (text::shown(&history.pool_summary(pool))) }
-                    (self.chart(history.nodes_of(pool).map(|one| self.node(one)).collect(), false))
+                    (self.legend(&STAGES[1..]))
+                    @for rows in self.nights_of(pool) { (self.chart(rows, false)) }
                 }
             }
         }
@@ -67,23 +93,12 @@ impl Sections<'_> {
         }
     }
 
-    fn legend(&self) -> Markup {
-        let keys = [
-            ("violet", "control plane"),
-            ("blue", "drain"),
-            ("plain", "update"),
-            ("green", "reboot"),
-            ("red", "held up"),
-            ("idle", "idle time, compressed"),
-        ];
+    fn legend(&self, keys: &[(&str, &str)]) -> Markup {
         html! {
             ul.legend {
                 @for (class, word) in keys { li class=(class) { (word) } }
-                @if let Some(calendar) = self.calendar {
-                    li.window {
-                        "window: " (text::shown(&format!("{} {}", calendar.summary(), calendar.zone)))
-                    }
-                }
+                li.red { "held up" }
+                @if self.calendar.is_some() { li.window { "window" } }
             }
         }
     }
@@ -123,7 +138,7 @@ impl Sections<'_> {
             let spans = |held_only: bool| {
                 let rows = nodes.iter().filter(|row| row.is_held || !held_only);
                 let spans = rows.filter_map(|row| Some(row.bars.first()?.1));
-                merged(spans.collect(), QUICK)
+                merged(spans.collect(), SAME_BAR)
             };
             let work = spans(false);
             let is_timed = self.history.timed_nodes(pool).len() == nodes.len();
@@ -146,11 +161,34 @@ impl Sections<'_> {
         rows
     }
 
+    /// A pool's rows, split where it rested.
+    fn nights_of(&self, pool: &PoolUpdate) -> Vec<Vec<ChartRow>> {
+        let mut nights: Vec<Vec<ChartRow>> = Vec::new();
+        let mut busy_until = Timestamp::default();
+        for one in self.history.nodes_of(pool) {
+            let (from, until) = self.node_span(one);
+            match nights.last_mut() {
+                Some(night) if from.since(busy_until) < SHORTEST_DAY => night.push(self.node(one)),
+                Some(_) | None => nights.push(vec![self.node(one)]),
+            }
+            busy_until = busy_until.max(until);
+        }
+        nights
+    }
+
+    fn node_span(&self, one: &NodeUpdate) -> TimeSpan {
+        let last = one.moments().last().filter(|_| one.is_done);
+        let [from, until] =
+            [one.moments().next(), last].map(|end| end.map_or(self.now, |end| end.at));
+        (from, until)
+    }
+
     fn hop_rows(&self, hop: &Hop) -> Vec<ChartRow> {
+        let mut lengths: Vec<_> = hop.operators.iter().map(OperatorUpdate::took).collect();
+        lengths.sort_unstable();
+        let quick = lengths.iter().rev().nth(OPERATOR_ROWS).copied();
         let is_quick = |one: &&OperatorUpdate| {
-            one.ended.is_some()
-                && one.holds.is_empty()
-                && one.took().is_none_or(|took| took < QUICK)
+            one.ended.is_some() && one.holds.is_empty() && Some(one.took()) <= quick
         };
         let (quick, others): (Vec<_>, Vec<_>) = hop.operators.iter().partition(is_quick);
         let mut rows: Vec<ChartRow> = others.iter().map(|one| self.operator(one, hop)).collect();
@@ -166,9 +204,6 @@ impl Sections<'_> {
                     .flat_map(|one| self.operator(one, hop).bars)
                     .collect(),
             });
-        }
-        if rows.is_empty() {
-            return rows;
         }
         let pools = self.history.pools.iter();
         let pools = pools.filter(|pool| self.hop_of(pool) == Some(hop));
@@ -197,9 +232,7 @@ impl Sections<'_> {
     }
 
     fn node(&self, one: &NodeUpdate) -> ChartRow {
-        let from = one.moments().next().map_or(self.now, |first| first.at);
-        let last = one.moments().last().filter(|_| one.is_done);
-        let until = last.map_or(self.now, |last| last.at);
+        let (from, until) = self.node_span(one);
         // A stage whose end was missed is not drawn; one that is still under way is.
         let stage = |begin: Option<Moment>, end: Option<Moment>| {
             let is_under_way = !one.is_done && begin == one.moments().last();
@@ -255,7 +288,10 @@ impl Sections<'_> {
                     dl.card.facts.holds {
                         @for (kind, name, length, holds) in held {
                             dt { (took(length)) }
-                            dd { (kind) " " b { (text::shown(name)) } " " (text::shown(&holds.join("\n"))) }
+                            dd {
+                                (kind) " " b { (text::shown(name)) }
+                                " " (text::shown(&holds.join("\n")))
+                            }
                         }
                     }
                 }

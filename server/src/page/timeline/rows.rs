@@ -8,6 +8,7 @@ use windlass_engine::{CommandId, Effect, Event, Record, Timestamp};
 use windlass_runner::report::cause::{is_shown, is_watch, not_started};
 use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::logbook::park_reason;
+use windlass_runner::report::rounds::Rounds;
 use windlass_runner::report::watched::WatchedRun;
 
 use crate::page::forecast::{ExpectedStep, Forecast};
@@ -73,15 +74,32 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
         .collect();
     let mut retries = retries(records, now);
     let is_background = |step: &StepView| is_watch(step) && step.attempts == 0;
+    let nights = Rounds::all(&run.view);
+    let is_round = |step: &StepView| nights.iter().any(|one| one.steps.contains(&step.command));
     let steps = run.view.steps.iter();
     let mut rows: Vec<TimelineRow> = steps
-        .filter(|step| is_shown(step) && !is_background(step))
+        .filter(|step| is_shown(step) && !is_background(step) && !is_round(step))
         .map(|step| TimelineRow {
             planned: planned_length(step, &medians),
             retries: retries.remove(&step.command.0).unwrap_or_default(),
             ..of_step(step, run.view.state.parked.is_some(), now)
         })
         .collect();
+    rows.extend(nights.iter().map(|rounds| {
+        let first = rounds.steps.first().copied();
+        let id = format!("step-{}", first.map_or(0, |step| step.0));
+        let span = (rounds.started_at, rounds.ended_at);
+        let failed = rounds
+            .steps
+            .iter()
+            .filter_map(|step| retries.remove(&step.0));
+        TimelineRow {
+            state: ("done", "green"),
+            step: first,
+            retries: failed.flatten().collect(),
+            ..TimelineRow::new(id, RowKind::Work, rounds.summary(), span)
+        }
+    }));
     rows.extend(halts(records, now));
     rows.sort_by_key(|row| row.span.0);
     fold(rows)

@@ -1,0 +1,166 @@
+//! An auditor's questions about an update that took several nights.
+
+use serde_json::{Value, json};
+use windlass_engine::{Event, Json};
+use windlass_workflows::Plan;
+
+use crate::support::{CliHarness, append, id, open, started};
+
+fn succeed(cli: &CliHarness, line: &str) -> String {
+    let args = shlex::split(line).expect("it is quoted well");
+    let reported = cli.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(reported.code, 0, "{line}: {}", reported.transcript());
+    reported.out
+}
+
+fn objects(cli: &CliHarness, line: &str) -> Vec<Value> {
+    let lines = succeed(cli, &format!("{line} -o json"));
+    let object = |line| serde_json::from_str(line).expect("it is JSON");
+    lines.lines().map(object).collect()
+}
+
+fn html(cli: &CliHarness) -> String {
+    let path = cli.path("run.html");
+    succeed(cli, &format!("export latest --html {}", path.display()));
+    std::fs::read_to_string(path).expect("it is text")
+}
+
+#[test]
+fn an_update_over_several_nights_answers_each_question() {
+    let cli = CliHarness::new();
+    let rehearse = "rehearse cluster-update --to latest --pools worker=12";
+    let windows = "--window 'daily 22:00-23:30 UTC' --expect-hop 70m --expect-node 12m";
+    succeed(&cli, &format!("{rehearse} {windows}"));
+
+    let nodes = objects(&cli, "history --nodes");
+    assert_eq!(nodes.len(), 3 + 12);
+    let table = succeed(&cli, "history --nodes");
+    for node in &nodes {
+        let time = |name: &str| &node[name].as_str().expect("it is known")[11..19];
+        let name = format!("  {} ", node["node"].as_str().unwrap());
+        let row = table.lines().find(|line| line.starts_with(&name)).unwrap();
+        let [started, drained] = ["started_at", "drained_at"].map(time);
+        assert!(row.contains(&format!("{started}  ~{drained}")), "{row}");
+        assert!(row.contains(time("down_at")) && row.contains(time("back_at")));
+        assert_eq!(node["seen"], json!(["drained_at", "uncordoned_at"]));
+    }
+
+    let operators = objects(&cli, "history --operators");
+    let slowest = operators.iter().max_by_key(|one| one["seconds"].as_u64());
+    let slowest = format!(
+        "slowest {} (",
+        slowest.unwrap()["operator"].as_str().unwrap()
+    );
+    assert!(succeed(&cli, "history --operators").contains(&slowest));
+
+    let pause = json!({"spec": {"paused": true}});
+    let requests = objects(&cli, "history --requests").into_iter();
+    let pauses = requests.filter(|one| one["body"] == pause).count();
+    assert_eq!(pauses, 1 + 12, "at the start, and after each round");
+    assert!(succeed(&cli, "history --requests").contains(&pause.to_string()));
+
+    let steps = succeed(&cli, "history");
+    let nights: Vec<&str> = steps
+        .lines()
+        .filter(|line| line.contains(" roll pool "))
+        .collect();
+    assert!((2..=4).contains(&nights.len()), "{steps}");
+    assert!(nights[nights.len() - 1].contains(" 0 left"), "{steps}");
+    assert!(!steps.contains("for a round") && !steps.contains("started: "));
+    assert!(succeed(&cli, "history --all").contains("for a round"));
+
+    let page = html(&cli);
+    for node in &nodes {
+        assert!(page.contains(&format!(">{}</span>", node["node"].as_str().unwrap())));
+    }
+    assert!(page.matches("<rect class=\"window\"").count() > nights.len());
+    assert!(!page.contains("for a round") && page.contains("Who approved what"));
+
+    let other = CliHarness::new();
+    let file = other.path("other.jsonl").display().to_string();
+    succeed(
+        &other,
+        "rehearse cluster-update --to latest --pools worker=2",
+    );
+    succeed(&other, &format!("export latest {file}"));
+    let comparison = succeed(&cli, &format!("history --compare {file}"));
+    let has_row = |words: [&str; 5]| {
+        let mut lines = comparison.lines();
+        lines.any(|line| line.split_whitespace().eq(words))
+    };
+    assert!(
+        has_row(["pool", "worker", "nodes", "12", "2"]),
+        "{comparison}"
+    );
+    let took = comparison.lines().find(|line| line.contains(" took "));
+    assert!(took.unwrap().contains("  +"), "{comparison}");
+}
+
+#[test]
+fn a_command_in_a_pod_is_a_request() {
+    let cli = CliHarness::new();
+    succeed(&cli, "rehearse ovn-central-remove");
+    let requests = objects(&cli, "history --requests");
+    let is_kick = |one: &&Value| one["body"].to_string().contains("cluster/kick");
+    let kicks = requests.iter().filter(is_kick);
+    let kicks: Vec<_> = kicks
+        .map(|one| json!([one["method"], one["answer"]]))
+        .collect();
+    assert_eq!(kicks, vec![json!(["EXEC", "exit 0"]); 2]);
+}
+
+#[test]
+fn the_reason_of_the_start_and_what_the_cluster_said_stay_text() {
+    const HOSTILE: &str = "<script>x</script>\x1b[2J\u{202e}\nFORGED";
+    let signal = |name: &str, payload: Value| Event::SignalReceived {
+        signal: name.to_owned(),
+        payload: Json::of(&payload).unwrap(),
+        by: "ana".to_owned(),
+    };
+    let observed =
+        |kind: &str, what| signal("engine/observed", json!({"kind": kind, "what": what}));
+    let mut plan = serde_json::to_value(Plan::default()).unwrap();
+    plan["approved"] = json!({"reason": format!("CHG-7 {HOSTILE}")});
+    let at = crate::support::at(1);
+    let changes = json!({
+        "at": at,
+        "hop": {"from": HOSTILE, "version": HOSTILE, "started_at": at},
+        "operators": [{"name": HOSTILE, "done": false}],
+        "nodes": [
+            {"name": HOSTILE, "pool": HOSTILE, "stage": "draining", "config": "", "boot": ""},
+        ],
+        "holds": [{"subject": format!("node {HOSTILE}"), "what": HOSTILE}],
+    });
+    let request = json!({"method": "SSH", "target": HOSTILE, "body": [HOSTILE], "answer": HOSTILE});
+    let events = [
+        started(),
+        signal("plan", plan),
+        observed("cluster", changes),
+        observed("request", request),
+    ];
+    let cli = CliHarness::new();
+    append(
+        &mut open(&cli.journal()),
+        id(1),
+        1,
+        (0..).zip(events).collect(),
+    );
+    for view in [
+        "",
+        "--nodes",
+        "--operators",
+        "--requests",
+        "--compare latest",
+    ] {
+        let text = succeed(&cli, &format!("history {view}"));
+        assert!(
+            text.contains("FORGED") && !text.contains("\nFORGED"),
+            "{text}"
+        );
+        assert!(!text.contains(['\x1b', '\u{202e}']), "{text}");
+    }
+    assert!(succeed(&cli, "history").contains("): CHG-7 <script>"));
+    let page = html(&cli);
+    assert!(page.contains("<dt>Reason</dt><dd>CHG-7 &lt;script&gt;"));
+    assert!(!page.contains("<script") && !page.contains(['\x1b', '\u{202e}']));
+}

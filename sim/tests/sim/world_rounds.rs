@@ -166,14 +166,14 @@ async fn after_a_new_target_the_finished_nodes_go_first_again() {
 }
 
 async fn open_if(sim: &Sim, target: &Value) -> StatusCode {
-    let patch = json!([
+    let operations = json!([
         {"op": "test", "path": "/spec/configuration/name", "value": target},
         {"op": "add", "path": "/spec/paused", "value": false},
     ]);
     let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
     let request = Request::patch(path)
         .header("content-type", "application/json-patch+json")
-        .body(Full::from(patch.to_string()));
+        .body(Full::from(operations.to_string()));
     let reply = sim.service().handle(request.unwrap()).await;
     reply.unwrap().status()
 }

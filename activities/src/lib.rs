@@ -26,4 +26,4 @@ pub mod update;
 mod wait;
 pub mod windows;
 
-pub use wait::{OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};
+pub use wait::{API_LOST, OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};

@@ -41,6 +41,9 @@ pub struct WaitOptions {
 /// the control-plane node serving the address.
 pub const OUTAGE_BUDGET: Duration = Duration::from_secs(30 * 60);
 
+/// The error code of an attempt that has used up its outage budget.
+pub const API_LOST: &str = "api-lost";
+
 impl Default for WaitOptions {
     fn default() -> Self {
         Self {
@@ -190,7 +193,7 @@ fn followed(
             let minutes = budget.as_secs() / 60;
             let message =
                 format!("the API server has not answered for more than {minutes} min: {error}");
-            SnapshotReadiness::GiveUp(ActivityError::transient("api-lost", message))
+            SnapshotReadiness::GiveUp(ActivityError::transient(API_LOST, message))
         }
         ApiState::Lost { since, error } => {
             let minutes = budget.as_secs() / 60;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use windlass_engine::RunId;
 
 use super::fence::Fence;
@@ -147,12 +148,14 @@ impl Drop for LeaseGuard {
 /// the API is down.
 async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>, trouble: watch::Sender<Option<String>>) {
     let mut pause = RENEW_EVERY;
-    let mut failures = 0;
+    let mut failing_since = None;
+    let mut was_unauthorized = false;
     loop {
         tokio::time::sleep(cluster.scaled(pause)).await;
+        let asked = Instant::now();
         pause = match write(&cluster, &fence, record::renewed(cluster.time())).await {
             Ok(()) => {
-                failures = 0;
+                failing_since = None;
                 trouble.send_if_modified(|why| why.take().is_some());
                 RENEW_EVERY
             }
@@ -162,8 +165,13 @@ async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>, trouble: watch::Sender<O
             }
             Err(LeaseWriteError::Call(error)) => {
                 tracing::debug!(%error, "the lease could not be renewed");
-                failures += 1;
-                if failures == TERM.as_secs() / POLL_INTERVAL.as_secs() {
+                // By time, because a silent network takes long to fail each call.
+                let lasts = failing_since.get_or_insert(asked).elapsed() >= cluster.scaled(TERM);
+                // A login may end while the network is away.
+                let is_news =
+                    trouble.borrow().is_none() || was_unauthorized != error.is_unauthorized();
+                if lasts && is_news {
+                    was_unauthorized = error.is_unauthorized();
                     trouble.send_replace(Some(format!("its lease can't be renewed: {error}")));
                 }
                 POLL_INTERVAL

@@ -137,7 +137,7 @@ impl Worker {
                 self.record(run, Event::TimerFired { command });
                 self.advance(run);
             }
-            Due::Retry => self.begin_next_attempt(run, command),
+            Due::Retry => self.on_retry_due(run, command),
             Due::ProbeRetry => self.after.push(PostCommit::Probe { run, command }),
             Due::Timeout => self.on_timeout(run, command, false),
             Due::Heartbeat => self.on_timeout(run, command, true),

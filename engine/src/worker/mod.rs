@@ -17,6 +17,7 @@ mod keep;
 mod load;
 mod metrics;
 mod options;
+mod outage;
 mod outcome;
 mod progress;
 mod relay;
@@ -185,6 +186,7 @@ pub struct Worker {
     /// Whether to keep running until it has a run or gets a start request.
     awaits_first_run: bool,
     keeps_watch: bool,
+    outages: Option<outage::Outages>,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
     lineages: Lineages,
@@ -224,6 +226,7 @@ impl Worker {
             now,
             stopping: false,
             keeps_watch: false,
+            outages: None,
             ended: VecDeque::new(),
             lineages: Lineages::default(),
             callers: calls::Callers::default(),

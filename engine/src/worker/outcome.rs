@@ -8,6 +8,7 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::state::OpenActivity;
 use crate::worker::deadlines::Due;
+use crate::worker::outage::OUTAGE_DELAY;
 use crate::worker::{PostCommit, RunningAttempt, Worker};
 
 pub(super) type OutcomeCheckResult = Result<OutcomeCheck<Json>, ActivityError>;
@@ -148,7 +149,11 @@ impl Worker {
         };
         let failures = activity.failures + 1;
         let summary = activity.summary.clone();
-        match self.next_delay(run, command, number, failures, &error) {
+        let after_outage = self
+            .blames_outage(run, command, &error.code)
+            .then_some(OUTAGE_DELAY);
+        let delay = self.next_delay(run, command, number, failures, &error);
+        match delay.or(after_outage) {
             Some(delay) => {
                 let due_at = self.now.plus(delay);
                 self.record(

@@ -14,6 +14,7 @@ mod expiry;
 mod group;
 mod journal_suite;
 mod long_runs;
+mod outages;
 mod overrides;
 mod power;
 mod replay;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
-use windlass_activities::update::canary::CanarySpec;
+use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
@@ -63,6 +63,9 @@ pub struct Terms {
     /// Pools that an earlier run of the same journal left paused: this run takes them over.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_paused: Vec<PoolName>,
+    /// Canary waves that an earlier run left: this run takes them over, and forms no others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_waves: Vec<Wave>,
     /// Whether an admission policy keeps others from unpausing the pools.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce_pause: bool,

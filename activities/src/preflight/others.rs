@@ -67,7 +67,8 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
         "lock",
         "no other worker is changing this cluster",
         "let the other run finish, or cancel it on its machine; if that machine is lost, \
-         `windlass adopt` takes over its runs",
+         `windlass adopt --from cluster` takes over its runs; if they have no mirror, `windlass \
+         start` takes over what they left paused",
     )
 }
 

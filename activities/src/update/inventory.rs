@@ -12,6 +12,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
+use crate::update::enforce_pause::HELD_BY;
 use crate::update::release::Minor;
 
 /// Reads what a plan is pinned to.
@@ -30,6 +31,9 @@ pub struct Inventory {
     pub conditional: Vec<String>,
     /// Layered products that track each minor release of the platform.
     pub layered: Vec<String>,
+    /// Whether an earlier run's admission policy still holds a pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pause_enforced: bool,
 }
 
 /// The operators of products whose own update follows the platform's, hop by hop.
@@ -66,6 +70,7 @@ impl Activity for ReadInventory {
             objection: objection(&version),
             conditional: conditional(&version),
             layered: layered(installed.iter().map(View::name)),
+            is_pause_enforced: pools.iter().any(|pool| pool.annotation(HELD_BY).is_some()),
         })
     }
 }

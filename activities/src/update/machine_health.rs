@@ -76,6 +76,13 @@ pub(crate) async fn health_checks(cluster: &Cluster) -> Result<Vec<MachineHealth
     Ok(checks)
 }
 
+/// Whether an earlier run has left one paused, so that a new run has that to finish.
+pub(crate) async fn is_any_left_paused(cluster: &Cluster) -> Result<bool, CallError> {
+    let checks = health_checks(cluster).await?;
+    let mut pauses = checks.iter().filter_map(|check| check.annotation(PAUSED));
+    Ok(pauses.any(is_ours))
+}
+
 pub(crate) fn described(check: &MachineHealthCheck) -> HealthCheck {
     HealthCheck {
         name: HealthCheckName::new(check.name()),

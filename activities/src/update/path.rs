@@ -7,9 +7,10 @@ use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, Planning, card};
-use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
+use crate::rbac::{LIST_HEALTH_CHECKS, Permission, READ_GRAPH, READ_VERSION};
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, service};
+use crate::update::machine_health::is_any_left_paused;
 use crate::update::release::{Minor, Release, present};
 use crate::update::target::follows;
 
@@ -71,8 +72,13 @@ impl Activity for ResolvePath {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        check_target(&from.version, self.target, &nodes)?;
-        if Minor::of(&from.version) == self.target {
+        let is_at_target = Minor::of(&from.version) == self.target;
+        if let Err(refusal) = check_target(&from.version, self.target, &nodes)
+            && !(is_at_target && self.target.is_eus() && is_any_left_paused(cx.world()).await?)
+        {
+            return Err(refusal);
+        }
+        if is_at_target {
             return Ok(self.only_pools(from));
         }
         refuse_unoffered(&version, &self.channel)?;
@@ -106,7 +112,7 @@ impl ClusterActivity for ResolvePath {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        READ_GRAPH.to_vec()
+        [READ_GRAPH, &[LIST_HEALTH_CHECKS]].concat()
     }
 }
 

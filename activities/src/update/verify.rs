@@ -210,7 +210,8 @@ impl Activity for FinalVerification {
         let left = leftovers(cx.world()).await?;
         if !left.is_empty() {
             let message = format!(
-                "still paused by windlass: {}; resume them, then retry",
+                "still paused by windlass: {}; resume each with `oc -n openshift-machine-api \
+                 annotate mhc/NAME cluster.x-k8s.io/paused-`, then retry",
                 left.join(", ")
             );
             return Err(ActivityError::permanent("leftovers", message));

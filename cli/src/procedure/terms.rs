@@ -132,6 +132,7 @@ impl TermsArgs {
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
             left_paused: Vec::new(),
+            left_waves: Vec::new(),
             enforce_pause: self.enforce_pause,
             rounds: false,
             max_unavailable: pool_sizes(&self.max_unavailable)?,

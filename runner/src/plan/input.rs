@@ -1,6 +1,7 @@
 //! The input of any workflow: the user's arguments and the values pinned by the plan.
 
 use windlass_activities::ovn::check::CheckCentral;
+use windlass_activities::update::canary::Wave;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::path::ResolvePath;
@@ -217,6 +218,14 @@ impl WorkflowInput {
     pub(crate) fn inherit_paused_pools(&mut self, left_paused: &[PoolName]) {
         if let Some(terms) = self.terms_mut() {
             terms.left_paused = left_paused.to_vec();
+        }
+    }
+
+    /// Takes over what an earlier run has marked in the cluster, whatever became of its journal.
+    pub(crate) fn inherit_marks(&mut self, left_waves: Vec<Wave>, is_pause_enforced: bool) {
+        if let Some(terms) = self.terms_mut() {
+            terms.left_waves = left_waves;
+            terms.enforce_pause |= is_pause_enforced;
         }
     }
 

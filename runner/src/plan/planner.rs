@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use windlass_activities::hosted::ResolveHosted;
 use windlass_activities::ovn::check::CentralReport;
+use windlass_activities::update::canary::FindLeftWaves;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
 use windlass_activities::update::target::check_address;
@@ -87,6 +88,8 @@ impl Planner {
             let layered = detect_layered.then(|| inventory.layered.clone());
             input.fill_defaults(clock.now(), estimates, layered);
             input.inherit_paused_pools(cluster.left_paused());
+            let left_waves = survey.read(FindLeftWaves {}).await?;
+            input.inherit_marks(left_waves, inventory.is_pause_enforced);
             Box::pin(plan_for(input, &inventory, cluster, clock)).await
         })
     }

@@ -15,7 +15,7 @@ use crate::declaration::{Activities, cards};
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards! { windows::{FindWindow} }),
+    Activities::Always(cards! { windows::{FindWindow, MissedWindow} }),
     Activities::Conditional(cards! { hosted::{ResolveHosted} }),
 ];
 

@@ -41,7 +41,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::estimate::{ReadEstimates},
         update::pool::{AwaitPool, ListPools},
         update::verify::{CheckHealth},
-        windows::{FindWindow},
+        windows::{FindWindow, MissedWindow},
     }),
     Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
     Activities::Optional(

@@ -36,7 +36,7 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
     ovn::label::{LabelNode},
     ovn::members::{AwaitMembers},
     ovn::monitor::{MoveMonitor},
-    windows::{FindWindow},
+    windows::{FindWindow, MissedWindow},
 })];
 
 /// The key that records an unfinished change as pending.

@@ -9,7 +9,7 @@ use windlass_activities::windows::Calendar;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
-use super::window::{find_window, in_window};
+use super::window::{find_window, in_window, record_if_missed};
 use super::{Boxed, Rank, Run};
 
 /// How long the checks before a disruptive step hold.
@@ -243,6 +243,10 @@ impl<'a> Disruption<'a> {
                 run.status(format!(
                     "too late in this window to {what}: waiting for the next one"
                 ));
+                if let Some((calendar, latest)) = self.calendar.zip(latest_start) {
+                    let find = find_window(calendar, what, self.needs());
+                    record_if_missed(run, &find, latest).await?;
+                }
                 latest_start = self.await_window().await?;
             } else if !was_slow
                 && run.now().since(began) > CHECKS_HOLD

@@ -54,7 +54,10 @@ pub(super) async fn in_window(
             )
             .await
         {
-            Either::First(slept) => slept?,
+            Either::First(slept) => {
+                slept?;
+                record_if_missed(ctx, &find, found.latest_start).await?;
+            }
             Either::Second(signal) => {
                 if signal?.step == what {
                     return Ok(overridden(ctx));
@@ -62,6 +65,18 @@ pub(super) async fn in_window(
             }
         }
     }
+}
+
+/// Records that it is too late for a window, if it is.
+pub(super) async fn record_if_missed(
+    ctx: &WorkflowContext,
+    find: &FindWindow,
+    latest_start: Timestamp,
+) -> WorkflowResult<()> {
+    if ctx.now() > latest_start && ctx.patched_onward("missed-windows") {
+        ctx.run(find.missed(latest_start)).await?;
+    }
+    Ok(())
 }
 
 /// An override is for that night, and not for a step that is ready only days later.

@@ -36,24 +36,34 @@ pub(crate) enum Reboots {
     AtOnce,
     /// The same in a procedure that the run has adopted.
     Adopted,
+    /// None is left: only the pauses of earlier runs are taken over.
+    Over,
 }
 
 /// Pauses the health checks, and takes over those that an earlier run left paused.
 pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
     run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
     for check in run.step(ListHealthChecks {}).await? {
-        let is_wanted = check.paused.as_deref().is_none_or(|by| {
-            is_ours(by)
-                && !by.ends_with(&run.run_id().to_string())
-                && (reboots == Reboots::Adopted || run.patched_onward("left-health-checks"))
-        });
+        let is_wanted = check
+            .paused
+            .as_deref()
+            .map_or(reboots != Reboots::Over, |by| {
+                is_ours(by)
+                    && !by.ends_with(&run.run_id().to_string())
+                    && (reboots == Reboots::Adopted || run.patched_onward("left-health-checks"))
+            });
         if is_wanted {
             pause_machine_check(run, check.name, check.paused).await?;
         }
     }
     if run.patched("node-health-checks") {
         for check in run.step(ListNodeHealthChecks {}).await? {
-            if !check.spares_updates || reboots != Reboots::Rolling {
+            let is_needed = match reboots {
+                Reboots::Rolling => !check.spares_updates,
+                Reboots::AtOnce | Reboots::Adopted => true,
+                Reboots::Over => false,
+            };
+            if is_needed || (check.is_paused_by_us() && run.patched_onward("left-node-checks")) {
                 pause_node_check(run, check.name, &check.pause_requests).await?;
             }
         }

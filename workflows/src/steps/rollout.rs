@@ -47,6 +47,9 @@ impl Update<'_> {
                 }
             }
             if pools.is_empty() {
+                if run.patched_onward("left-checks-without-pools") {
+                    pause_health_checks(run, Reboots::Over).await?;
+                }
                 canary::take_over(run, &waves).await?;
             }
             for (index, pool) in pools.iter().enumerate() {

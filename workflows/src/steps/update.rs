@@ -43,7 +43,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::target::{CheckRisks, SetUpstream},
         update::verify::{CheckHealth, FinalVerification},
         update::withdraw::{WithdrawUpdate},
-        windows::{FindWindow},
+        windows::{FindWindow, MissedWindow},
     }),
     Activities::Optional(
         Purpose::Disconnected,
@@ -121,6 +121,12 @@ impl Update<'_> {
     }
 
     pub(crate) async fn form_canary_waves(&self) -> WorkflowResult<Vec<Wave>> {
+        let left = &self.terms.left_waves;
+        if !left.is_empty() {
+            return canary::take_over(self.run, left)
+                .await
+                .map(|()| left.clone());
+        }
         match &self.terms.canary {
             Some(spec) => canary::form(self.run, spec).await,
             None => Ok(Vec::new()),

@@ -12,8 +12,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::choose::choose;
 use super::offers;
 use crate::card::{ClusterActivity, Planning, card};
-use crate::rbac::{LIST_POOLS, Permission, READ_GRAPH};
+use crate::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH};
 use crate::update::channel::refuse_unoffered;
+use crate::update::machine_health::is_any_left_paused;
 use crate::update::path::OWN_LIST;
 use crate::update::pool::PoolState;
 use crate::update::release::{Release, present};
@@ -186,7 +187,8 @@ impl Activity for ResolveTarget {
         .await?;
         let mut choice = match choose(&from, &self.wanted, &market, &self.accept_risks) {
             Err(error)
-                if NOTHING_NEW.contains(&error.code.as_str()) && pools_wait(cx.world()).await? =>
+                if NOTHING_NEW.contains(&error.code.as_str())
+                    && is_unfinished(cx.world()).await? =>
             {
                 return Ok(only_pools(from));
             }
@@ -210,19 +212,18 @@ impl ClusterActivity for ResolveTarget {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [READ_GRAPH, &[LIST_POOLS]].concat()
+        [READ_GRAPH, &[LIST_POOLS, LIST_HEALTH_CHECKS]].concat()
     }
 }
 
 /// Error codes meaning that the control plane is already at the target.
 const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 
-/// Whether an update was stopped before every pool was unpaused.
-async fn pools_wait(cluster: &Cluster) -> Result<bool, ActivityError> {
+/// Whether an update was stopped before every pool was unpaused, or every health check resumed.
+async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-    Ok(pools
-        .iter()
-        .any(|pool| PoolState::of(pool).waits_for_update()))
+    let waits = |pool| PoolState::of(pool).waits_for_update();
+    Ok(pools.iter().any(waits) || is_any_left_paused(cluster).await?)
 }
 
 /// The control plane has the release, and pools wait for it.

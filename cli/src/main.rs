@@ -4,6 +4,7 @@ mod app;
 mod args;
 mod clock;
 mod commands;
+mod elsewhere;
 mod entry;
 mod exit;
 mod files;

@@ -161,7 +161,7 @@ impl EtcdStore {
         &self.shared.keys
     }
 
-    pub(crate) fn options(&self) -> &EtcdOptions {
+    pub fn options(&self) -> &EtcdOptions {
         &self.shared.options
     }
 

@@ -114,7 +114,7 @@ impl ClusterClaim {
         clock: Arc<dyn Clock>,
         ownership: Option<Ownership>,
     ) -> Result<Self, Failure> {
-        match replicas.attach(&cluster, &clock).await {
+        match replicas.attach(&cluster, &clock, ownership.is_some()).await {
             Ok(replication) => Ok(Self {
                 cluster,
                 clock,

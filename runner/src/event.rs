@@ -1,8 +1,9 @@
 //! What the runner reports while it works. The progress of runs comes from the worker's handle.
 
 use std::path::Path;
+use std::time::Duration;
 
-use windlass_engine::journal::RecoveryNote;
+use windlass_engine::journal::{LockOwner, RecoveryNote};
 use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, RunId, Timestamp};
 
@@ -54,6 +55,12 @@ pub enum RunnerEvent<'a> {
         cause: &'a str,
     },
 
+    /// A worker of the shared journal may have died. Its claims end within `limit` if so.
+    AwaitingClaim {
+        holder: &'a LockOwner,
+        limit: Duration,
+    },
+
     /// Why acquiring the lease takes time.
     LeaseProgress(&'a str),
     /// The result of the last write is unknown, so the lease is left to expire.
@@ -66,6 +73,10 @@ pub enum RunnerEvent<'a> {
         replica: &'a str,
         cause: &'a str,
         required: bool,
+    },
+    /// The login's role does not allow the default replica, so the cluster's runs have none.
+    NoDefaultReplica {
+        cause: &'a str,
     },
     /// The journal was closed before the replica had its last records.
     ReplicaIncomplete {

@@ -24,6 +24,8 @@
 //! | continue open runs | [`Runner::resume`] |
 //! | drive all runs until stopped | [`Runner::serve`] |
 //! | take over the runs of a lost machine | [`Runner::adopt`] |
+//! | find those runs | [`Runner::runs_elsewhere`] |
+//! | end a run whose cluster is gone | [`Runner::abandon`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
 //! | read runs, also beside a worker | [`JournalView`] |
 //!
@@ -34,12 +36,14 @@
 //! This crate never prints or prompts. It reports [`RunnerEvent`]s, asks a [`LocalUseApprover`],
 //! and fails with a [`Failure`] that says what to do next.
 
+mod abandon;
 mod access;
 mod adopt;
 mod allowed;
 mod claim;
 mod connect;
 mod contexts;
+mod elsewhere;
 mod event;
 mod failure;
 mod fleet;
@@ -71,20 +75,21 @@ mod workers;
 pub use access::{ClusterAccess, ClusterEndpoint};
 pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
 pub use contexts::KnownContext;
+pub use elsewhere::RunElsewhere;
 pub use event::RunnerEvent;
 pub use failure::{Failure, FailureClass};
 pub use fleet::FleetStart;
 pub use identity::current_user;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
-    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted, no_such_run, plan_in,
-    short_ids, start_reason,
+    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_imposed_end, is_interrupted,
+    no_such_run, plan_in, short_ids, start_reason,
 };
 pub use plan::{
     BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,
     refuse_missing_programs,
 };
-pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, has_replica};
+pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica};
 pub use request::{Delivery, user_request};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};

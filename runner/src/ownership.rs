@@ -152,6 +152,12 @@ impl Ownership {
         Some(Failure::new(FailureClass::Busy, message, next))
     }
 
+    /// Tells whether renewals are failing: the cluster is away, or the login has ended.
+    pub(crate) fn is_cut_off(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let trouble = self.held.trouble();
+        move || trouble.borrow().is_some()
+    }
+
     /// Stops the worker as soon as the lease is lost, even if it is idle. Until then it reports
     /// when renewals begin to fail, and when they succeed again.
     pub(crate) fn watch(
@@ -213,7 +219,7 @@ impl From<LeaseError> for Failure {
             LeaseError::Driven { .. } => (
                 FailureClass::Busy,
                 "wait until that worker is done; if its machine is lost, take over its runs with \
-                 `windlass adopt --from MIRROR`",
+                 `windlass adopt --from cluster`, or from the directory given to --mirror",
             ),
             LeaseError::Lost(lost) => return lease_lost(lost),
             LeaseError::Forbidden { .. } => (

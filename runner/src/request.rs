@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, JournalError};
-use windlass_engine::remote::{Remote, RemoteError};
+use windlass_engine::remote::RemoteError;
 use windlass_engine::secrets::{scrub, scrub_json};
 use windlass_engine::{Clock, RunId};
 
@@ -16,7 +16,7 @@ use crate::identity::current_user;
 use crate::journal::open_for_writing;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared;
-use crate::workers::offline_registry;
+use crate::workers::{connect_if_awake, offline_registry};
 
 /// How the request was delivered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,7 +102,7 @@ async fn deliver(
 }
 
 async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery>, Failure> {
-    let mut remote = match Remote::connect(dir).await {
+    let mut remote = match connect_if_awake(dir).await? {
         Ok(remote) => remote,
         Err(RemoteError::NoWorker) => return Ok(None),
         Err(error) => return Err(error.into()),

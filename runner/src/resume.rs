@@ -12,6 +12,7 @@ use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
 use windlass_workflows::NEWS;
 use windlass_workflows::{FLEET, Override, WINDOW_SIGNAL};
 
+use crate::abandon::or_abandon;
 use crate::access::ClusterAccess;
 use crate::connect::wrong_cluster;
 use crate::event::RunnerEvent;
@@ -116,6 +117,11 @@ impl Resumption<'_> {
         let request = overridden
             .map(|run| window_override(&self.journal, run, self.options))
             .transpose()?;
+        // A live worker is sent these at once, and a dead one's claim only delays them.
+        let is_for_worker = self.only.is_some() && (request.is_some() || first.parked.is_some());
+        self.runner
+            .outwait_dead_workers(&open, !is_for_worker)
+            .await?;
         let Some(owner) = self.runner.rival_of(self.only.map(|_| first)).await else {
             let open = self.runner.leave_claimed(open).await;
             return self.claim(&open, request).await;
@@ -255,9 +261,11 @@ impl Resumption<'_> {
             open,
             settings: &self.access.settings,
         };
+        let reached = reconnect.retry(|| Box::pin(self.reach(target))).await;
         let ReachedCluster { cluster, access } =
-            reconnect.retry(|| Box::pin(self.reach(target))).await?;
-        let runs = self.runs_of(&cluster, open)?;
+            reached.map_err(|failure| or_abandon(failure, open))?;
+        let runs = self.runs_of(&cluster, open);
+        let runs = runs.map_err(|failure| or_abandon(failure, open))?;
         let clock = &access.settings.clock;
         let mut session = Session::open(runner, clock, self.only, &self.options.replica)?;
         runner.remember(&cluster, &access)?;

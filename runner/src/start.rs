@@ -13,13 +13,14 @@ use windlass_workflows::local::LocalUse;
 use crate::access::ClusterAccess;
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
+use crate::elsewhere::RunElsewhere;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
 use crate::journal::{PLAN_SIGNAL, StartLock};
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
-use crate::replica::{ClusterReplication, ReplicaOptions};
+use crate::replica::{ClusterReplication, IN_CLUSTER, ReplicaOptions};
 use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
@@ -119,6 +120,18 @@ impl Runner {
 impl Starter {
     pub fn planner(&self) -> &Planner {
         &self.planner
+    }
+
+    /// The runs that other machines have left open on the cluster, if the login may read them.
+    /// With another `replica` than the cluster's, no Secret is asked for.
+    pub async fn runs_elsewhere(&self, replica: &ReplicaOptions) -> Vec<RunElsewhere> {
+        let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
+        if is_other || self.runner.is_shared() {
+            return Vec::new();
+        }
+        // The start itself reports a role that allows no replica.
+        let found = self.runner.runs_elsewhere_on(&self.planner.cluster).await;
+        found.unwrap_or_default()
     }
 
     /// Fails if an open run does not allow this one beside it.

@@ -1,21 +1,39 @@
 //! What a command can learn about the journal's workers.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::{Instant, timeout};
 use windlass_cluster::Cluster;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::LockOwner;
-use windlass_engine::remote::Remote;
+use windlass_engine::remote::{Remote, RemoteError, Watch};
 use windlass_engine::{OpenRun, Progress, Registry, RunId, WorkerHandle};
 use windlass_workflows::FLEET;
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::journal::find_worker;
+use crate::identity::hostname;
+use crate::journal::{find_worker, lock_owner};
 use crate::plan::{BlockingRun, WorkflowInput};
 use crate::runner::Runner;
 use crate::shared::{JournalBoard, JournalRelay, RequestRules, unblocked};
+
+/// Starts the obstacle of a run whose worker does not answer.
+pub(crate) const SILENT_WORKER: &str = "the worker with pid ";
+
+/// A worker answers between two commits. Without its answer, the journal's view is shown.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Longer, because a command that needs the worker fails after it.
+const GREETING_LIMIT: Duration = Duration::from_secs(10);
+
+/// etcd looks for expired leases twice a second, and then has to commit their end.
+const EXPIRY_LAG: Duration = Duration::from_secs(3);
+
+const CLAIM_POLL: Duration = Duration::from_millis(500);
 
 impl Runner {
     /// A worker that takes on new runs: the holder of a folder, or any server of a shared journal.
@@ -35,13 +53,21 @@ impl Runner {
     }
 
     /// The open runs that no worker drives, with the obstacle if one is trying. For a folder it is
-    /// empty if no worker answers.
+    /// empty if there is no worker. One that does not answer is the obstacle of every run.
     pub async fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
         let asked = async {
             if self.is_shared() {
                 return Some(self.board().await?.undriven());
             }
-            self.remote().await?.undriven().await.ok()
+            let mut remote = self.remote().await?;
+            if let Ok(answer) = timeout(ANSWER_LIMIT, remote.undriven()).await {
+                return answer.ok();
+            }
+            let silent = silent_worker(self.unchecked_dir().ok()?);
+            let why = format!("{}; {}", silent.message, silent.next);
+            let open = self.view().ok()?.runs().runs.into_iter();
+            let open = open.filter(|run| run.ended.is_none());
+            Some(open.map(|run| (run.run, Some(why.clone()))).collect())
         };
         asked.await.unwrap_or_default()
     }
@@ -52,9 +78,16 @@ impl Runner {
             if self.is_shared() {
                 return Some(self.board().await?.progress());
             }
-            self.remote().await?.progress().await.ok()
+            let mut remote = self.remote().await?;
+            timeout(ANSWER_LIMIT, remote.progress()).await.ok()?.ok()
         };
         asked.await.unwrap_or_default()
+    }
+
+    /// The future updates of a folder's worker.
+    pub async fn watch_worker(&self) -> Result<Watch, Failure> {
+        let remote = connect_if_awake(self.journal_dir()?).await??;
+        Ok(remote.watch().await?)
     }
 
     /// A handle for all runs of a shared journal, without a worker in this process. `None` for a
@@ -86,6 +119,44 @@ impl Runner {
         let is_blocked = matches!(board.undriven().get(&run.run), Some(Some(_)));
         let server = || board.server().filter(|_| !is_blocked);
         board.holder_of(run).or_else(server).cloned()
+    }
+
+    /// The claims and the notice of a killed worker stay in etcd until its lease expires. Waits for
+    /// that, unless the worker is seen to live. One on another machine can't be seen, and is waited
+    /// for only with `other_hosts`.
+    pub(crate) async fn outwait_dead_workers(
+        &self,
+        open: &[OpenRun],
+        other_hosts: bool,
+    ) -> Result<(), Failure> {
+        let Some(store) = self.etcd()? else {
+            return Ok(());
+        };
+        let may_be_dead = |worker: &&LockOwner| {
+            if worker.host == hostname() {
+                !is_running(worker.pid)
+            } else {
+                other_hosts
+            }
+        };
+        let limit = store.options().lease + EXPIRY_LAG;
+        let mut until = None;
+        while let Some(board) = self.board().await
+            && let Some(holder) = open
+                .iter()
+                .filter_map(|run| board.driver_of(run))
+                .find(may_be_dead)
+        {
+            let until = *until.get_or_insert_with(|| {
+                self.report(RunnerEvent::AwaitingClaim { holder, limit });
+                Instant::now() + limit
+            });
+            if Instant::now() >= until {
+                break;
+            }
+            tokio::time::sleep(CLAIM_POLL).await;
+        }
+        Ok(())
     }
 
     /// Reports the runs that other workers have claimed, and returns the rest.
@@ -126,7 +197,7 @@ impl Runner {
         let undriven = if self.is_shared() {
             self.undriven().await
         } else {
-            let mut worker = Remote::connect(self.unchecked_dir()?).await?;
+            let mut worker = connect_if_awake(self.unchecked_dir()?).await??;
             worker.offer(run.run).await?;
             worker.undriven().await?
         };
@@ -162,6 +233,37 @@ impl Runner {
     async fn remote(&self) -> Option<Remote> {
         Remote::connect(self.unchecked_dir().ok()?).await.ok()
     }
+}
+
+/// Connects to a folder's worker, and fails if it does not answer. A suspended worker still accepts
+/// connections, and would act on what it was sent whenever it wakes up.
+pub(crate) async fn connect_if_awake(dir: &Path) -> Result<Result<Remote, RemoteError>, Failure> {
+    let greeted = async {
+        let mut remote = Remote::connect(dir).await?;
+        match remote.undriven().await {
+            // An older worker does not know the question.
+            Ok(_) | Err(RemoteError::Protocol(_)) => Ok(remote),
+            Err(error) => Err(error),
+        }
+    };
+    let greeted = timeout(GREETING_LIMIT, greeted).await;
+    greeted.map_err(|_| silent_worker(dir))
+}
+
+fn silent_worker(dir: &Path) -> Failure {
+    let pid = lock_owner(dir).map_or_else(|| "PID".to_owned(), |owner| owner.pid.to_string());
+    Failure::new(
+        FailureClass::Busy,
+        format!("{SILENT_WORKER}{pid} does not answer"),
+        format!("if it is suspended, continue it with `fg` or `kill -CONT {pid}`"),
+    )
+}
+
+/// Neither gone, nor a zombie, nor suspended.
+fn is_running(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
+    state.is_some_and(|state| !state.starts_with(['Z', 'X', 'T']))
 }
 
 fn excludes(open: &OpenRun, request: &Request) -> bool {

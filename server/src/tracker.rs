@@ -86,8 +86,6 @@ pub(crate) struct TrackedRun {
     pub(crate) watched: WatchedRun,
     /// The kubeconfig context of its cluster, or else the cluster's id.
     pub(crate) cluster: String,
-    /// Why the worker can't drive it although it could continue: the cluster is away, or taken.
-    pub(crate) obstacle: Option<String>,
     /// `None` if workers leave it alone, as they do while the run is parked or paused.
     driver: Option<LockOwner>,
     /// The digest of each gate's text as it was recorded, before redaction.
@@ -118,6 +116,11 @@ pub(crate) struct RunChange {
 impl TrackedRun {
     pub(crate) fn state(&self) -> &OpenRun {
         &self.watched.view.state
+    }
+
+    /// Why the worker can't drive it although it could continue: the cluster is away, or taken.
+    pub(crate) fn obstacle(&self) -> Option<&str> {
+        self.watched.obstacle.as_ref().map(|(why, _)| why.as_str())
     }
 
     /// The time on its cluster's clock, which is faster for a simulated one.
@@ -278,7 +281,7 @@ impl Tracker {
         RunDetails {
             view: &run.watched.view,
             worker: run.driver.as_ref(),
-            obstacle: run.obstacle.as_deref(),
+            obstacle: run.obstacle(),
             progress: &run.watched.progress,
             planned: &run.watched.planned,
             interference: &run.watched.interference,
@@ -353,7 +356,6 @@ impl Tracker {
             cluster: self.runner.run_label(&view.state),
             clock: self.runner.clock_of_run(&view.state),
             fleet: FleetHistory::begin(first),
-            obstacle: None,
             driver: self.drivers.of(&view.state),
             gate_digests: BTreeMap::new(),
             watched: WatchedRun::with_hints(view, hints),
@@ -467,12 +469,12 @@ impl Tracker {
             let known = &followed.tracked;
             let driver = self.drivers.of(known.state());
             let driver = driver.filter(|_| undriven.get(run) != Some(&None));
-            if obstacle != known.obstacle || driver != known.driver {
+            if obstacle.as_deref() != known.obstacle() || driver != known.driver {
                 let tracked = Arc::make_mut(&mut followed.tracked);
                 // The obstacle may have been that the cluster's context was unknown.
                 tracked.cluster = self.runner.run_label(tracked.state());
                 tracked.clock = self.runner.clock_of_run(tracked.state());
-                tracked.obstacle = obstacle;
+                tracked.watched.on_obstacle(obstacle, tracked.clock.now());
                 tracked.driver = driver;
                 self.announce(*run, followed.tracked.state().next_seq - 1, None);
             }

@@ -169,10 +169,10 @@ impl CliHarness {
                 matches!(r.event, Event::ActivityScheduled { .. }) && r.at.to_datetime() <= at
             })
         };
-        // The lease is acquired before anything is recorded, and is not part of the maintenance.
+        // The lease and the replica come before the first record, and are no maintenance.
         let of_lease = |write: &AuditRecord| {
             write.path.starts_with("/api/v1/namespaces?")
-                || write.path.contains("/namespaces/windlass/leases")
+                || write.path.contains("/namespaces/windlass/")
         };
         let missing_text = audit
             .iter()

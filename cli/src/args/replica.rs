@@ -6,7 +6,7 @@ use windlass_runner::ReplicaOptions;
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct ReplicaArgs {
     /// Copy every record to a second place: a directory (such as a share), `cluster` for the
-    /// cluster itself, or `none` to stop; remembered for later runs
+    /// cluster itself, or `none` to stop; remembered for later runs [default: cluster]
     #[arg(long, value_name = "PLACE", global = true)]
     mirror: Option<String>,
     /// Don't change the cluster until the mirror has recorded the step; remembered with the mirror.
@@ -20,6 +20,7 @@ impl ReplicaArgs {
         ReplicaOptions {
             target: self.mirror.clone(),
             required: self.mirror_required,
+            defaults_to_cluster: true,
         }
     }
 }

@@ -32,7 +32,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let mut verdicts = Vec::new();
     for run in read.runs.iter().filter(|run| wanted(run)) {
         // Records after corruption cannot be checked; the corruption is reported at the end.
-        let history: Vec<Record> = journal.records_of(run.run).map_while(Result::ok).collect();
+        let mut history: Vec<Record> = journal.records_of(run.run).map_while(Result::ok).collect();
+        history.retain(|record| !windlass_runner::is_imposed_end(&record.event));
         verdicts.extend(ReplayCheck::of(history, &registry));
     }
     match app.ui.format {

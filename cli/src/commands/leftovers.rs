@@ -4,6 +4,7 @@ use windlass_engine::OpenRun;
 use windlass_runner::JournalView;
 
 use crate::app::App;
+use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
 use crate::render::leftovers::{Leftover, text};
@@ -14,7 +15,8 @@ use crate::render::leftovers::{Leftover, text};
 pub(crate) struct Args {}
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
-    let (leftovers, damage) = match app.runs_if_present().await? {
+    let journal = app.runs_if_present().await?;
+    let (mut runs, damage) = match &journal {
         // A mistyped prefix must not pass for a clean slate.
         None => app.runner.etcd().map(|_| (Vec::new(), None))?,
         Some(journal) => {
@@ -24,18 +26,29 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
                 .iter()
                 .any(|run| run.ended.is_some() && !run.held.is_empty())
             {
-                forget_taken_over(&journal, &mut read.runs);
+                forget_taken_over(journal, &mut read.runs);
             }
-            let holding = read.runs.iter().filter(|run| !run.held.is_empty());
-            let of_run = |run| Leftover::of_run(run, &app.runner.hints(run));
-            (holding.flat_map(of_run).collect(), read.damage)
+            (read.runs, read.damage)
         }
     };
+    let others = if runs.iter().all(|run| run.ended.is_some()) {
+        elsewhere::find(app).await
+    } else {
+        Vec::new()
+    };
+    runs.extend(others.iter().map(|other| other.state.clone()));
+    let holding = runs.iter().filter(|run| !run.held.is_empty());
+    let of_run = |run| Leftover::of_run(run, &app.runner.hints(run));
+    let leftovers: Vec<Leftover> = holding.flat_map(of_run).collect();
     match app.ui.format {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
-    if leftovers.is_empty() && damage.is_none() {
+    if !others.is_empty() {
+        elsewhere::print(app, &others);
+    } else if journal.is_none() {
+        elsewhere::print_nothing_known(app)?;
+    } else if leftovers.is_empty() && damage.is_none() {
         app.ui.info("no temporary changes are left");
     }
     match damage {

@@ -195,6 +195,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         app.ui
             .info(&format!("not included: --with {}", option.get_name()));
     }
+    if args.mirror.is_none() && roles.contains_key(&Purpose::Mirror) {
+        app.ui
+            .info("not included: --mirror cluster, which lets a run survive its machine");
+    }
     if let Some(why) = roles::narrowed_too_far(workflow).filter(|_| args.cluster.is_some()) {
         app.ui
             .notice(&format!("these roles may not be enough: {why}"));

@@ -7,7 +7,7 @@ use windlass_engine::archive::Archive;
 use windlass_engine::view::{RunView, StepView};
 use windlass_engine::{Event, Mismatch, Step, replay};
 use windlass_runner::report::format::{self, PushLine as _};
-use windlass_runner::{Failure, FailureClass, offline_registry};
+use windlass_runner::{Failure, FailureClass, is_imposed_end, offline_registry};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -25,7 +25,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let (archive, records) = archive_file::read_all(&args.file)?;
+    let (archive, mut records) = archive_file::read_all(&args.file)?;
     let Some(view) = RunView::fold(&records) else {
         let message = format!("{}: event 1 does not start a run", args.file.display());
         return Err(Failure::new(
@@ -34,6 +34,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             "export it again from its journal",
         ));
     };
+    records.retain(|record| !is_imposed_end(&record.event));
     let outcome = replay(records, &offline_registry());
     let report = ReplayReport {
         archive: &archive,

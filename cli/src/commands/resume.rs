@@ -7,7 +7,7 @@ use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::WatchEnd;
 use crate::live::drive::{conclude, drive, follow_handed_over};
-use crate::steer;
+use crate::{elsewhere, steer};
 
 /// Continue open runs from where they stopped: one, or those of all known clusters.
 ///
@@ -43,7 +43,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.reason.clone(),
         replica: args.replica.options(),
     };
-    match app.runner.resume(&app.cluster_access(), &options).await? {
+    let resumed = match app.runner.resume(&app.cluster_access(), &options).await {
+        Ok(resumed) => resumed,
+        Err(failure) => return Err(elsewhere::explain(app, failure).await),
+    };
+    match resumed {
         Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
         Resumed::HandedOver(run) => follow_handed_over(app, run, args.detach).await,
         Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
@@ -62,6 +66,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
                 let next = format!("next: windlass explain {run:#}    # says how to finish");
                 app.ui.info(&app.hints(run).complete(&next));
             }
+            elsewhere::print(app, &elsewhere::find(app).await);
             Ok(Exit::Done)
         }
     }

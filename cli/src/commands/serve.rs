@@ -16,6 +16,7 @@ use crate::app::App;
 use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
+use crate::live::signals::ProcessSignal::{Hangup, Interrupt, Terminate};
 use crate::live::signals::{ProcessSignal, Signals};
 
 /// Drive the open runs of all clusters, and each new one, until stopped. Serves a web page, an HTTP
@@ -89,7 +90,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         }
     };
     let is_requested = tokio::select! {
-        () = stop_signal(&mut signals) => true,
+        () = any_of(&mut signals, &[Interrupt, Terminate, Hangup]) => true,
         () = worker.stopped() => false,
         () = server.stopped() => false,
     };
@@ -99,7 +100,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         (driving, serving) = async { tokio::join!(worker.finish(), server.finish()) } => {
             driving.and(serving)?;
         }
-        () = stop_signal(&mut signals) => {
+        () = any_of(&mut signals, &[Interrupt, Terminate]) => {
             return Err(failed("stopped at once; leases may still be held until they expire"));
         }
     }
@@ -159,8 +160,8 @@ fn notify_targets(app: &App) -> Result<NotifyTargets, Failure> {
     })
 }
 
-async fn stop_signal(signals: &mut Signals) {
-    while signals.next().await != ProcessSignal::Stop {}
+async fn any_of(signals: &mut Signals, wanted: &[ProcessSignal]) {
+    while !wanted.contains(&signals.next().await) {}
 }
 
 fn failed(message: &str) -> Failure {

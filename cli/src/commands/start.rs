@@ -14,10 +14,12 @@ use windlass_workflows::Plan;
 use crate::app::App;
 use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
+use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::fleet::{CommandTarget, FleetArgs};
 use crate::live::drive::{drive, follow_handed_over};
+use crate::live::unattended;
 use crate::output::progress::ReadProgress;
 use crate::procedure::{ManualProcedure, typed};
 use crate::render::essentials;
@@ -112,6 +114,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         },
     );
     app.ui.page(&shown);
+    let replica = args.consent.replica.options();
+    elsewhere::print(app, &starter.runs_elsewhere(&replica).await);
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
@@ -129,7 +133,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         shown,
         approvals,
         reason: args.consent.reason.clone(),
-        replica: args.consent.replica.options(),
+        replica,
     };
     let (run, driver) = starter.start(&prepared, options).await?;
     let exit = args.consent.follow(app, run, driver).await?;
@@ -144,7 +148,10 @@ impl Consent {
     async fn follow(&self, app: &App, run: RunId, driver: Started) -> Outcome {
         app.ui.info(&format!("run {run:#}"));
         Ok(match driver {
-            Started::Here(session) => drive(app, *session).await?.conclude_one(app, run)?,
+            Started::Here(session) => {
+                unattended::print_hint(app)?;
+                drive(app, *session).await?.conclude_one(app, run)?
+            }
             Started::HandedOver => follow_handed_over(app, run, self.detach).await?,
             Started::Recorded => {
                 app.ui.notice("the worker stopped before it took the run");

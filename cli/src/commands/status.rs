@@ -11,6 +11,7 @@ use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, offline_registry}
 use windlass_workflows::PlannedStep;
 
 use crate::app::App;
+use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::live::drive;
 use crate::output::ui::Format;
@@ -28,11 +29,24 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let run = app.runs().await?.resolve(&args.run)?;
+    let run = match app.runs().await.and_then(|runs| runs.resolve(&args.run)) {
+        Ok(run) => run,
+        Err(failure) => return Err(elsewhere::explain(app, failure).await),
+    };
     if args.watch && drive::watch(app, run).await? {
         return Ok(Exit::Done);
     }
-    print(app, run).await
+    let exit = print(app, run).await?;
+    // This machine's last run may be long over.
+    if args.run == LATEST && app.ui.format == Format::Table && !has_open_run(app).await? {
+        elsewhere::print(app, &elsewhere::find(app).await);
+    }
+    Ok(exit)
+}
+
+async fn has_open_run(app: &App) -> Result<bool, Failure> {
+    let runs = app.runs().await?.runs().runs;
+    Ok(runs.iter().any(|run| run.ended.is_none()))
 }
 
 /// Prints a run's status.
@@ -71,16 +85,14 @@ impl StatusSources {
     pub(crate) async fn load(app: &App, run: RunId) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
         let read = journal.run(run)?;
-        let undriven = app.runner.undriven().await.remove(&run);
+        let (mut undriven, mut progress) =
+            tokio::join!(app.runner.undriven(), app.runner.progress());
+        let undriven = undriven.remove(&run);
         let worker = journal.workers().await?.of(&read.view.state).cloned();
         let worker = worker.filter(|_| undriven != Some(None));
         let now = app.runner.clock_of_run(&read.view.state).now();
         let fleet = app.runner.fleet_table(run)?;
-        let progress = if worker.is_some() {
-            progress_of(app, run).await
-        } else {
-            Vec::new()
-        };
+        progress.retain(|progress| worker.is_some() && progress.run == run);
         let planned = journal
             .plan_of(run)
             .map(|plan| plan.steps)
@@ -130,11 +142,4 @@ impl StatusSources {
             None => Ok(Exit::Done),
         }
     }
-}
-
-/// Empty if the worker has just exited.
-async fn progress_of(app: &App, run: RunId) -> Vec<Progress> {
-    let mut progress = app.runner.progress().await;
-    progress.retain(|progress| progress.run == run);
-    progress
 }

@@ -5,6 +5,7 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::format;
 use windlass_runner::report::result::{follow_up, interference, result, split_next_command};
+use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::{ActiveWorker, DrivenRun, Failure, GatePolicy, Session, local_time};
 use windlass_workflows::FLEET;
@@ -96,6 +97,10 @@ pub(crate) async fn show(
         )
         .await?;
     let runs = worker.finish_each().await;
+    live.notify_stop(|run| match &runs {
+        Ok(runs) => runs.iter().any(|driven| driven.state.run == run),
+        Err(_) => true,
+    });
     live.notified().await;
     Ok(DriveOutcome {
         ending,
@@ -163,6 +168,10 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         let (line, next, one) = conclusion(run, ending);
         let hints = app.runner.hints(run);
         app.ui.prose(&hints.complete(&line));
+        if let Some(before) = needed_before(app, run) {
+            app.ui
+                .notice(&format!("resume it {before}, or it misses its window"));
+        }
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
             // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual
             // commands.
@@ -188,6 +197,16 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         exit = worst(exit, one);
     }
     exit
+}
+
+/// When a run that waits for a window needs a worker again.
+fn needed_before(app: &App, run: &OpenRun) -> Option<String> {
+    if run.needs_input() {
+        return None;
+    }
+    // The status above says all that is known of a journal that can't be read.
+    let view = app.runner.view().ok()?.run(run.run).ok()?.view;
+    RunSchedule::of(&view).needed_before(app.runner.clock_of_run(run).now())
 }
 
 fn worst(one: Exit, other: Exit) -> Exit {

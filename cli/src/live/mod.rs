@@ -10,6 +10,7 @@ mod prompt;
 mod remote;
 mod screen;
 pub(crate) mod signals;
+pub(crate) mod unattended;
 mod view;
 
 pub(crate) use feed::{Feed, RequestSink};

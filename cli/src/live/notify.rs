@@ -7,7 +7,7 @@ use std::path::Path;
 
 use windlass_engine::Timestamp;
 use windlass_runner::report::watched::WatchedRun;
-use windlass_server::notify::CommandNotifier;
+use windlass_server::notify::{CommandNotifier, NotifyEvent};
 
 use crate::output::ui::Ui;
 
@@ -48,13 +48,25 @@ impl Notifier {
         }
     }
 
-    /// Notifies about new events in a run. Returns errors from earlier notifications.
+    /// Notifies about new events in a run. Returns the lines to print: news that neither a frame nor
+    /// the log has, and errors from earlier notifications.
     pub(crate) fn poll(&mut self, board: &WatchedRun, now: Timestamp) -> Vec<String> {
         let new = self.command.poll(board, now);
         if self.bell {
-            (0..new).for_each(|_| self.ui.ring());
+            (0..new.len()).for_each(|_| self.ui.ring());
         }
-        failures(self.command.outcomes())
+        let of_windows = [NotifyEvent::WindowEnding, NotifyEvent::WindowMissed];
+        let news = new
+            .into_iter()
+            .filter(|(event, _)| of_windows.contains(event));
+        news.map(|(_, text)| text)
+            .chain(failures(self.command.outcomes()))
+            .collect()
+    }
+
+    /// Notifies that nobody drives a run any more.
+    pub(crate) fn stopped(&mut self, board: &WatchedRun, now: Timestamp) {
+        self.command.poll_stopped(board, now);
     }
 
     /// Waits for pending notifications; each has a timeout.

@@ -1,6 +1,5 @@
 //! Watching a run that another process drives.
 
-use windlass_engine::remote::Remote;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::Failure;
 
@@ -23,7 +22,7 @@ pub(crate) async fn watch_remote(
     let (feed, sink) = if let Some(handle) = app.runner.follow()? {
         (Feed::Local(handle.watch()), RequestSink::Shared(handle))
     } else {
-        let watch = Remote::connect(&app.journal()?).await?.watch().await?;
+        let watch = app.runner.watch_worker().await?;
         let sink = RequestSink::Remote(app.runner.clone(), clock.clone());
         (Feed::Remote(watch), sink)
     };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::time::MissedTickBehavior;
+use tokio::time::{MissedTickBehavior, timeout};
 use windlass_engine::remote::WorkerEvent;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
@@ -74,7 +74,7 @@ pub(crate) struct LiveView<'a> {
     /// When progress was last printed, if progress lines replace the log.
     paced_at: Option<Instant>,
     notifier: Option<Notifier>,
-    obstacle: Option<String>,
+    stopped_by: Option<ProcessSignal>,
     /// Knows the options for the commands of each run.
     runner: Option<&'a Runner>,
 }
@@ -105,7 +105,7 @@ impl<'a> LiveView<'a> {
             quiet: false,
             paced_at: None,
             notifier: None,
-            obstacle: None,
+            stopped_by: None,
             runner: None,
         }
     }
@@ -135,6 +135,16 @@ impl<'a> LiveView<'a> {
             .collect();
         for line in lines {
             self.print(&line);
+        }
+    }
+
+    /// Notifies about the runs that the worker of this process has left although they could go on.
+    pub(crate) fn notify_stop(&mut self, is_left: impl Fn(RunId) -> bool) {
+        let now = self.clock.now();
+        let is_attended = self.stopped_by == Some(ProcessSignal::Interrupt);
+        if let Some(notifier) = self.notifier.as_mut().filter(|_| !is_attended) {
+            let left = self.boards.iter().filter(|(run, _)| is_left(**run));
+            left.for_each(|(_, board)| notifier.stopped(board, now));
         }
     }
 
@@ -235,7 +245,13 @@ impl<'a> LiveView<'a> {
                 }
                 signal = signals.next() => match signal {
                     ProcessSignal::Continue => self.continued(),
-                    ProcessSignal::Stop => {
+                    ProcessSignal::Hangup if ending == WatchEnd::Interrupted => {}
+                    // A logout sends both, in either order.
+                    ProcessSignal::Terminate if self.stopped_by == Some(ProcessSignal::Hangup) => {
+                        self.stopped_by = Some(signal);
+                    }
+                    ProcessSignal::Interrupt | ProcessSignal::Terminate | ProcessSignal::Hangup => {
+                        self.stopped_by = Some(signal);
                         self.interrupted(ending, remote);
                         ending = WatchEnd::Interrupted;
                         if stop(sink) { break }
@@ -388,23 +404,40 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// Says why the worker of another process can't drive the run, whenever that changes. Returns
-    /// `false` once no worker of a shared journal is left for the run.
+    /// Says why the worker can't drive a run, whenever that changes. Returns `false` once no worker
+    /// of a shared journal is left for the run.
     async fn check_worker(&mut self, sink: &RequestSink) -> bool {
-        let Some(run) = self.focus else { return true };
-        let undriven = match sink {
-            RequestSink::Local(_) => return true,
-            RequestSink::Remote(runner, _) => runner.undriven().await.remove(&run),
-            RequestSink::Shared(handle) => match handle.undriven().await {
-                Ok(undriven) if undriven.get(&run) == Some(&None) => return false,
-                undriven => undriven.unwrap_or_default().remove(&run),
+        let mut undriven = match sink {
+            RequestSink::Remote(runner, _) => runner.undriven().await,
+            RequestSink::Shared(handle) => handle.undriven().await.unwrap_or_default(),
+            // A worker that waits for etcd does not answer, and signals must still be seen.
+            RequestSink::Local(handle) => match timeout(TICK, handle.undriven()).await {
+                Ok(Ok(undriven)) => undriven,
+                Ok(Err(_)) | Err(_) => return true,
             },
         };
-        let obstacle = undriven.flatten();
-        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.obstacle) {
-            self.print(&format!("the worker waits for the cluster: {why}"));
+        let is_left = |run| undriven.get(&run) == Some(&None);
+        if matches!(sink, RequestSink::Shared(_)) && self.focus.is_some_and(is_left) {
+            return false;
         }
-        self.obstacle = obstacle;
+        // The worker of this process prints it too, but a frame overwrites that line.
+        let is_printed = matches!(sink, RequestSink::Local(_)) && self.screen.is_none();
+        let now = self.clock.now();
+        let mut lines = Vec::new();
+        for (run, board) in &mut self.boards {
+            let obstacle = undriven.remove(run).flatten();
+            match (&obstacle, board.obstacle.as_ref().map(|(known, _)| known)) {
+                (Some(why), known) if known != Some(why) && !is_printed => {
+                    lines.push(format!("the worker waits for the cluster: {why}"));
+                }
+                (None, Some(_)) => lines.push(format!("run {run:#} is no longer held up")),
+                (Some(_) | None, _) => {}
+            }
+            board.on_obstacle(obstacle, now);
+        }
+        for line in lines {
+            self.print(&line);
+        }
         true
     }
 

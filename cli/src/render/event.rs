@@ -16,6 +16,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
         RunnerEvent::JournalReadableByOthers { .. }
             | RunnerEvent::JournalNotPrivate { .. }
             | RunnerEvent::WorkerNeedsPlainHttp
+            | RunnerEvent::NoDefaultReplica { .. }
             | RunnerEvent::ProbeNotAllowed { .. }
     );
     for line in lines(event) {
@@ -58,6 +59,14 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             cause,
             required,
         } => replica_unavailable(replica, cause, required),
+        RunnerEvent::NoDefaultReplica { cause } => format!(
+            "warning: the journal is not copied to the cluster, so its runs are lost with this \
+             machine: {cause}. Or use --mirror DIR, or --mirror none"
+        ),
+        RunnerEvent::AwaitingClaim { holder, limit } => format!(
+            "waiting up to {} s for the claim of {holder} to expire, in case that worker is gone",
+            limit.as_secs()
+        ),
         RunnerEvent::ReplicaIncomplete { replica } => {
             format!("mirror {replica}: the last records are missing; the next worker adds them")
         }

@@ -22,12 +22,15 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 /// Maximum chunks per journal: 8 MiB, a thousandth of etcd's capacity.
 pub const MOST_CHUNKS: u32 = 128;
 
+/// Starts the error of a login whose role does not allow the replica.
+pub const PERMISSION_MISSING: &str = "permission missing";
+
 /// Maps a failed call to a replica error.
 fn describe(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
-            "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints \
+            "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints \
              the roles that this login needs"
         ));
     }

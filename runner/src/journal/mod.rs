@@ -16,12 +16,13 @@ pub(crate) use etcd_connection::LazyEtcd;
 pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
 pub(crate) use left_paused::{left_behind, left_paused};
 pub use location::{EtcdLocation, JournalLocation};
-pub(crate) use moved::{moved_event, moved_to};
+pub use moved::is_imposed_end;
+pub(crate) use moved::{abandoned_event, moved_event, moved_to};
 pub(crate) use open::open_for_writing;
 pub(crate) use start_lock::StartLock;
-pub(crate) use view::matches_id;
 pub use view::{
     JournalRecords, JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker,
     is_interrupted, no_such_run, plan_in, short_ids, start_reason,
 };
+pub(crate) use view::{lock_owner, matches_id};
 pub use workers::JournalWorkers;

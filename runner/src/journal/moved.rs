@@ -1,10 +1,23 @@
-//! The event that ends a run in the journal that it was moved from. No worker of any version
-//! continues an ended run.
+//! The events that end a run without its workflow: it has moved to another journal, or was
+//! abandoned. No worker of any version continues an ended run.
 
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Event, OpenRun, RunEnd};
 
 const MOVED: &str = "moved to journal ";
+const ABANDONED: &str = "abandoned by ";
+
+pub(crate) fn abandoned_event(by: &str, reason: &str) -> Event {
+    Event::RunCancelled {
+        error: format!("{ABANDONED}{by}, without reverting anything: {reason}"),
+    }
+}
+
+/// Whether an event is such an end. A replay stops before it, because no workflow asks for it.
+pub fn is_imposed_end(event: &Event) -> bool {
+    matches!(event, Event::RunCancelled { error }
+        if error.starts_with(MOVED) || error.starts_with(ABANDONED))
+}
 
 pub(crate) fn moved_event(journal: JournalId, place: &str, by: &str) -> Event {
     Event::RunCancelled {

@@ -369,6 +369,11 @@ fn scratch_log(records: Vec<Record>) -> Result<RunLog, Failure> {
 pub async fn find_worker(dir: &Path) -> Option<LockOwner> {
     // The lock file outlives its worker; the socket responds only while it is alive.
     Remote::connect(dir).await.ok()?;
+    lock_owner(dir)
+}
+
+/// The last worker that has held a directory's journal.
+pub(crate) fn lock_owner(dir: &Path) -> Option<LockOwner> {
     let text = std::fs::read_to_string(dir.join("worker.lock")).ok()?;
     serde_json::from_str(&text).ok()
 }

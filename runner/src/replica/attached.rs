@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
+use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::LogTail;
@@ -150,12 +151,12 @@ impl AttachedReplica {
     }
 
     /// A newly specified replica must work. A saved one may be unreachable for now, but must not
-    /// refuse.
+    /// refuse. The default one is dropped if the login's role does not allow it.
     pub(super) async fn attached(
         self,
         runner: &Runner,
         options: &ReplicaOptions,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Option<Self>, Failure> {
         let mut watch = self.recorder.watch.clone();
         let answered = async {
             while !watch.is_attached() && watch.state().error.is_none() && watch.changed().await {}
@@ -165,7 +166,7 @@ impl AttachedReplica {
             () = sleep_real_time(&self.clock, RESPONSE_TIMEOUT) => {}
         }
         if self.recorder.watch.is_attached() {
-            return Ok(self);
+            return Ok(Some(self));
         }
         let state = self.recorder.watch.state();
         let target = &self.recorder.saved.target;
@@ -173,10 +174,15 @@ impl AttachedReplica {
             .error
             .unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("mirror {target}: {why}");
+        let is_default = self.recorder.saved.is_default;
         if state.refused {
+            let otherwise = if is_default {
+                "do without it: --mirror none"
+            } else {
+                "use another mirror with --mirror"
+            };
             let next = format!(
-                "take over its runs with `windlass adopt --from {}`, or use another mirror with \
-                 --mirror",
+                "take over its runs with `windlass adopt --from {}`, or {otherwise}",
                 quote(target)
             );
             return Err(Failure::new(FailureClass::Failed, message, next));
@@ -185,12 +191,19 @@ impl AttachedReplica {
             let next = format!("make {target} available, or use another mirror with --mirror");
             return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
+        if is_default && why.starts_with(PERMISSION_MISSING) {
+            runner.report(RunnerEvent::NoDefaultReplica { cause: &why });
+            let recorder = self.recorder.clone();
+            drop(self);
+            recorder.save().await;
+            return Ok(None);
+        }
         runner.report(RunnerEvent::ReplicaUnavailable {
             replica: target,
             cause: &why,
             required: self.recorder.saved.required,
         });
-        Ok(self)
+        Ok(Some(self))
     }
 
     /// Flushes the last records to the replica, with a timeout.

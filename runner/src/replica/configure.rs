@@ -47,6 +47,8 @@ impl ReplicaSetup<'_> {
         else {
             return if options.required {
                 Err(nothing_to_require())
+            } else if options.defaults_to_cluster {
+                self.configure_default().await
             } else {
                 Ok(None)
             };
@@ -77,9 +79,32 @@ impl ReplicaSetup<'_> {
             state,
             cluster,
             elsewhere,
+            is_default: false,
         };
         now.persist(self.dir)?;
         Ok(Some(now).filter(|now| now.target != NONE))
+    }
+
+    async fn configure_default(&self) -> Result<Option<SavedReplica>, Failure> {
+        let (same, elsewhere) = match SavedReplica::read_default(self.dir)? {
+            Some(known) if known.target == NONE => return Ok(None),
+            Some(known) => self.switch_to(known, IN_CLUSTER).await?,
+            None => Default::default(),
+        };
+        let mut state = same.unwrap_or_default().state;
+        // It starts over if its Secrets were deleted.
+        state.runs = 0;
+        let now = SavedReplica {
+            target: IN_CLUSTER.to_owned(),
+            required: false,
+            vouches: false,
+            state,
+            cluster: Some(self.cluster.id().to_string()),
+            elsewhere,
+            is_default: true,
+        };
+        now.persist(self.dir)?;
+        Ok(Some(now))
     }
 
     /// Switches to `target`. Returns its last known state and the replicas in other clusters. An

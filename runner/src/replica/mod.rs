@@ -12,4 +12,5 @@ pub(crate) use attached::needs_lease;
 pub use options::{IN_CLUSTER, ReplicaOptions};
 pub(crate) use replicas::{ClusterReplication, Replicas};
 pub(crate) use source::ReplicaSource;
+pub use source::WITHOUT_REPLICA;
 pub use status::{ReplicaStatus, has_replica};

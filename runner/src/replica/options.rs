@@ -7,6 +7,8 @@ pub struct ReplicaOptions {
     pub target: Option<String>,
     /// Change nothing on the cluster until the replica has recorded the step.
     pub required: bool,
+    /// Replicate to each cluster that is driven, unless a replica or `none` was ever named.
+    pub defaults_to_cluster: bool,
 }
 
 impl ReplicaOptions {

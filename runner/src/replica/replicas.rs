@@ -57,16 +57,19 @@ impl Replicas {
     /// Attaches a replica that needs no cluster, so that a bad one is refused at the start.
     pub(crate) async fn attach_directory(&self, clock: &Arc<dyn Clock>) -> Result<(), Failure> {
         if !needs_lease(self.runner.journal_dir()?, &self.options)? {
-            self.attach(&Arc::new(Cluster::absent()), clock).await?;
+            self.attach(&Arc::new(Cluster::absent()), clock, false)
+                .await?;
         }
         Ok(())
     }
 
-    /// Attaches the given or saved replica, before any run of the cluster is driven.
+    /// Attaches the given, saved or default replica, before any run of the cluster is driven. The
+    /// default one writes to the cluster, and so only under its lease.
     pub(crate) async fn attach(
         &self,
         cluster: &Arc<Cluster>,
         clock: &Arc<dyn Clock>,
+        has_lease: bool,
     ) -> Result<ClusterReplication, Failure> {
         let Some(tail) = &self.tail else {
             return Ok(ClusterReplication::default());
@@ -81,11 +84,10 @@ impl Replicas {
         // A replica that is named may start over, so the options apply only once.
         let id = cluster.id().to_string();
         let is_configured = directory.is_some() || self.configured.lock().await.contains(&id);
-        let unchanged = ReplicaOptions::default();
-        let options = if is_configured {
-            &unchanged
-        } else {
-            &self.options
+        let options = &ReplicaOptions {
+            target: self.options.target.clone().filter(|_| !is_configured),
+            required: self.options.required && !is_configured,
+            defaults_to_cluster: self.options.defaults_to_cluster && has_lease,
         };
         let saved = {
             let _file = self.file.lock().await;
@@ -101,13 +103,13 @@ impl Replicas {
             let replica = start().attached(&self.runner, options).await?;
             self.configured.lock().await.insert(id);
             return Ok(ClusterReplication {
-                barrier: replica.barrier(),
-                in_cluster: Some(replica),
+                barrier: replica.as_ref().and_then(AttachedReplica::barrier),
+                in_cluster: replica,
                 directory: None,
             });
         }
         if directory.is_none() {
-            *directory = Some(start().attached(&self.runner, options).await?);
+            *directory = start().attached(&self.runner, options).await?;
         }
         Ok(ClusterReplication {
             in_cluster: None,

@@ -1,4 +1,4 @@
-//! Replica settings and state, saved with the journal in `mirror.json`.
+//! Replica settings and state, saved with the journal.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,6 +28,9 @@ pub(crate) struct SavedReplica {
     /// Replicas in other clusters, by cluster id. Each holds only its own cluster's runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) elsewhere: BTreeMap<String, LastKnownReplica>,
+    /// Whether nobody has named it.
+    #[serde(skip)]
+    pub(super) is_default: bool,
 }
 
 /// A replica's last known state.
@@ -40,14 +43,29 @@ pub(crate) struct LastKnownReplica {
 
 const FILE: &str = "mirror.json";
 
+/// Has the state of the default replica, or `none` to turn it off. A journal with [`FILE`] can't be
+/// pruned, and the default replica, which drops ended runs by itself, is no reason for that.
+const DEFAULT_FILE: &str = "default-mirror.json";
+
 impl SavedReplica {
-    /// Reads the saved state, even if replication was stopped.
+    /// Reads the saved state of a named replica, even if replication was stopped.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
-        let path = dir.join(FILE);
-        let text = match fs::read(&path) {
+        Self::read_file(&dir.join(FILE))
+    }
+
+    pub(super) fn read_default(dir: &Path) -> Result<Option<Self>, Failure> {
+        let saved = Self::read_file(&dir.join(DEFAULT_FILE))?;
+        Ok(saved.map(|saved| Self {
+            is_default: true,
+            ..saved
+        }))
+    }
+
+    fn read_file(path: &Path) -> Result<Option<Self>, Failure> {
+        let text = match fs::read(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(Failure::io("reading", &path, &error)),
+            Err(error) => return Err(Failure::io("reading", path, &error)),
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             let next = format!(
@@ -64,7 +82,8 @@ impl SavedReplica {
 
     /// The journal's active replica.
     pub(crate) fn current(dir: &Path) -> Result<Option<Self>, Failure> {
-        Ok(Self::read(dir)?.filter(|known| known.target != NONE))
+        let saved = Self::read(dir)?.map_or_else(|| Self::read_default(dir), |it| Ok(Some(it)))?;
+        Ok(saved.filter(|known| known.target != NONE))
     }
 
     /// The last known state of a cluster's replica. A directory holds the runs of all clusters.
@@ -88,7 +107,12 @@ impl SavedReplica {
     /// Saves this replica's state, and keeps what was saved for other clusters in the meantime.
     pub(super) fn update(self, dir: &Path, last_known: LastKnownReplica) -> Result<(), Failure> {
         let cluster = self.cluster.clone();
-        let mut saved = Self::read(dir)?.unwrap_or(self);
+        let saved = if self.is_default {
+            Self::read_default(dir)?
+        } else {
+            Self::read(dir)?
+        };
+        let mut saved = saved.unwrap_or(self);
         if let Some(cluster) = cluster.filter(|cluster| saved.cluster.as_ref() != Some(cluster)) {
             saved.elsewhere.insert(cluster, last_known);
         } else {
@@ -98,14 +122,21 @@ impl SavedReplica {
         saved.persist(dir)
     }
 
-    /// Saves durably, or removes the file if there is nothing to save.
+    /// Saves durably. Of `none`, only that it was chosen remains.
     pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
-        let path = dir.join(FILE);
-        if self.target != NONE || !self.elsewhere.is_empty() {
-            return self
-                .save(dir)
-                .map_err(|error| Failure::io("writing", &path, &error));
+        let is_over = self.target == NONE && self.elsewhere.is_empty();
+        let name = if self.is_default || is_over {
+            DEFAULT_FILE
+        } else {
+            FILE
+        };
+        let path = dir.join(name);
+        self.save(dir, &path)
+            .map_err(|error| Failure::io("writing", &path, &error))?;
+        if !is_over {
+            return Ok(());
         }
+        let path = dir.join(FILE);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(Failure::io("removing", &path, &error))
@@ -114,13 +145,12 @@ impl SavedReplica {
         }
     }
 
-    fn save(&self, dir: &Path) -> io::Result<()> {
-        let path = dir.join(FILE);
+    fn save(&self, dir: &Path, path: &Path) -> io::Result<()> {
         let new = dir.join("mirror.json.new");
         let mut file = private::create(&new)?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;
-        fs::rename(&new, &path)?;
+        fs::rename(&new, path)?;
         fs::File::open(dir)?.sync_all()
     }
 }

@@ -11,6 +11,10 @@ use windlass_engine::replica::{Adoptable, ReplicaError, adoptable, read_director
 use super::options::IN_CLUSTER;
 use crate::failure::{Failure, FailureClass};
 
+/// What is left to do for a run that is lost with its machine.
+pub const WITHOUT_REPLICA: &str = "If a lost run has no mirror, repeat its `windlass start`: the \
+     new run takes over what it left paused";
+
 /// The location of a lost journal's replica.
 pub(crate) enum ReplicaSource {
     Directory(PathBuf),
@@ -90,6 +94,9 @@ impl ReplicaSource {
                  given to --mirror"
             }
         };
-        Failure::not_found(format!("mirror {} has no open run", self.name()), next)
+        Failure::not_found(
+            format!("mirror {} has no open run", self.name()),
+            format!("{next}. {WITHOUT_REPLICA}"),
+        )
     }
 }

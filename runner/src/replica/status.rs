@@ -14,6 +14,8 @@ use crate::journal::JournalView;
 pub struct ReplicaStatus {
     pub target: String,
     pub required: bool,
+    /// Whether nobody has named it.
+    pub is_default: bool,
     pub state: ReplicaState,
     pub behind: u64,
     pub since: Option<Timestamp>,
@@ -26,6 +28,11 @@ impl ReplicaStatus {
             return Ok(None);
         };
         let state = saved.last_known(run_of).state;
+        // No worker has had this cluster yet.
+        if saved.is_default && state == ReplicaState::default() {
+            return Ok(None);
+        }
+        let is_default = saved.is_default;
         let (behind, since) =
             journal.records_after(state.held_to, run_of.filter(|_| saved.target == IN_CLUSTER));
         let SavedReplica {
@@ -34,6 +41,7 @@ impl ReplicaStatus {
         Ok(Some(Self {
             target,
             required,
+            is_default,
             state,
             behind,
             since,
@@ -41,6 +49,7 @@ impl ReplicaStatus {
     }
 }
 
+/// Whether a replica was named for the journal. The default one does not count.
 pub fn has_replica(journal_dir: &Path) -> bool {
-    SavedReplica::current(journal_dir).is_ok_and(|saved| saved.is_some())
+    SavedReplica::current(journal_dir).is_ok_and(|saved| saved.is_some_and(|it| !it.is_default))
 }

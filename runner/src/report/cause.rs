@@ -153,9 +153,15 @@ impl<'a> Situation<'a> {
             .filter(|planned| planned.p50_seconds > SHORT)
     }
 
+    /// The plan entry that a step can fall behind. A timer takes as long as the calendar says.
+    fn estimate(&self, step: &StepView) -> Option<&'a PlannedStep> {
+        let is_timer = matches!(step.kind, StepKind::Timer { .. });
+        self.expected(step).filter(|_| !is_timer)
+    }
+
     /// By how much a step is late.
     pub fn overdue(&self, step: &StepView) -> Option<Duration> {
-        let expected = Duration::from_secs(self.expected(step)?.p50_seconds);
+        let expected = Duration::from_secs(self.estimate(step)?.p50_seconds);
         let late = self.now.since(step.started_at).saturating_sub(expected);
         (late > TOLERANCE.max(expected / 4)).then_some(late)
     }
@@ -265,7 +271,7 @@ impl<'a> Situation<'a> {
         }
         let is_late = |step: &&StepView| {
             let longest = self
-                .expected(step)
+                .estimate(step)
                 .map(|planned| Duration::from_secs(planned.p90_seconds));
             longest.is_some_and(|longest| self.now.since(step.started_at) > longest)
         };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
-use windlass_engine::{RunEnd, Timestamp};
+use windlass_engine::{Activity as _, RunEnd, Timestamp};
 
 use crate::local_time;
 use crate::report::cause::rough;
@@ -15,6 +15,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
 use crate::report::wrap::wrap;
 use crate::report::{change, options, parked};
+use crate::workers::SILENT_WORKER;
 
 /// The cause, the evidence and the options.
 pub struct Explanation {
@@ -112,9 +113,22 @@ fn headline(details: &RunDetails<'_>) -> String {
     if details.worker.is_none() {
         let run = view.state.run;
         let last = local_time::moment(view.state.last_at);
+        let schedule = RunSchedule::of(view);
+        let missed = schedule.missed(details.now);
+        let missed = missed.map(|missed| format!(" It has {}.", missed.summary()));
+        let needed = schedule.needed_before(details.now);
+        let needed = needed.map(|before| format!(" Resume it {before}."));
         return format!(
-            "Interrupted: no windlass process drives run {run:#}; its last event was at {last}."
+            "Interrupted: no windlass process drives run {run:#}; its last event was at {last}.{}{}",
+            missed.unwrap_or_default(),
+            needed.unwrap_or_default()
         );
+    }
+    if let Some(silent) = details
+        .obstacle
+        .filter(|why| why.starts_with(SILENT_WORKER))
+    {
+        return format!("Held up: {silent}");
     }
     if let Some(fleet) = details
         .fleet
@@ -127,7 +141,7 @@ fn headline(details: &RunDetails<'_>) -> String {
     if let Some(obstacle) = details.obstacle.filter(|_| details.progress.is_empty()) {
         return format!("Waiting for its cluster: {obstacle}");
     }
-    if let Some(awaited) = RunSchedule::of(view).awaited() {
+    if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");
     }
     if let Some(headline) = situation.headline() {

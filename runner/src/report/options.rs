@@ -49,10 +49,6 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     let state = &details.view.state;
     let run = state.run;
     let mut options = remedies(details);
-    if RunSchedule::of(details.view).awaited().is_some() {
-        let command = format!("windlass resume {run:#} --now --reason '…'");
-        options.push(option(&command, "starts now, outside of the window"));
-    }
     if state.paused.is_some() {
         options.push(option(
             &format!("windlass unpause {run:#}"),
@@ -60,6 +56,10 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         ));
     }
     options.extend(moving(details));
+    if RunSchedule::of(details.view).awaited_step().is_some() {
+        let command = format!("windlass resume {run:#} --now --reason '…'");
+        options.push(option(&command, "starts now, outside of the window"));
+    }
     if details.fleet.is_some() {
         // A fleet is steered by cluster, not by step.
         let pause = format!("windlass pause {run:#} --reason '…'");
@@ -81,6 +81,11 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         options.push(option(
             &format!("windlass cancel {run:#}"),
             "ends the run and reverts what it safely can; a rollout goes on",
+        ));
+    } else if details.fleet.is_none() && (details.worker.is_none() || details.obstacle.is_some()) {
+        options.push(option(
+            &format!("windlass cancel {run:#} --abandon --reason '…'"),
+            "if its cluster is gone: ends the run without reverting anything",
         ));
     }
     options

@@ -1,10 +1,12 @@
 //! A run's schedule: upcoming maintenance windows, the awaited one, and the cluster's deadlines.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
-use windlass_activities::windows::{Calendar, FindWindow, Placement};
+use windlass_activities::windows::{Calendar, FindWindow, MissedWindow, Placement};
 use windlass_engine::view::{RunView, StepKind, StepState};
-use windlass_engine::{Activity, OpenCommand, Timestamp};
+use windlass_engine::{Activity, Effect, OpenCommand, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
 
 use crate::local_time;
@@ -21,6 +23,8 @@ const SHOWN: usize = 4;
 pub struct RunSchedule {
     calendar: Option<Calendar>,
     awaited: Option<(FindWindow, Placement)>,
+    /// On record, and the run has changed nothing since.
+    missed: Option<MissedWindow>,
     deadlines: Vec<Deadline>,
 }
 
@@ -41,6 +45,7 @@ impl RunSchedule {
         } else {
             None
         };
+        let missed = if ended { None } else { last_miss(view) };
         let deadlines = if ended {
             None
         } else {
@@ -49,6 +54,7 @@ impl RunSchedule {
         Self {
             calendar,
             awaited,
+            missed,
             deadlines: deadlines.map(|(_, found)| found).unwrap_or_default(),
         }
     }
@@ -68,33 +74,71 @@ impl RunSchedule {
         &self.deadlines
     }
 
-    /// One line on the current wait, if any.
-    pub fn awaited(&self) -> Option<String> {
+    /// Where the waiting step goes: the window that it has chosen, or the next if that has passed.
+    pub fn next_placement(&self, now: Timestamp) -> Option<Placement> {
         let (asked, found) = self.awaited.as_ref()?;
-        let begins = asked.calendar.local_text(found.begin_at);
-        let latest = asked.calendar.local_text(found.latest_start);
-        let needs = format::duration(std::time::Duration::from_secs(asked.need_seconds));
-        Some(format!(
-            "to {} ({needs} at most): continues at {begins}, latest safe start {latest}",
-            asked.step
-        ))
+        if now <= found.latest_start {
+            return Some(*found);
+        }
+        let needs = Duration::from_secs(asked.need_seconds);
+        // The run asks a person if no window is left.
+        asked.calendar.place(now, needs).ok()
     }
 
-    fn planned(&self) -> Vec<calendar::Planned> {
-        let planned = |(asked, found): &(FindWindow, Placement)| calendar::Planned {
-            step: asked.step.clone(),
-            placement: *found,
+    /// The window that the run has just missed, whether or not a worker has recorded that yet.
+    pub fn missed(&self, now: Timestamp) -> Option<MissedWindow> {
+        match &self.awaited {
+            Some((asked, found)) if now > found.latest_start => {
+                Some(asked.missed(found.latest_start))
+            }
+            Some(_) | None => self.missed.clone(),
+        }
+    }
+
+    /// One line on the current wait, if any.
+    pub fn awaited(&self, now: Timestamp) -> Option<String> {
+        let (asked, _) = self.awaited.as_ref()?;
+        let needs = format::duration(Duration::from_secs(asked.need_seconds));
+        let when = match self.next_placement(now) {
+            Some(next) => format!(
+                "continues at {}, latest safe start {}",
+                asked.calendar.local_text(next.begin_at),
+                asked.calendar.local_text(next.latest_start)
+            ),
+            None => "no window is left".to_owned(),
         };
-        self.awaited.iter().map(planned).collect()
+        Some(format!("to {} ({needs} at most): {when}", asked.step))
+    }
+
+    /// When a worker has to be back for the awaited window: `before Sat 2026-12-05 22:00 UTC`.
+    pub fn needed_before(&self, now: Timestamp) -> Option<String> {
+        let (asked, _) = self.awaited.as_ref()?;
+        let next = self.next_placement(now)?;
+        let by = if now < next.begin_at {
+            next.begin_at
+        } else {
+            next.latest_start
+        };
+        Some(format!("before {}", asked.calendar.local_text(by)))
+    }
+
+    fn planned(&self, now: Timestamp) -> Vec<calendar::Planned> {
+        let awaited = self.awaited.as_ref().zip(self.next_placement(now));
+        let planned = awaited.map(|((asked, _), placement)| calendar::Planned {
+            step: asked.step.clone(),
+            placement,
+        });
+        planned.into_iter().collect()
     }
 
     pub fn windows(&self, now: Timestamp) -> Vec<String> {
-        let mut lines: Vec<String> = self.awaited().into_iter().collect();
+        let missed = self.missed(now).map(|missed| missed.summary());
+        let mut lines: Vec<String> = missed.into_iter().chain(self.awaited(now)).collect();
         let Some(calendar) = &self.calendar else {
             return lines;
         };
         lines.extend(
-            calendar::text(calendar, now, SHOWN, &self.planned())
+            calendar::text(calendar, now, SHOWN, &self.planned(now))
                 .lines()
                 .map(str::to_owned),
         );
@@ -106,7 +150,7 @@ impl RunSchedule {
         let Some(calendar) = &self.calendar else {
             return Vec::new();
         };
-        let objects = calendar::value(calendar, now, SHOWN, &self.planned())["windows"]
+        let objects = calendar::value(calendar, now, SHOWN, &self.planned(now))["windows"]
             .as_array()
             .cloned();
         objects.unwrap_or_default()
@@ -175,6 +219,16 @@ impl RunSchedule {
         };
         self.deadlines.iter().map(object).collect()
     }
+}
+
+fn last_miss(view: &RunView) -> Option<MissedWindow> {
+    let activities = view.steps.iter().rev().filter_map(|step| match &step.kind {
+        StepKind::Activity { name, class, input } => Some((name, *class, input)),
+        StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => None,
+    });
+    let mut reads = activities.take_while(|(_, class, _)| *class == Effect::Observe);
+    let (.., input) = reads.find(|(name, ..)| *name == MissedWindow::NAME.as_str())?;
+    input.to().ok()
 }
 
 /// The input and output of an activity's last success.

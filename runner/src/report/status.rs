@@ -228,10 +228,14 @@ impl RunDetails<'_> {
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
             None if self.view.state.paused.is_some() => "not running".to_owned(),
-            None => format!(
-                "not running; continue with `windlass resume {:#}`",
-                self.view.state.run
-            ),
+            None => {
+                let before = RunSchedule::of(self.view).needed_before(self.now);
+                format!(
+                    "not running; continue with `windlass resume {:#}`{}",
+                    self.view.state.run,
+                    before.map(|it| format!(" {it}")).unwrap_or_default()
+                )
+            }
         }
     }
 

@@ -22,6 +22,8 @@ pub struct WatchedRun {
     /// The latest first.
     pub interference: Vec<Interference>,
     pub hints: Hints,
+    /// Why its worker can't drive it, and since when that is known.
+    pub obstacle: Option<(String, Timestamp)>,
 }
 
 impl WatchedRun {
@@ -38,6 +40,7 @@ impl WatchedRun {
             placements: Vec::new(),
             interference: Vec::new(),
             hints,
+            obstacle: None,
         }
     }
 
@@ -63,6 +66,12 @@ impl WatchedRun {
         self.progress
             .retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
+    }
+
+    /// An obstacle whose text changes is still the same one.
+    pub fn on_obstacle(&mut self, why: Option<String>, now: Timestamp) {
+        let since = self.obstacle.take().map_or(now, |(_, since)| since);
+        self.obstacle = why.map(|why| (why, since));
     }
 
     pub fn at(&self, now: Timestamp) -> Situation<'_> {

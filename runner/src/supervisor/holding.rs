@@ -1,6 +1,7 @@
 //! A cluster from its claim to its release.
 
 use tokio::task::AbortHandle;
+use windlass_activities::API_LOST;
 use windlass_engine::{OpenRun, Until, Worker, WorkerHandle, WorkerOptions};
 
 use super::{ClusterNews, ClusterPhase, Supervisor, SupervisorSetup};
@@ -65,6 +66,9 @@ impl Supervisor {
         let registry = claim.registry();
         let worker = self.group.spawn(cluster, &runs, |journal| {
             let mut worker = Worker::new(journal, registry, claim.clock.clone(), options);
+            if let Some(ownership) = &claim.ownership {
+                worker = worker.outlasting_outages(API_LOST, ownership.is_cut_off());
+            }
             if is_server {
                 worker = worker.keeping_watch();
             }
@@ -121,7 +125,8 @@ impl Supervisor {
     pub(super) fn release(&mut self, cluster: &str, claim: Box<ClusterClaim>, was_fenced: bool) {
         let id = cluster.to_owned();
         let runner = self.setup.runner.clone();
-        let away = self.obstacles.get(cluster).filter(|_| claim.unit.is_some());
+        let may_yield = claim.unit.is_some() && self.is_server();
+        let away = self.obstacles.get(cluster).filter(|_| may_yield);
         let stopped = was_fenced.then(|| away.map_or_else(fenced, |why| yielded(why)));
         self.tasks.spawn(async move {
             let lost = claim.release(&runner).await;

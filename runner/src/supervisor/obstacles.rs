@@ -18,13 +18,12 @@ use crate::runner::Runner;
 const REST: Duration = Duration::from_secs(30);
 
 impl Supervisor {
-    /// A server also reports a cluster that is away while its runs wait, maybe for days.
+    /// Also reports a cluster that is away while its runs wait, maybe for days.
     pub(super) fn on_wait(&mut self, cluster: &str, why: Option<String>) {
-        let is_current = match self.clusters.get(cluster) {
-            Some(ClusterPhase::Claiming(_)) => true,
-            Some(ClusterPhase::Driving(..)) => self.is_server(),
-            Some(_) | None => false,
-        };
+        let is_current = matches!(
+            self.clusters.get(cluster),
+            Some(ClusterPhase::Claiming(_) | ClusterPhase::Driving(..))
+        );
         match why {
             _ if !is_current => {}
             Some(why) => self.set_obstacle(cluster, why),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunStatus, StepKind, StepView};
 use windlass_runner::report::schedule::RunSchedule;
-use windlass_runner::{Failure, ReplicaStatus, has_replica};
+use windlass_runner::{Failure, ReplicaStatus};
 
 use super::exposition::Exposition;
 use crate::drivers::RunDrivers;
@@ -60,7 +60,7 @@ impl<'a> MeasuredRun<'a> {
             PARKED
         } else if view.state.paused.is_some() {
             PAUSED
-        } else if tracked.obstacle.is_some() {
+        } else if tracked.obstacle().is_some() {
             BLOCKED
         } else if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
             WAITING_FOR_PERSON
@@ -228,7 +228,7 @@ fn replicas(
     tracker: &Tracker,
     runs: &[MeasuredRun<'_>],
 ) -> Result<(), Failure> {
-    if !has_replica(tracker.runner().journal_dir()?) {
+    if tracker.runner().is_shared() {
         return Ok(());
     }
     let journal = tracker.runner().view()?;
@@ -237,7 +237,9 @@ fn replicas(
         .map(|run| (&run.tracked.cluster, run.tracked.state().cluster.as_deref()))
         .collect();
     for (cluster, id) in clusters {
-        if let Some(status) = ReplicaStatus::read(&journal, id)? {
+        // A role that does not allow the default replica is no reason for an alert.
+        let is_in_use = |status: &ReplicaStatus| !status.is_default || status.state.held_to > 0;
+        if let Some(status) = ReplicaStatus::read(&journal, id)?.filter(is_in_use) {
             out.sample(&[("cluster", cluster)], status.behind);
         }
     }

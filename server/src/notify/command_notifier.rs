@@ -10,8 +10,9 @@ use windlass_engine::Timestamp;
 use windlass_engine::journal::private;
 use windlass_runner::report::watched::WatchedRun;
 
+use super::attention::Attention;
 use super::command;
-use super::notice::{Notice, is_of_open_step, needs};
+use super::notice::{Need, Notice, NotifyEvent};
 use super::target::SEND_LIMIT;
 
 /// Records sent notifications, in the journal directory.
@@ -40,24 +41,34 @@ impl CommandNotifier {
         }
     }
 
-    /// Starts the command for each new event of a run, and returns their number.
-    pub fn poll(&mut self, watched: &WatchedRun, now: Timestamp) -> usize {
-        let needs = needs(watched, now);
+    /// Starts the command for each new event of a run, and returns those with their texts.
+    pub fn poll(&mut self, watched: &WatchedRun, now: Timestamp) -> Vec<(NotifyEvent, String)> {
+        self.attend(watched, &Attention::of(watched, now))
+    }
+
+    /// The last poll of a worker that stops while the run could go on.
+    pub fn poll_stopped(&mut self, watched: &WatchedRun, now: Timestamp) {
+        self.attend(watched, &Attention::of(watched, now).without_worker());
+    }
+
+    pub(super) fn attend(
+        &mut self,
+        watched: &WatchedRun,
+        attention: &Attention<'_>,
+    ) -> Vec<(NotifyEvent, String)> {
         let run = watched.view.state.run.to_string();
         let before = self.called.len();
-        self.called.retain(|key| {
-            !key.starts_with(&run)
-                || needs.iter().any(|need| need.key == *key)
-                || is_of_open_step(watched, key)
-        });
-        let kept = self.called.len();
-        for need in needs {
-            if self.called.insert(need.key) {
-                self.call(need.notice);
+        self.called
+            .retain(|key| !key.starts_with(&run) || attention.holds(key));
+        let has_forgotten = self.called.len() < before;
+        let mut new = Vec::new();
+        for Need { key, notice } in &attention.needs {
+            if self.called.insert(key.clone()) {
+                new.push((notice.event, notice.text.clone()));
+                self.call(notice.clone());
             }
         }
-        let new = self.called.len() - kept;
-        if new > 0 || kept < before {
+        if has_forgotten || !new.is_empty() {
             self.save();
         }
         new

@@ -13,12 +13,13 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::MissedTickBehavior;
-use windlass_engine::{Clock as _, Record, RunId, SystemClock, Timestamp};
+use windlass_engine::{Clock as _, Record, SystemClock};
 use windlass_runner::Failure;
 
+use super::attention::Attention;
 use super::command_notifier::CommandNotifier;
 use super::ledger::{self, LedgerStore, NotifyLedger};
-use super::message::{Attention, Notification, announcement, is_announced};
+use super::message::{Notification, announcement, is_announced};
 use super::post::SendError;
 use super::target::{NotifyTarget, NotifyTargets};
 use crate::metrics::{SendOutcome, WorkerMetrics};
@@ -81,7 +82,7 @@ pub(crate) async fn run(
             is_unsaved: true,
             last_problem: None,
             newcomers: BTreeSet::new(),
-            blocked_since: BTreeMap::new(),
+            is_stopping: false,
             busy: BTreeSet::new(),
             in_flight: FuturesUnordered::new(),
         };
@@ -127,7 +128,7 @@ struct NotifyDispatcher {
     last_problem: Option<String>,
     /// Targets that the ledger did not know. They are spared what the journal already holds.
     newcomers: BTreeSet<String>,
-    blocked_since: BTreeMap<RunId, Timestamp>,
+    is_stopping: bool,
     /// Targets with a message in flight.
     busy: BTreeSet<String>,
     in_flight: FuturesUnordered<BoxFuture<'static, SendAttempt>>,
@@ -217,6 +218,7 @@ impl NotifyDispatcher {
     }
 
     async fn finish(&mut self) {
+        self.is_stopping = true;
         self.advance();
         while let Some(attempt) = self.in_flight.next().await {
             self.settle(attempt);
@@ -312,21 +314,14 @@ impl NotifyDispatcher {
 
     fn queue_conditions(&mut self) {
         let open = self.tracker.open();
-        let blocked = open.iter().filter(|run| run.obstacle.is_some()).map(|run| {
-            let id = run.state().run;
-            (
-                id,
-                self.blocked_since
-                    .get(&id)
-                    .copied()
-                    .unwrap_or_else(|| run.now()),
-            )
-        });
-        self.blocked_since = blocked.collect();
         let mut by_run = BTreeMap::new();
         for run in &open {
             let id = run.state().run;
-            let attention = Attention::of(run, self.blocked_since.get(&id).copied());
+            let mut attention = Attention::of(&run.watched, run.now());
+            // A restart is no news for other runs, and in etcd the next server takes over.
+            if self.is_stopping && attention.awaits_window() && !self.tracker.runner().is_shared() {
+                attention = attention.without_worker();
+            }
             self.queue_needs(run, &attention);
             by_run.insert(id.to_string(), attention);
         }
@@ -345,7 +340,7 @@ impl NotifyDispatcher {
 
     fn queue_needs(&mut self, run: &TrackedRun, attention: &Attention<'_>) {
         if let Some(command) = &mut self.command {
-            command.poll(&run.watched, run.now());
+            command.attend(&run.watched, attention);
         }
         for target in self.targets.clone() {
             for need in &attention.needs {

@@ -1,27 +1,16 @@
 //! The messages that `serve` sends. Their ids are digests of facts in the journal, so a repeated
 //! message has the same id in every process.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 use windlass_activities::fleet::StartChild;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{Activity as _, Event, Record, Timestamp};
+use windlass_engine::{Activity as _, Event, Record};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
-use windlass_runner::report::schedule::RunSchedule;
 use windlass_workflows::fleet::child_id;
 
-use super::notice::{
-    Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs, safe_line,
-};
+use super::notice::{Need, Notice, NotifyEvent, explain_command, needs, safe_line};
 use crate::tracker::{TrackedRun, Tracker};
-
-/// An obstacle this old is not a restart of the API server or the handover of a lease.
-const LASTING_OBSTACLE: Duration = Duration::from_secs(5 * 60);
-
-/// Enough time to decide between overrunning the window and pausing.
-const WINDOW_WARNING: Duration = Duration::from_secs(30 * 60);
 
 /// What a target receives; a public contract.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -69,93 +58,6 @@ impl Notification {
             ("LINK", &self.link),
         ]);
         variables
-    }
-}
-
-/// What an open run needs now.
-pub(super) struct Attention<'a> {
-    run: &'a TrackedRun,
-    pub(super) needs: Vec<Need>,
-    /// Keys of conditions that can flap or be unknown after a restart, and must not be sent again.
-    lasting: Vec<String>,
-}
-
-impl<'a> Attention<'a> {
-    /// `blocked_since` is when the run's obstacle was first seen, on the run's clock.
-    pub(super) fn of(run: &'a TrackedRun, blocked_since: Option<Timestamp>) -> Self {
-        let mut attention = Self {
-            run,
-            needs: needs(&run.watched, run.now()),
-            lasting: Vec::new(),
-        };
-        for need in &mut attention.needs {
-            if need.notice.event == NotifyEvent::Parked {
-                // A run that parks again gets a new message.
-                let at = run.watched.view.parked_at.unwrap_or_default();
-                need.key = format!("{}/{}", need.key, at.as_micros());
-            }
-        }
-        attention.add_obstacle(blocked_since);
-        attention.add_window();
-        attention
-    }
-
-    /// Whether the condition behind a key is not over yet.
-    pub(super) fn holds(&self, key: &str) -> bool {
-        self.needs.iter().any(|need| need.key == key)
-            || self.lasting.iter().any(|lasting| lasting == key)
-            || is_of_open_step(&self.run.watched, key)
-    }
-
-    /// One outage lasts until a worker resumes the run, or the run gets a step further.
-    fn add_obstacle(&mut self, since: Option<Timestamp>) {
-        let view = &self.run.watched.view;
-        let run = view.state.run;
-        let key = format!("{run}/blocked/{}/{}", view.resumes.len(), view.steps.len());
-        let lasts = since.is_some_and(|since| self.run.now().since(since) >= LASTING_OBSTACLE);
-        match &self.run.obstacle {
-            Some(obstacle) if lasts && !view.state.is_suspended() => {
-                self.add(
-                    key,
-                    NotifyEvent::Blocked,
-                    &format!("can't continue: {obstacle}"),
-                );
-            }
-            Some(_) | None => self.lasting.push(key),
-        }
-    }
-
-    fn add_window(&mut self) {
-        let now = self.run.now();
-        let schedule = RunSchedule::of(&self.run.watched.view);
-        let Some(calendar) = schedule.calendar() else {
-            return;
-        };
-        let window = calendar.windows_from(now).next();
-        let Some(window) = window.filter(|window| window.begins <= now) else {
-            return;
-        };
-        let key = format!(
-            "{}/window/{}",
-            self.run.state().run,
-            window.ends.as_micros()
-        );
-        // A run that waits for a later window has stopped as planned.
-        if window.ends.since(now) > WINDOW_WARNING || schedule.awaited_step().is_some() {
-            return self.lasting.push(key);
-        }
-        let text = format!(
-            "the maintenance window ends at {} with work left and {} in place",
-            calendar.local_text(window.ends),
-            format::count(self.run.state().held.len(), "temporary change")
-        );
-        self.add(key, NotifyEvent::WindowEnding, &text);
-    }
-
-    fn add(&mut self, key: String, event: NotifyEvent, text: &str) {
-        let state = self.run.state();
-        let notice = Notice::new(event, &self.run.watched, text, &explain_command(state));
-        self.needs.push(Need { key, notice });
     }
 }
 

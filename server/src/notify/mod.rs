@@ -1,5 +1,6 @@
 //! Notifications: webhooks, chats and commands, when a run needs a person and when it ends.
 
+mod attention;
 mod command;
 mod command_notifier;
 mod dispatch;

@@ -28,10 +28,14 @@ pub enum NotifyEvent {
     Wave,
     /// Another actor has undone a temporary change.
     Interference,
+    /// A step was not started in its window.
+    WindowMissed,
+    /// The worker has stopped, and the run could go on.
+    Stopped,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -41,6 +45,8 @@ impl NotifyEvent {
         Self::TakenOver,
         Self::Wave,
         Self::Interference,
+        Self::WindowMissed,
+        Self::Stopped,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -54,6 +60,8 @@ impl NotifyEvent {
             Self::TakenOver => "taken-over",
             Self::Wave => "wave",
             Self::Interference => "interference",
+            Self::WindowMissed => "window-missed",
+            Self::Stopped => "stopped",
         }
     }
 }
@@ -132,8 +140,10 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
     let mut needs = Vec::new();
     if let Some(why) = &state.parked {
         let text = format!("parked: {}", logbook::park_reason(why));
+        // A run that parks again gets a new message.
+        let at = watched.view.parked_at.unwrap_or_default();
         needs.push(Need {
-            key: format!("{run}/parked"),
+            key: format!("{run}/parked/{}", at.as_micros()),
             notice: Notice::new(NotifyEvent::Parked, watched, &text, &explain_command(state)),
         });
     }

@@ -101,6 +101,8 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
         NotifyEvent::Interference => ("windlass.run.interference", "Temporary change undone"),
+        NotifyEvent::WindowMissed => ("windlass.window.missed", "Window missed"),
+        NotifyEvent::Stopped => ("windlass.run.stopped", "Worker stopped"),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Mark
             header { (widgets::identity(&run.cluster, run.state())) (state) }
             @if !at_gate || run.state().parked.is_some() {
                 (trouble(tracker, &forms))
-            } @else if let Some(obstacle) = &run.obstacle {
+            } @else if let Some(obstacle) = run.obstacle() {
                 p.obstacle { (text::line(obstacle, EVIDENCE_WIDTH)) }
             }
             @for gate in view.open_gates() {

@@ -17,7 +17,7 @@ pub(super) struct StateLabel {
 
 impl StateLabel {
     pub(super) fn of(run: &TrackedRun) -> Self {
-        Self::in_situation(&run.watched.at(run.now()), run.obstacle.is_some())
+        Self::in_situation(&run.watched.at(run.now()), run.obstacle().is_some())
     }
 
     pub(super) fn in_situation(situation: &Situation<'_>, has_obstacle: bool) -> Self {
@@ -73,6 +73,6 @@ impl Render for StateLabel {
 
 /// Whether the run waits for approval, is parked or stuck, or can't be driven.
 pub(super) fn needs_person(run: &TrackedRun) -> bool {
-    let is_blocked = run.obstacle.is_some() && run.state().paused.is_none();
+    let is_blocked = run.obstacle().is_some() && run.state().paused.is_none();
     is_blocked || run.watched.at(run.now()).needs_person().is_some()
 }

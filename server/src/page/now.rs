@@ -76,7 +76,7 @@ fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanatio
     } else {
         details.evidence(usize::MAX)
     };
-    let obstacle = run.obstacle.as_ref();
+    let obstacle = run.obstacle();
     let obstacle = obstacle.filter(|obstacle| !explanation.headline.contains(*obstacle));
     let lines: Vec<String> = lines
         .iter()

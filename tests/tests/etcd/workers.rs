@@ -344,6 +344,29 @@ fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
     });
 }
 
+/// Catches: `resume` names the dead process, and exits with 0.
+#[test]
+fn resume_waits_for_the_claim_of_a_killed_worker() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let mut first = site.server();
+    let run = site.start_detached();
+    site.await_gate(run, FIRST_GATE);
+    site.approve(run, FIRST_GATE);
+    let claim = format!("for the claim of pid {}", first.pid());
+    first.kill();
+    let before = site.resumptions(run);
+
+    let resume = Daemon::spawn(
+        site.laptop.command(&["resume"]),
+        &site.laptop.path("resume"),
+    );
+    await_text(&claim, || resume.log());
+    site.etcd.revoke_leases();
+    site.await_resumptions(run, before + 1);
+}
+
 #[test]
 fn a_server_says_that_etcd_is_away_and_still_stops() {
     let Some(mut site) = SharedSite::start() else {

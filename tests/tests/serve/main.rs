@@ -7,6 +7,7 @@ mod guards;
 mod hand_over;
 mod html;
 mod interference;
+mod laptop;
 mod lifecycle;
 mod metrics;
 mod notifications;

@@ -437,7 +437,7 @@ fn targets_choose_events_and_clusters() {
     assert_eq!(types(&receiver.posts("late")), ["windlass.window.ending"]);
 }
 
-/// Also covers `notify.command`, which keeps its own events under `serve`.
+/// Also covers `notify.command` under `serve`.
 #[test]
 fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     let receiver = HookReceiver::start();
@@ -487,5 +487,8 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
         (count("windlass.run.ended") > 0).then_some(())
     });
     assert_eq!(count("windlass.gate.opened"), 1);
-    assert_eq!(await_lines(&served, "calls", 2), ["gate", "ended"]);
+    assert_eq!(
+        await_lines(&served, "calls", 3),
+        ["gate", "blocked", "ended"]
+    );
 }

@@ -359,7 +359,17 @@ async fn replica_is_not_authoritative_after_another_adoption() {
     let harness = Harness::new(1, ReplicaLocation::Cluster).await;
     let run = harness.first_laptop(&["--mirror-required"]).await;
     let adopted = harness
-        .run("b", &["adopt", "--from", "cluster", "--no-drive"])
+        .run(
+            "b",
+            &[
+                "adopt",
+                "--from",
+                "cluster",
+                "--no-drive",
+                "--mirror",
+                "none",
+            ],
+        )
         .await;
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let before = harness.writes();
@@ -368,7 +378,8 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         journal(&harness.path("b"))
     );
     for _ in 0..2 {
-        let adopted = harness.run("c", &["adopt", "--from", "cluster"]).await;
+        let adopt = ["adopt", "--from", "cluster", "--mirror", "none"];
+        let adopted = harness.run("c", &adopt).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
         assert!(
             output_text(&adopted).contains(&mark) && output_text(&adopted).contains(" unpause "),

@@ -42,11 +42,7 @@ async fn serve_twenty(with_outages: bool) -> Vec<(Vec<(String, String)>, Duratio
     cut_off(1, true);
     sleep(60 * MINUTE).await;
     cut_off(1, false);
-    // An outage of more than half an hour parks a run that is under way.
-    assert_eq!(estate.state(runs[1]).parked.is_some(), with_outages);
-    if with_outages {
-        send(&worker, runs[1], Action::Unpark).await;
-    }
+    assert_eq!(estate.state(runs[1]).parked, None, "a wait outlasts it");
     estate.await_ends(&runs).await;
 
     let outcome = |(cluster, run): (usize, &RunId)| {
@@ -238,6 +234,7 @@ async fn each_cluster_keeps_its_own_required_mirror() {
         replica: ReplicaOptions {
             target: Some(IN_CLUSTER.to_owned()),
             required: true,
+            ..ReplicaOptions::default()
         },
         ..ServeOptions::default()
     };

@@ -1,0 +1,163 @@
+//! What a run needs from a person now. Every worker asks this, in the foreground or under `serve`.
+
+use std::time::Duration;
+
+use windlass_activities::update::round::FindRollout;
+use windlass_engine::view::{RunView, StepKind};
+use windlass_engine::{Activity as _, Timestamp};
+use windlass_runner::report::format;
+use windlass_runner::report::schedule::RunSchedule;
+use windlass_runner::report::watched::WatchedRun;
+
+use super::notice::{Need, Notice, NotifyEvent, explain_command, is_of_open_step, needs};
+
+/// An obstacle this old is not a restart of the API server or the handover of a lease.
+const LASTING_OBSTACLE: Duration = Duration::from_secs(5 * 60);
+
+/// Enough time to decide between overrunning the window and pausing.
+const WINDOW_WARNING: Duration = Duration::from_secs(30 * 60);
+
+/// How long before a window an obstacle is reported again: in working hours, and at the last
+/// moment. A login lasts a day, so it can end several times in one wait.
+const REMINDERS: [Duration; 2] = [Duration::from_secs(12 * 3600), Duration::from_secs(3600)];
+
+/// In the key of a missed window.
+const MISSED: &str = "/missed/";
+
+pub(super) struct Attention<'a> {
+    watched: &'a WatchedRun,
+    schedule: RunSchedule,
+    now: Timestamp,
+    pub(super) needs: Vec<Need>,
+    /// Keys of conditions that can flap or be unknown after a restart, and must not be sent again.
+    lasting: Vec<String>,
+}
+
+impl<'a> Attention<'a> {
+    pub(super) fn of(watched: &'a WatchedRun, now: Timestamp) -> Self {
+        let mut attention = Self {
+            watched,
+            schedule: RunSchedule::of(&watched.view),
+            now,
+            needs: needs(watched, now),
+            lasting: Vec::new(),
+        };
+        if watched.view.state.ended.is_none() {
+            attention.add_obstacle();
+            attention.add_missed_window();
+            attention.add_window_end();
+        }
+        attention
+    }
+
+    /// Adds that the run's worker stops, unless the run waits for a person anyway.
+    pub(super) fn without_worker(mut self) -> Self {
+        let view = &self.watched.view;
+        if view.state.needs_input() {
+            return self;
+        }
+        let run = view.state.run;
+        let before = self.schedule.needed_before(self.now);
+        let text = format!(
+            "no worker drives this run; resume {}",
+            before.as_deref().unwrap_or("it to continue")
+        );
+        let next = format!("windlass resume {run:#}");
+        self.needs.push(Need {
+            key: format!("{run}/stopped/{}", view.resumes.len()),
+            notice: Notice::new(NotifyEvent::Stopped, self.watched, &text, &next),
+        });
+        self
+    }
+
+    pub(super) fn awaits_window(&self) -> bool {
+        self.schedule.awaited_step().is_some()
+    }
+
+    /// Whether the condition behind a key is not over yet.
+    pub(super) fn holds(&self, key: &str) -> bool {
+        self.needs.iter().any(|need| need.key == key)
+            || self.lasting.iter().any(|lasting| lasting == key)
+            || is_of_open_step(self.watched, key)
+            // A miss is seen before it is recorded, and in between for a moment not at all.
+            || key.contains(MISSED)
+    }
+
+    /// One outage lasts until a worker resumes the run, the run gets a step further, or a reminder
+    /// is due.
+    fn add_obstacle(&mut self) {
+        let view = &self.watched.view;
+        let run = view.state.run;
+        let mut key = format!("{run}/blocked/{}/{}", view.resumes.len(), view.steps.len());
+        let next = self.schedule.next_placement(self.now);
+        let left = next.map(|next| next.begin_at.since(self.now));
+        if let Some(due) = REMINDERS
+            .iter()
+            .rfind(|it| left.is_some_and(|left| left <= **it))
+        {
+            key = format!("{key}/{}", due.as_secs());
+        }
+        match &self.watched.obstacle {
+            Some((why, since))
+                if self.now.since(*since) >= LASTING_OBSTACLE && !view.state.is_suspended() =>
+            {
+                let text = match self.schedule.needed_before(self.now) {
+                    Some(before) => format!("can't continue unless this is fixed {before}: {why}"),
+                    None => format!("can't continue: {why}"),
+                };
+                self.add(key, NotifyEvent::Blocked, &text);
+            }
+            Some(_) | None => self.lasting.push(key),
+        }
+    }
+
+    fn add_missed_window(&mut self) {
+        let Some(missed) = self.schedule.missed(self.now) else {
+            return;
+        };
+        let run = self.watched.view.state.run;
+        let key = format!("{run}{MISSED}{}", missed.latest_start);
+        let awaited = self.schedule.awaited(self.now);
+        let awaited = awaited.map(|awaited| format!(". It now waits {awaited}"));
+        let text = missed.summary() + &awaited.unwrap_or_default();
+        self.add(key, NotifyEvent::WindowMissed, &text);
+    }
+
+    fn add_window_end(&mut self) {
+        let now = self.now;
+        let Some(calendar) = self.schedule.calendar() else {
+            return;
+        };
+        let window = calendar.windows_from(now).next();
+        let Some(window) = window.filter(|window| window.begins <= now) else {
+            return;
+        };
+        let state = &self.watched.view.state;
+        let key = format!("{}/window/{}", state.run, window.ends.as_micros());
+        // A run that waits for a later window has stopped as planned, and so will one in rounds.
+        let is_planned = self.awaits_window() || rolls_in_rounds(&self.watched.view);
+        if window.ends.since(now) > WINDOW_WARNING || is_planned {
+            return self.lasting.push(key);
+        }
+        let text = format!(
+            "the maintenance window ends at {} with work left and {} in place",
+            calendar.local_text(window.ends),
+            format::count(state.held.len(), "temporary change")
+        );
+        self.add(key, NotifyEvent::WindowEnding, &text);
+    }
+
+    fn add(&mut self, key: String, event: NotifyEvent, text: &str) {
+        let next = explain_command(&self.watched.view.state);
+        let notice = Notice::new(event, self.watched, text, &next);
+        self.needs.push(Need { key, notice });
+    }
+}
+
+/// Whether the run has reached its pools, and rolls them in rounds. It then asks a person by itself
+/// if a node is late.
+fn rolls_in_rounds(view: &RunView) -> bool {
+    view.steps.iter().any(|step| {
+        matches!(&step.kind, StepKind::Activity { name, .. } if name == FindRollout::NAME.as_str())
+    })
+}

@@ -1,0 +1,422 @@
+//! What happens to a laptop in the weeks of an update: it is closed, suspended, cut off or lost,
+//! its login ends, or its cluster is deleted.
+
+use std::fs;
+use std::process::Command;
+
+use chrono::{DateTime, Duration, Utc};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+use windlass_engine::view::RunView;
+use windlass_engine::{Event, RunId};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
+use windlass_sim::store::policies::POLICIES;
+use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS};
+use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock, SimServer};
+use windlass_tests::serve;
+use windlass_tests::served::{Daemon, Served, poll, try_until};
+
+const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
+const NOTIFY: &str = r#"echo "$WINDLASS_EVENT: $WINDLASS_TEXT" >> notified"#;
+
+/// A cluster in this process, and a machine on which commands run.
+struct Site {
+    laptop: Served,
+    sim: Sim,
+    _server: SimServer,
+    _runtime: Runtime,
+}
+
+impl Site {
+    fn new(speed: f64) -> Self {
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
+        let mut laptop = Served::new();
+        let (sim, server) = runtime.block_on(async {
+            let clock = SimClock::new(Utc::now(), speed);
+            let sim = Sim::start(ClusterShape::default(), Scenario::calm(), clock).unwrap();
+            let server = serve(&sim, &laptop.path("sim")).await;
+            (sim, server)
+        });
+        laptop.env("KUBECONFIG", laptop.path("sim/kubeconfig"));
+        Self {
+            laptop,
+            sim,
+            _server: server,
+            _runtime: runtime,
+        }
+    }
+
+    fn other_machine(&self) -> Served {
+        let mut other = Served::new();
+        other.env("KUBECONFIG", self.laptop.path("sim/kubeconfig"));
+        other
+    }
+
+    fn spawn(&self, args: &[&str]) -> Daemon {
+        let mut command = self.laptop.command(args);
+        command.args(["--notify", NOTIFY]);
+        Daemon::spawn(command, &self.laptop.path("worker"))
+    }
+
+    /// Starts an update, and returns once it has a step with this text open.
+    fn start(&self, args: &[&str], step: &str) -> (Daemon, RunId) {
+        let mut worker = self.spawn(&[&["start"], &UPDATE[..], args].concat());
+        let run = poll("the run", || {
+            let has_ended = worker.has_ended();
+            let run = self.laptop.runs().pop();
+            assert!(run.is_some() || !has_ended, "{}", worker.log());
+            run
+        });
+        self.await_step(run, step);
+        (worker, run)
+    }
+
+    fn await_step(&self, run: RunId, step: &str) {
+        self.laptop.await_history(step, run, |records| {
+            let view = RunView::fold(records)?;
+            let mut open = view.current();
+            open.any(|open| open.summary.contains(step)).then_some(())
+        });
+    }
+
+    /// Starts an update whose first window opens in three days, from 10:00 to 18:00 UTC each day.
+    /// Returns that opening too.
+    fn start_before_window(&self, args: &[&str]) -> (Daemon, RunId, DateTime<Utc>) {
+        let day = self.sim.clock().now().date_naive() + Duration::days(3);
+        let windows =
+            (0..4).map(|n| format!("--window={} 10:00-18:00 UTC", day + Duration::days(n)));
+        let windows: Vec<String> = windows.collect();
+        let mut all = vec!["--yes", "--expect-hop", "3h"];
+        all.extend(
+            windows
+                .iter()
+                .map(String::as_str)
+                .chain(args.iter().copied()),
+        );
+        let (worker, run) = self.start(&all, "wait for the window");
+        (worker, run, day.and_hms_opt(10, 0, 0).unwrap().and_utc())
+    }
+
+    fn edit_kubeconfig(&self, field: &str, value: &str) {
+        let path = self.laptop.path("sim/kubeconfig");
+        let text = fs::read_to_string(&path).unwrap();
+        let (before, rest) = text.split_once(&format!(" {field}: ")).unwrap();
+        let (_, after) = rest.split_once('\n').unwrap();
+        let new = self.laptop.path("sim/kubeconfig.new");
+        fs::write(&new, format!("{before} {field}: {value}\n{after}")).unwrap();
+        fs::rename(new, path).unwrap();
+    }
+
+    /// Later commands run at this time, in real time.
+    fn set_clock(&self, to: DateTime<Utc>) {
+        self.edit_kubeconfig("began_micros", &Utc::now().timestamp_micros().to_string());
+        self.edit_kubeconfig("showed_micros", &to.timestamp_micros().to_string());
+        self.edit_kubeconfig("speed", "1");
+    }
+
+    fn notified(&self) -> String {
+        fs::read_to_string(self.laptop.path("notified")).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn await_notification(&self, text: &str) {
+        await_text(text, || self.notified());
+    }
+}
+
+#[track_caller]
+fn await_text(what: &str, read: impl Fn() -> String) {
+    try_until(what, || {
+        let text = read();
+        text.contains(what).then_some(()).ok_or(text)
+    });
+}
+
+/// Asserts the exit code and parts of the output, and returns all of it.
+#[track_caller]
+fn expect(machine: &Served, args: &[&str], code: i32, parts: &[&str]) -> String {
+    let output = machine.run(args);
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
+    for part in parts {
+        assert!(text.contains(part), "{args:?} lacks {part:?}: {text}");
+    }
+    text
+}
+
+fn await_exit(worker: &mut Daemon) {
+    poll("the worker to end", || worker.has_ended().then_some(()));
+}
+
+fn shown(at: DateTime<Utc>) -> String {
+    at.format("%a %Y-%m-%d %H:%M UTC").to_string()
+}
+
+#[test]
+fn an_ended_login_is_reported_days_before_the_window() {
+    let site = Site::new(600.0);
+    let token = site.laptop.path("sim/token");
+    fs::write(&token, "sim-first").unwrap();
+    site.edit_kubeconfig("token", "sim-first");
+    let (worker, _, opens) = site.start_before_window(&[]);
+    fs::write(&token, "sim-second").unwrap();
+    let fix = format!(
+        "blocked: can't continue unless this is fixed before {}",
+        shown(opens)
+    );
+    site.await_notification(&fix);
+    assert!(site.notified().contains("oc login"), "{}", site.notified());
+    assert!(
+        worker.log().contains("the login has ended"),
+        "{}",
+        worker.log()
+    );
+    expect(
+        &site.laptop,
+        &["status"],
+        0,
+        &["held up by", "the login has ended"],
+    );
+
+    site.edit_kubeconfig("token", "sim-second");
+    await_text("is no longer held up", || worker.log());
+}
+
+#[test]
+fn a_closed_terminal_and_the_window_that_is_then_missed_are_reported() {
+    let site = Site::new(600.0);
+    let (mut worker, run, opens) = site.start_before_window(&[]);
+    // One from the kernel, one from the shell.
+    worker.signal(Signal::HUP);
+    worker.signal(Signal::HUP);
+    await_exit(&mut worker);
+    let stopped = format!(
+        "stopped: no worker drives this run; resume before {}\n",
+        shown(opens)
+    );
+    assert_eq!(site.notified(), stopped, "{}", worker.log());
+
+    site.set_clock(opens + Duration::hours(10));
+    let missed = format!(
+        "missed the window to update the control plane to 4.17.11: its latest safe start was {}",
+        shown(opens + Duration::minutes(4 * 60 + 45))
+    );
+    let next = shown(opens + Duration::days(1));
+    let continues = format!("continues at {next}");
+    expect(&site.laptop, &["status"], 0, &[&missed, &continues]);
+    let explained = expect(&site.laptop, &["explain"], 0, &[&missed, &next]);
+    let (_, options) = explained.split_once("you can\n").unwrap();
+    assert!(
+        !options.lines().next().unwrap().contains("--now"),
+        "{options}"
+    );
+
+    let worker = site.spawn(&["resume"]);
+    site.await_notification(&format!("window-missed: {missed}"));
+    await_text(&missed, || site.laptop.succeed(&["history"]));
+    site.await_step(run, "wait for the window");
+    worker.signal(Signal::INT);
+    await_text(&format!("resume it before {next}"), || worker.log());
+    assert_eq!(site.notified().lines().count(), 2, "{}", site.notified());
+
+    site.set_clock(opens + Duration::days(1) + Duration::minutes(7 * 60 + 45));
+    let _worker = site.spawn(&["resume", "--now", "--reason", "agreed"]);
+    site.await_notification("window-ending: the maintenance window ends at");
+}
+
+#[test]
+fn the_printed_command_keeps_a_run_going_without_a_terminal() {
+    let site = Site::new(600.0);
+    let (mut worker, run, opens) = site.start_before_window(&[]);
+    worker.signal(Signal::INT);
+    await_exit(&mut worker);
+    let log = worker.log();
+    let line = log.lines().find(|line| line.contains("setsid")).unwrap();
+    let template = site.laptop.command(&[]);
+    let variables = template
+        .get_envs()
+        .map(|(name, value)| (name, value.unwrap()));
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", line]).env_clear().envs(variables);
+    let shell = shell.current_dir(site.laptop.path("")).status().unwrap();
+    assert!(shell.success(), "{line}");
+
+    let pid = site
+        .laptop
+        .await_history("a second worker", run, |records| {
+            Some(RunView::fold(records)?.resumes.get(1)?.pid)
+        });
+    let log = || fs::read_to_string(site.laptop.journal().join("serve.log")).unwrap();
+    await_text("listening on", log);
+    let pid = Pid::from_raw(pid.cast_signed()).unwrap();
+    kill_process(pid, Signal::HUP).unwrap();
+    await_text("continues the open runs", log);
+    let stopped = format!(
+        "stopped: no worker drives this run; resume before {}\n",
+        shown(opens)
+    );
+    assert_eq!(site.notified(), stopped);
+}
+
+#[test]
+fn a_suspended_worker_hangs_no_command_and_is_sent_nothing() {
+    let site = Site::new(600.0);
+    let (worker, run, _) = site.start_before_window(&[]);
+    worker.signal(Signal::STOP);
+    let silent = format!("pid {} does not answer", worker.pid());
+    let commands: [(&[&str], i32); 5] = [
+        (&["status"], 0),
+        (&["explain"], 0),
+        (&["status", "--watch"], 5),
+        (&["note", "too early"], 5),
+        (&["resume", "latest"], 5),
+    ];
+    std::thread::scope(|scope| {
+        for (args, code) in commands {
+            let (laptop, silent) = (&site.laptop, &silent);
+            scope.spawn(move || expect(laptop, args, code, &[silent, "kill -CONT"]));
+        }
+    });
+    worker.signal(Signal::CONT);
+    site.laptop.succeed(&["note", "awake"]);
+    let records = site.laptop.records(run);
+    let notes = records
+        .iter()
+        .filter(|it| matches!(it.event, Event::NoteAdded { .. }));
+    assert_eq!(notes.count(), 1);
+}
+
+#[test]
+fn a_wait_outlasts_a_night_without_a_network() {
+    let site = Site::new(3000.0);
+    let (mut worker, run) = site.start(&["--yes"], "wait until the control plane");
+    site.sim.service().cut_off(true);
+    let morning = site.sim.clock().now() + Duration::hours(6);
+    poll("the morning", || {
+        (site.sim.clock().now() > morning).then_some(())
+    });
+    site.await_notification("blocked: can't continue");
+    assert!(!worker.has_ended(), "{}", worker.log());
+
+    site.sim.service().cut_off(false);
+    site.await_step(run, "wait until the control plane is at 4.18");
+}
+
+#[test]
+fn a_run_whose_cluster_is_gone_is_abandoned() {
+    let site = Site::new(3000.0);
+    let (worker, run) = site.start(&["--yes"], "wait until the control plane");
+    let abandon = ["cancel", "--abandon", "--reason", "it was deleted"];
+    worker.terminate();
+    expect(
+        &site.laptop,
+        &abandon,
+        2,
+        &["answers, so its changes can be reverted"],
+    );
+
+    site.sim.service().cut_off(true);
+    expect(&site.laptop, &["resume"], 1, &["--abandon"]);
+    let left = "not reverted: pool worker is paused";
+    expect(&site.laptop, &abandon, 0, &[left]);
+    let end = ["abandoned by ana", "it was deleted", left];
+    expect(&site.laptop, &["explain"], 0, &end);
+    assert!(matches!(
+        site.laptop.await_end(run),
+        Event::RunCancelled { .. }
+    ));
+    site.laptop.succeed(&["export", "latest", "run.jsonl"]);
+    expect(&site.laptop, &["replay", "run.jsonl"], 0, &["cancelled"]);
+}
+
+#[test]
+fn another_machine_finds_a_lost_run_and_takes_it_over() {
+    let site = Site::new(3000.0);
+    let (worker, run) = site.start(&["--yes"], "wait until the control plane");
+    let other = site.other_machine();
+    await_text("pool worker is paused", || other.succeed(&["leftovers"]));
+    drop(worker);
+
+    let found = format!("run {run:#} (eus-update) is open on this cluster");
+    for (command, code) in [("status", 4), ("resume", 4), ("leftovers", 0)] {
+        expect(
+            &other,
+            &[command],
+            code,
+            &[&found, "next: windlass adopt --from cluster"],
+        );
+    }
+    expect(&other, &["adopt", "--from", "cluster"], 3, &["adopted"]);
+    expect(
+        &other,
+        &["status"],
+        0,
+        &[&run.to_string(), "cluster: up to date"],
+    );
+    expect(&site.laptop, &["resume"], 0, &["was adopted by"]);
+}
+
+#[test]
+fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
+    let site = Site::new(6000.0);
+    let options = [
+        "--mirror",
+        "none",
+        "--enforce-pause",
+        "--canary",
+        "canary=20%",
+    ];
+    let plan = [&["plan", "-o", "json"], &UPDATE[..], &options[2..]].concat();
+    let plan: Value = serde_json::from_str(&site.laptop.succeed(&plan)).unwrap();
+    let digest = ["--digest", plan["digest"].as_str().unwrap()];
+    let start = [&["start"], &UPDATE[..], &options, &digest].concat();
+    expect(&site.laptop, &start, 3, &["ack-hop-2"]);
+    // The choice is remembered.
+    expect(&site.laptop, &["resume"], 3, &["ack-hop-2"]);
+    let marks = || {
+        let store = site.sim.store();
+        let objects = [&MACHINEHEALTHCHECKS, &MACHINECONFIGPOOLS, &POLICIES];
+        let objects = objects.iter().flat_map(|kind| store.list(kind));
+        let marks =
+            objects.map(|it| json!([it["metadata"]["name"], it["metadata"]["annotations"]]));
+        marks
+            .filter(|mark| mark.to_string().contains("windlass"))
+            .count()
+    };
+    assert_eq!(marks(), 5, "a health check, three pools and a policy");
+
+    let other = site.other_machine();
+    let advice = "repeat its `windlass start`";
+    expect(&other, &["leftovers"], 0, &["there is no journal", advice]);
+    expect(&other, &["adopt", "--from", "cluster"], 4, &[advice]);
+    let start = [&["start", "--yes"], &UPDATE[..]].concat();
+    expect(&other, &start, 0, &["take over canary pool", "completed"]);
+    assert_eq!(marks(), 0);
+}
+
+#[test]
+fn a_role_without_secrets_gets_a_warning_and_its_run() {
+    let site = Site::new(600.0);
+    site.sim.faults().add(FaultScript {
+        api: vec![ApiFault {
+            on: Match {
+                resource: Some("secrets".to_owned()),
+                namespace: Some("windlass".to_owned()),
+                ..Match::default()
+            },
+            when: FaultTrigger::default(),
+            effect: FaultEffect::Forbidden,
+        }],
+    });
+    let (worker, ..) = site.start_before_window(&[]);
+    let warning = "warning: the journal is not copied to the cluster";
+    assert!(worker.log().contains(warning), "{}", worker.log());
+    expect(
+        &site.laptop,
+        &["status"],
+        0,
+        &["permission missing: list secrets"],
+    );
+}

@@ -275,8 +275,9 @@ fn a_suspended_worker_hangs_no_command_and_is_sent_nothing() {
     ];
     std::thread::scope(|scope| {
         for (args, code) in commands {
-            let (laptop, silent) = (&site.laptop, &silent);
-            scope.spawn(move || expect(laptop, args, code, &[silent, "kill -CONT"]));
+            let laptop = &site.laptop;
+            let parts = [silent.as_str(), "kill -CONT"];
+            scope.spawn(move || expect(laptop, args, code, &parts));
         }
     });
     worker.signal(Signal::CONT);

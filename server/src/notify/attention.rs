@@ -97,10 +97,13 @@ impl<'a> Attention<'a> {
         {
             key = format!("{key}/{}", due.as_secs());
         }
+        // After an outage, steps follow each other before its end is known.
+        let moved_at = view.steps.last().map(|step| step.started_at);
+        let lasts = |since: Timestamp| {
+            self.now.since(since.max(moved_at.unwrap_or(since))) >= LASTING_OBSTACLE
+        };
         match &self.watched.obstacle {
-            Some((why, since))
-                if self.now.since(*since) >= LASTING_OBSTACLE && !view.state.is_suspended() =>
-            {
+            Some((why, since)) if lasts(*since) && !view.state.is_suspended() => {
                 let text = match self.schedule.needed_before(self.now) {
                     Some(before) => format!("can't continue unless this is fixed {before}: {why}"),
                     None => format!("can't continue: {why}"),

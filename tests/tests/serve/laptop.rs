@@ -303,6 +303,8 @@ fn a_wait_outlasts_a_night_without_a_network() {
 
     site.sim.service().cut_off(false);
     site.await_step(run, "wait until the control plane is at 4.18");
+    let notified = site.notified();
+    assert_eq!(notified.matches("blocked: ").count(), 1, "{notified}");
 }
 
 #[test]

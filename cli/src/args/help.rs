@@ -71,7 +71,10 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass status\nwindlass status 708192a3 -o json",
     ),
     ("explain", "windlass explain"),
-    ("history", "windlass history --follow"),
+    (
+        "history",
+        "windlass history --follow\nwindlass history 708192a3 --nodes",
+    ),
     ("leftovers", "windlass leftovers"),
     (
         "approve",

@@ -66,8 +66,15 @@ fn an_update_over_several_nights_answers_each_question() {
         .collect();
     assert!((2..=4).contains(&nights.len()), "{steps}");
     assert!(nights[nights.len() - 1].contains(" 0 left"), "{steps}");
-    assert!(!steps.contains("for a round") && !steps.contains("started: "));
-    assert!(succeed(&cli, "history --all").contains("for a round"));
+    assert!(!steps.contains("started: "));
+    let events = succeed(&cli, "history --all");
+    for part in [
+        "for a round",
+        "node worker-3 is draining",
+        "sent: PATCH /apis/",
+    ] {
+        assert!(events.contains(part) && !steps.contains(part), "{part}");
+    }
 
     let page = html(&cli);
     for node in &nodes {
@@ -147,6 +154,7 @@ fn the_reason_of_the_start_and_what_the_cluster_said_stay_text() {
     );
     for view in [
         "",
+        "--all",
         "--nodes",
         "--operators",
         "--requests",

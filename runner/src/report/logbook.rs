@@ -9,8 +9,8 @@ use windlass_activities::condition::HELD_UP;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
-    Activity as _, ActivityError, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict,
-    ParkReason, PendingRevert, Record, Timestamp,
+    Activity as _, ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun,
+    OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
@@ -19,6 +19,7 @@ use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
 use crate::report::hints::Hints;
 use crate::report::interference::{sentence, undone_in};
+use crate::report::observation;
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
 use crate::report::wrap::wrap;
@@ -195,7 +196,8 @@ impl Logbook {
     /// What a record says, unescaped and without its time; `None` for a hidden record.
     pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
         if record.event.is_observation() {
-            return None;
+            let seen = self.detailed.then(|| Observation::of(&record.event))??;
+            return Some((Tone::Dim, observation::describe(&seen)));
         }
         Some(match &record.event {
             Event::RunStarted {

@@ -14,6 +14,7 @@ pub mod history;
 pub mod interference;
 pub mod list;
 pub mod logbook;
+mod observation;
 pub mod options;
 pub mod parent;
 pub mod parked;

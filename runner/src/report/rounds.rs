@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity as _, CommandId, Timestamp};
+use windlass_engine::{Activity as _, CommandId, Json, Timestamp};
 
 use crate::report::cause::{is_watch, not_started};
 use crate::report::format;
@@ -67,10 +67,7 @@ impl Rounds {
         };
         self.steps.insert(step.command);
         self.ended_at = ended_at;
-        let after = step
-            .output
-            .as_ref()
-            .map(|output| output.to::<PoolProgress>());
+        let after = step.output.as_ref().map(Json::to::<PoolProgress>);
         if let (Some(before), Some(Ok(after))) = (before, after) {
             self.rounds += 1;
             self.nodes += before.waiting.saturating_sub(after.waiting);

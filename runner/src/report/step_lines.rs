@@ -50,7 +50,7 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
             if matches!(tone, Tone::Bad | Tone::Person) {
                 lines.insert(start.record.seq, start);
             } else {
-                line = joined(start, line, &summary);
+                line = joined(&start, line, &summary);
             }
         }
         lines.insert(line.record.seq, line);
@@ -100,7 +100,7 @@ fn describe(rounds: &Rounds, history: &ClusterHistory) -> String {
 }
 
 /// The start has the step's class, and the end how it went.
-fn joined<'a>(start: StepLine<'a>, end: StepLine<'a>, summary: &str) -> StepLine<'a> {
+fn joined<'a>(start: &StepLine<'a>, end: StepLine<'a>, summary: &str) -> StepLine<'a> {
     let outcome = end.text.strip_prefix(&format!("done: {summary}"));
     let text = match outcome {
         Some(outcome) if start.text.starts_with("started: ") => {
@@ -112,7 +112,7 @@ fn joined<'a>(start: StepLine<'a>, end: StepLine<'a>, summary: &str) -> StepLine
     StepLine {
         tone: end.tone,
         text,
-        ..start
+        ..*start
     }
 }
 

@@ -37,7 +37,12 @@ pub fn finished_unseen(
         completed_at: Timestamp,
     }
     let at = output.to::<Completed>().ok()?.completed_at;
-    (at >= started_at && ended_at.since(at) > NOTICE_LIMIT).then_some(at)
+    (at >= started_at && is_late(at, ended_at)).then_some(at)
+}
+
+/// Whether windlass must have been away between something and its notice of it.
+fn is_late(at: Timestamp, seen_at: Timestamp) -> bool {
+    seen_at.since(at) > NOTICE_LIMIT
 }
 
 #[derive(Default)]
@@ -48,6 +53,8 @@ struct HistoryFold {
     nodes: BTreeMap<String, NodeTrack>,
     finished: Vec<NodeUpdate>,
     completions: Vec<PoolCompletion>,
+    /// When each was seen.
+    holds: Vec<(Hold, Timestamp)>,
 }
 
 struct NodeTrack {
@@ -99,6 +106,7 @@ impl HistoryFold {
         }
         self.completions.extend(changes.pools);
         for hold in changes.holds {
+            self.holds.push((hold.clone(), changes.at));
             self.hold(hold);
         }
     }
@@ -123,13 +131,16 @@ impl HistoryFold {
     }
 
     fn operator(&mut self, state: &OperatorState, seen: Moment) {
-        if let Some(operator) = self.operator_named(&state.name) {
-            let time = if state.done {
-                &mut operator.ended
-            } else {
-                &mut operator.started
-            };
-            time.get_or_insert(state.since.map_or(seen, exact));
+        let moment = state.since.map_or(seen, exact);
+        let outdated = stale_holds(&self.holds, &format!("operator {}", state.name), moment);
+        let Some(operator) = self.operator_named(&state.name) else {
+            return;
+        };
+        if !state.done {
+            operator.started.get_or_insert(moment);
+        } else if operator.ended.is_none() {
+            operator.ended = Some(moment);
+            operator.holds.retain(|hold| !outdated.contains(hold));
         }
     }
 
@@ -157,7 +168,15 @@ impl HistoryFold {
             pool: state.pool.clone(),
             ..NodeUpdate::default()
         });
+        let was_back = update.back.is_some();
         advance(update, before, &state, seen);
+        if let Some(back) = update
+            .back
+            .filter(|_| !was_back && !update.holds.is_empty())
+        {
+            let outdated = stale_holds(&self.holds, &format!("node {}", state.name), back);
+            update.holds.retain(|hold| !outdated.contains(hold));
+        }
         if state.stage == NodeStage::Settled {
             // A node that has joined, or was only unready for a while, has not been updated.
             let has_moved = state.boot != before.boot
@@ -208,13 +227,23 @@ impl HistoryFold {
     }
 }
 
+/// A worker that wakes up first sees the state from before its sleep, and finds it overdue.
+fn stale_holds(holds: &[(Hold, Timestamp)], subject: &str, end: Moment) -> Vec<String> {
+    let stale = holds
+        .iter()
+        .filter(|(hold, at)| hold.subject == subject && *at > end.at);
+    stale.map(|(hold, _)| hold.what.clone()).collect()
+}
+
 const fn exact(at: Timestamp) -> Moment {
     Moment { at, is_seen: false }
 }
 
 /// Adds what a new state says to a node's update.
 fn advance(update: &mut NodeUpdate, before: &NodeState, state: &NodeState, seen: Moment) {
-    update.config = state.target.as_ref().unwrap_or(&state.config).clone();
+    update
+        .config
+        .clone_from(state.target.as_ref().unwrap_or(&state.config));
     let has_rebooted = state.boot != before.boot;
     if let Some(at) = state.cordoned_at
         && update.started.is_none_or(|started| started.is_seen)
@@ -243,7 +272,7 @@ fn advance(update: &mut NodeUpdate, before: &NodeState, state: &NodeState, seen:
     }
     if state.stage == NodeStage::Settled {
         update.is_done = true;
-        let is_timely = |back: Moment| seen.at.since(back.at) <= NOTICE_LIMIT;
+        let is_timely = |back: Moment| !is_late(back.at, seen.at);
         let was_watched = update.started.is_some() && update.back.is_some_and(is_timely);
         update.uncordoned = was_watched.then_some(seen);
     }
@@ -291,4 +320,70 @@ fn pools(nodes: &[NodeUpdate], completions: &[PoolCompletion]) -> Vec<PoolUpdate
         }
     }
     pools
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(minute: i64) -> Timestamp {
+        Timestamp::from_micros(minute * 60_000_000)
+    }
+
+    fn node(minute: i64, stage: NodeStage, boot: &str, ready_minute: i64) -> ClusterChanges {
+        let node = NodeState {
+            name: "a".to_owned(),
+            pool: None,
+            stage,
+            config: "c".to_owned(),
+            target: None,
+            boot: boot.to_owned(),
+            cordoned_at: (stage != NodeStage::Settled).then_some(at(1)),
+            ready_changed_at: Some(at(ready_minute)),
+        };
+        ClusterChanges {
+            at: at(minute),
+            nodes: vec![node],
+            ..ClusterChanges::default()
+        }
+    }
+
+    fn hold(minute: i64, what: &str) -> ClusterChanges {
+        let hold = Hold {
+            subject: "node a".to_owned(),
+            what: what.to_owned(),
+        };
+        ClusterChanges {
+            at: at(minute),
+            holds: vec![hold],
+            ..ClusterChanges::default()
+        }
+    }
+
+    #[test]
+    fn what_a_watch_shows_late_is_not_taken_for_the_present() {
+        let mut fold = HistoryFold::default();
+        for changes in [
+            node(0, NodeStage::Settled, "old", 0),
+            node(1, NodeStage::Draining, "old", 0),
+            hold(10, "does not drain"),
+            hold(600, "has not come back"),
+            node(601, NodeStage::Drained, "old", 0),
+            node(601, NodeStage::Down, "old", 20),
+            node(601, NodeStage::Settled, "new", 25),
+        ] {
+            fold.changed(changes);
+        }
+        let expect = NodeUpdate {
+            node: "a".to_owned(),
+            config: "c".to_owned(),
+            started: Some(exact(at(1))),
+            down: Some(exact(at(20))),
+            back: Some(exact(at(25))),
+            is_done: true,
+            holds: vec!["does not drain".to_owned()],
+            ..NodeUpdate::default()
+        };
+        assert_eq!(fold.finish().nodes, [expect]);
+    }
 }

@@ -110,6 +110,7 @@ impl Runner {
                     cluster,
                     clock,
                     open: Vec::new(),
+                    learns_from: None,
                 },
                 mode: StartMode::Rehearsal(seed),
             })

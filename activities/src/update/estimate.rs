@@ -40,6 +40,27 @@ impl Estimates {
             .times(nodes.div_ceil(at_once(nodes, max_unavailable)).into())
     }
 
+    /// Takes the times of this cluster's own nodes, in seconds, if there are enough.
+    pub fn learn_nodes(&mut self, mut seconds: Vec<u64>) {
+        if seconds.len() < ENOUGH {
+            return;
+        }
+        seconds.sort_unstable();
+        let p50_seconds = rank(&seconds, 50);
+        // A drain that was blocked for hours says nothing about the next node.
+        let p90_seconds = rank(&seconds, 90).min(p50_seconds * 3);
+        self.node = Spread {
+            p50_seconds,
+            p90_seconds,
+        };
+        self.source.retain(|line| !line.starts_with("node"));
+        self.source.push(format!(
+            "node: {}, from {} nodes in earlier runs on this cluster",
+            described(self.node),
+            seconds.len()
+        ));
+    }
+
     fn from_facts(history: &[HistoryEntry], platform: Option<&str>) -> Self {
         let (hop, hop_source) = hop(history);
         let (node, hardware) = node(platform);
@@ -300,6 +321,18 @@ mod tests {
         check(4, "", 4);
         check(4, "half", 4);
         check(4, "400%", 1);
+    }
+
+    #[test]
+    fn enough_nodes_of_earlier_runs_replace_the_model() {
+        let check = |minutes: &[u64], expect: Spread| {
+            let mut estimates = Estimates::default();
+            estimates.learn_nodes(minutes.iter().map(|minutes| minutes * 60).collect());
+            assert_eq!((estimates.node, estimates.source.len()), (expect, 2));
+        };
+        check(&[7, 7, 7, 7], Estimates::default().node);
+        check(&[9, 7, 8, 6, 10], Spread::minutes(8, 10));
+        check(&[9, 7, 8, 6, 600], Spread::minutes(8, 24));
     }
 
     #[test]

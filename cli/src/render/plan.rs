@@ -499,6 +499,8 @@ mod tests {
             p50_seconds: 81 * 60,
             p90_seconds: 243 * 60,
             ends: Some(at("2026-12-06T00:21:00Z")),
+            windows: 1,
+            paused_seconds: 26 * 3600,
             canaries: vec![Canary {
                 wave: "canary".to_owned(),
                 nodes: vec!["worker-0".to_owned()],

@@ -14,6 +14,7 @@ mod inherit;
 mod journal;
 mod kube_ovn;
 mod newer;
+mod nights;
 mod overrides;
 mod rehearse;
 mod served;

@@ -2,6 +2,8 @@
 
 use crate::support::CliHarness;
 
+pub(crate) const NIGHTS: &str = "Sat,Sun 22:00-06:00 Europe/Berlin";
+
 #[test]
 fn a_rehearsal_is_the_same_each_time() {
     let report = || {
@@ -250,6 +252,22 @@ fn a_rollout_that_outlasts_its_window_is_reported() {
         "{}",
         reported.transcript()
     );
+}
+
+/// Catches: the example of our own help is refused.
+#[test]
+fn a_large_pool_is_rehearsed_over_several_nights_with_no_further_option() {
+    let line = "rehearse eus-update --nodes 3+70 --pools worker=70 -o json --window";
+    let args: Vec<&str> = line.split(' ').chain([NIGHTS]).collect();
+    let reported = CliHarness::new().windlass(&args);
+    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("it is JSON");
+    let reboots = report["reboots"].as_object().expect("it has the nodes");
+    let workers = reboots
+        .iter()
+        .filter(|(node, _)| node.starts_with("worker"));
+    let counts: Vec<_> = workers.map(|(_, count)| count.as_u64()).collect();
+    assert_eq!(counts, [Some(1); 70]);
 }
 
 /// Catches: the rehearsal stops looking when the run has ended.

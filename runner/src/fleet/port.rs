@@ -188,6 +188,7 @@ impl WorkerPort {
                 cluster: reached.cluster.clone(),
                 clock: reached.access.settings.clock.clone(),
                 open: Vec::new(),
+                learns_from: None,
             });
         }
         let mut planner = self.runner.planner(&reached.access).await?;

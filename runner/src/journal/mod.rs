@@ -6,6 +6,7 @@ mod import_marker;
 mod left_paused;
 mod location;
 mod moved;
+mod node_times;
 mod open;
 mod scope;
 mod start_lock;
@@ -18,6 +19,7 @@ pub(crate) use left_paused::{left_behind, left_paused};
 pub use location::{EtcdLocation, JournalLocation};
 pub use moved::is_imposed_end;
 pub(crate) use moved::{abandoned_event, moved_event, moved_to};
+pub(crate) use node_times::node_times;
 pub(crate) use open::open_for_writing;
 pub(crate) use start_lock::StartLock;
 pub use view::{

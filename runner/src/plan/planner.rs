@@ -20,6 +20,7 @@ use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
 use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
+use crate::journal::node_times;
 use crate::runner::{Runner, RunnerFuture};
 
 /// Plans and checks workflows on one cluster.
@@ -28,6 +29,8 @@ pub struct Planner {
     pub(crate) clock: Arc<dyn Clock>,
     /// The journal's open runs on this cluster, newest first.
     pub(crate) open: Vec<BlockingRun>,
+    /// The journal whose earlier runs say how long nodes take; none for the plan of a given input.
+    pub(crate) learns_from: Option<Runner>,
 }
 
 impl Runner {
@@ -39,6 +42,7 @@ impl Runner {
                 cluster,
                 clock: access.settings.clock.clone(),
                 open,
+                learns_from: Some(self.clone()),
             })
         })
     }
@@ -83,7 +87,11 @@ impl Planner {
                 return self.replan(input).await;
             }
             let survey = Survey { cluster, clock };
-            let estimates = survey.read(ReadEstimates {}).await?;
+            let mut estimates = survey.read(ReadEstimates {}).await?;
+            // No journal means no earlier run. Damage is reported when it is opened for writing.
+            if let Some(Ok(journal)) = self.learns_from.as_ref().map(Runner::view) {
+                estimates.learn_nodes(node_times(&journal, cluster.id()));
+            }
             let inventory = survey.read(ReadInventory {}).await?;
             let layered = detect_layered.then(|| inventory.layered.clone());
             input.fill_defaults(clock.now(), estimates, layered);

@@ -190,7 +190,7 @@ fn a_new_target_asks_although_the_pool_was_approved_in_advance() {
         let cluster = cluster();
         let sim = &cluster.sim;
         let input = input(12);
-        let (_, done) = tokio::join!(start(&cluster, &input), async {
+        let ((), done) = tokio::join!(start(&cluster, &input), async {
             until(sim, || {
                 !begun(sim).is_empty() && sim.clock().now().hour() == 12
             })

@@ -5,6 +5,7 @@ use std::process::Stdio;
 use chrono::{TimeDelta, Timelike as _};
 use tokio::process::Command;
 use windlass_sim::check::paused_pools;
+use windlass_sim::disruption::Kind;
 use windlass_tests::{CliHarness, TIMEOUT, windlass};
 
 use super::*;
@@ -29,6 +30,34 @@ fn command(harness: &CliHarness, arguments: &[&str]) -> Command {
 async fn succeeds(harness: &CliHarness, arguments: &[&str]) {
     let status = tokio::time::timeout(TIMEOUT, command(harness, arguments).status()).await;
     assert!(status.unwrap().unwrap().success(), "{arguments:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
+    // A round is open for some simulated seconds, which must be more than a hiccup of this machine.
+    let harness = CliHarness::new(1, SPEED / 4.0).await;
+    let sim = harness.sim();
+    let chosen = || {
+        let all = sim.disruptions().into_iter();
+        let drains = all.filter(|it| it.kind == Kind::Drain && it.pool != "master");
+        drains.filter_map(|it| it.chosen).collect::<Vec<_>>()
+    };
+    let line = "start cluster-update --to latest --yes --expect-hop 5m --expect-node 1m --window";
+    let mut start = command(&harness, &line.split(' ').collect::<Vec<_>>());
+    let mut worker = start.arg("cron 0 * * * * 30m UTC").spawn().unwrap();
+
+    until(sim, || {
+        chosen().len() >= 2 && paused_pools(sim.store())["infra"]
+    })
+    .await;
+    worker.kill().await.unwrap();
+    sim.clock().sleep(MINUTE * 60).await;
+    assert_eq!(chosen().len(), 2);
+    harness.finish("after the kill").await;
+
+    assert_eq!(chosen().len(), 6);
+    assert!(chosen().iter().all(|at| at.minute() < 30), "{:?}", chosen());
+    assert!(sim.reboot_counts().values().all(|count| *count == 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

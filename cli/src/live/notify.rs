@@ -64,7 +64,7 @@ impl Notifier {
             .collect()
     }
 
-    /// Notifies that nobody drives a run any more.
+    /// Notifies that no worker drives a run any more.
     pub(crate) fn stopped(&mut self, board: &WatchedRun, now: Timestamp) {
         self.command.poll_stopped(board, now);
     }

@@ -28,7 +28,7 @@ pub(crate) struct SavedReplica {
     /// Replicas in other clusters, by cluster id. Each holds only its own cluster's runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) elsewhere: BTreeMap<String, LastKnownReplica>,
-    /// Whether nobody has named it.
+    /// Whether it is used without having been named.
     #[serde(skip)]
     pub(super) is_default: bool,
 }

@@ -14,7 +14,7 @@ use crate::journal::JournalView;
 pub struct ReplicaStatus {
     pub target: String,
     pub required: bool,
-    /// Whether nobody has named it.
+    /// Whether it is used without having been named.
     pub is_default: bool,
     pub state: ReplicaState,
     pub behind: u64,

@@ -524,7 +524,16 @@ impl Logbook {
                 Some(undone) => (Tone::Bad, format!("interference: {}", sentence(&undone))),
                 None => (Tone::Person, signal_sent(record, signal, payload, by)),
             },
-            Event::GateOpened { gate, text, .. } => (Tone::Person, format!("gate {gate}: {text}")),
+            Event::GateOpened {
+                command,
+                gate,
+                text,
+                ..
+            } => {
+                // The workflow may withdraw it.
+                self.opened(*command, &format!("gate {gate}"), record.at);
+                (Tone::Person, format!("gate {gate}: {text}"))
+            }
             Event::GateApproved {
                 gate,
                 by,

@@ -1,13 +1,15 @@
 //! Groups the rounds of a pool by night, so that a view shows one line for hundreds of steps.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity as _, CommandId, Json, Timestamp};
+use windlass_engine::{Activity as _, CommandId, Json, Record, Timestamp};
 
-use crate::report::cause::{is_watch, not_started};
+use crate::report::cause::{is_watch, not_started, rough};
+use crate::report::cluster_history::{ClusterHistory, NodeUpdate, is_late};
 use crate::report::format;
 
 /// Rounds of one pool with no other work or wait between them.
@@ -16,14 +18,17 @@ pub struct Rounds {
     /// Those of its steps that have ended as usual. Others keep their own lines.
     pub steps: BTreeSet<CommandId>,
     pub started_at: Timestamp,
+    /// The end of its last step, or of its last node if windlass was away by then.
     pub ended_at: Timestamp,
+    /// A line for each node that was held up.
+    pub holds: Vec<String>,
     rounds: usize,
     nodes: u32,
     waiting: u32,
 }
 
 impl Rounds {
-    pub fn all(view: &RunView) -> Vec<Self> {
+    pub fn all(view: &RunView, records: &[Record]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         let mut current: Option<Self> = None;
         for step in view.steps.iter().filter(|step| !is_watch(step)) {
@@ -44,7 +49,34 @@ impl Rounds {
         }
         all.extend(current);
         all.retain(|rounds| rounds.rounds > 0);
+        let history = LazyCell::new(|| ClusterHistory::of(records));
+        for rounds in &mut all {
+            rounds.add_nodes(&history);
+        }
         all
+    }
+
+    fn add_nodes(&mut self, history: &ClusterHistory) {
+        let is_inside = |one: &&NodeUpdate| {
+            let first = one.moments().next();
+            first.is_some_and(|first| (self.started_at..=self.ended_at).contains(&first.at))
+        };
+        let nodes: Vec<&NodeUpdate> = history.nodes.iter().filter(is_inside).collect();
+        self.holds.extend(nodes.iter().filter_map(|one| {
+            let took = one.took().map(|took| format!(" ({})", rough(took)));
+            let took = took.unwrap_or_default();
+            Some(format!(
+                "held up: node {}{took} {}",
+                one.node,
+                one.holds.last()?
+            ))
+        }));
+        let last = nodes.iter().flat_map(|one| one.moments()).max();
+        if let Some(last) = last.filter(|last| is_late(last.at, self.ended_at))
+            && nodes.iter().all(|one| one.is_done)
+        {
+            self.ended_at = last.at;
+        }
     }
 
     fn new(before: &PoolProgress, started_at: Timestamp) -> Self {
@@ -53,6 +85,7 @@ impl Rounds {
             steps: BTreeSet::new(),
             started_at,
             ended_at: started_at,
+            holds: Vec::new(),
             rounds: 0,
             nodes: 0,
             waiting: before.waiting,

@@ -1,13 +1,10 @@
 //! A history with one line a step, where the logbook has one for its start and one for its end.
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use windlass_engine::view::RunView;
 use windlass_engine::{CommandId, Event, Record, Timestamp};
 
-use crate::report::cause::rough;
-use crate::report::cluster_history::ClusterHistory;
 use crate::report::format;
 use crate::report::logbook::{Logbook, Tone};
 use crate::report::rounds::Rounds;
@@ -55,8 +52,7 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
         }
         lines.insert(line.record.seq, line);
     }
-    let nights = RunView::fold(records).map(|view| Rounds::all(&view));
-    let history = LazyCell::new(|| ClusterHistory::of(records));
+    let nights = RunView::fold(records).map(|view| Rounds::all(&view, records));
     for rounds in nights.unwrap_or_default() {
         let folded = rounds
             .steps
@@ -66,7 +62,7 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
             let line = StepLine {
                 until: Some(rounds.ended_at),
                 tone: Tone::Good,
-                text: describe(&rounds, &history),
+                text: describe(&rounds),
                 ..first
             };
             lines.insert(line.record.seq, line);
@@ -75,28 +71,12 @@ pub fn step_lines<'a>(logbook: &mut Logbook, records: &'a [Record]) -> Vec<StepL
     lines.into_values().collect()
 }
 
-fn describe(rounds: &Rounds, history: &ClusterHistory) -> String {
+fn describe(rounds: &Rounds) -> String {
     let [first, last] =
         [rounds.steps.first(), rounds.steps.last()].map(|step| step.map_or(0, |step| step.0));
     let took = format::duration(rounds.ended_at.since(rounds.started_at));
-    let held = history.nodes.iter().filter_map(|one| {
-        let began = one.moments().next()?.at;
-        let took = one.took().map(|took| format!(" ({})", rough(took)));
-        let line = format!(
-            "held up: node {}{} {}",
-            one.node,
-            took.unwrap_or_default(),
-            one.holds.last()?
-        );
-        (rounds.started_at..=rounds.ended_at)
-            .contains(&began)
-            .then_some(line)
-    });
     let line = format!("#{first} to #{last} {} ({took})", rounds.summary());
-    std::iter::once(line)
-        .chain(held)
-        .collect::<Vec<_>>()
-        .join("\n")
+    [&[line], &rounds.holds[..]].concat().join("\n")
 }
 
 /// The start has the step's class, and the end how it went.

@@ -41,7 +41,7 @@ pub fn finished_unseen(
 }
 
 /// Whether windlass must have been away between something and its notice of it.
-fn is_late(at: Timestamp, seen_at: Timestamp) -> bool {
+pub fn is_late(at: Timestamp, seen_at: Timestamp) -> bool {
     seen_at.since(at) > NOTICE_LIMIT
 }
 

@@ -4,5 +4,5 @@ mod fold;
 mod parts;
 mod tables;
 
-pub use fold::finished_unseen;
+pub use fold::{finished_unseen, is_late};
 pub use parts::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};

@@ -74,7 +74,7 @@ pub(super) fn past(run: &WatchedRun, records: &[Record], now: Timestamp) -> Vec<
         .collect();
     let mut retries = retries(records, now);
     let is_background = |step: &StepView| is_watch(step) && step.attempts == 0;
-    let nights = Rounds::all(&run.view);
+    let nights = Rounds::all(&run.view, records);
     let is_round = |step: &StepView| nights.iter().any(|one| one.steps.contains(&step.command));
     let steps = run.view.steps.iter();
     let mut rows: Vec<TimelineRow> = steps

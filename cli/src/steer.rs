@@ -6,7 +6,7 @@ use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format::count;
-use windlass_runner::{Delivery, Failure, current_user, user_request};
+use windlass_runner::{Delivery, Failure, current_user, open_pool_warning, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -27,6 +27,11 @@ pub(crate) async fn send(
         .send(user_request(run, reason, what), &app.clock())
         .await?;
     print_done(app, run, done);
+    if delivery == Delivery::Offline
+        && let Some(warning) = open_pool_warning(&app.runner.view()?.run(run)?.view.state)
+    {
+        app.ui.notice(&app.hints(run).complete(&warning));
+    }
     if moves {
         print_next(app, run, delivery);
     }

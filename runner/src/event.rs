@@ -61,6 +61,9 @@ pub enum RunnerEvent<'a> {
         limit: Duration,
     },
 
+    /// The worker of a run that is paused or parked had left this pool open.
+    PoolClosed(&'a str),
+
     /// Why acquiring the lease takes time.
     LeaseProgress(&'a str),
     /// The result of the last write is unknown, so the lease is left to expire.

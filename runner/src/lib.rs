@@ -54,6 +54,7 @@ mod import;
 mod journal;
 pub mod local_time;
 mod locate;
+mod open_pool;
 mod own_etcd;
 mod ownership;
 mod plan;
@@ -85,6 +86,7 @@ pub use journal::{
     PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_imposed_end, is_interrupted,
     no_such_run, plan_in, short_ids, start_reason,
 };
+pub use open_pool::open_pool_warning;
 pub use plan::{
     BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,
     refuse_missing_programs,

@@ -19,6 +19,7 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::locate::{ReachedCluster, unlocated};
+use crate::open_pool;
 use crate::reconnect::Reconnect;
 use crate::replica::{self, ReplicaOptions};
 use crate::request::{Delivery, user_request};
@@ -108,6 +109,7 @@ impl Resumption<'_> {
                 .map(|last| last.run);
             return Ok(Resumed::NothingOpen { unreverted });
         };
+        self.close_open_pools(&open).await?;
         if self.only.is_some()
             && let Some(failure) = paused(first)
         {
@@ -143,6 +145,21 @@ impl Resumption<'_> {
             }
             request => self.hand_over(first, request).await,
         }
+    }
+
+    /// A worker does this for the runs that it drives.
+    async fn close_open_pools(&self, open: &[OpenRun]) -> Result<(), Failure> {
+        for run in open.iter().filter(|run| run.is_suspended()) {
+            if let Some(pool) = open_pool::pool_in_doubt(run) {
+                let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
+                let is_its_cluster = run.cluster.as_deref() == Some(cluster.id().as_str());
+                let clock = &access.settings.clock;
+                if is_its_cluster && open_pool::close(&cluster, clock, &pool).await? {
+                    self.runner.report(RunnerEvent::PoolClosed(pool.as_str()));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Tells the running worker how to reach the run's cluster, and to continue the run.

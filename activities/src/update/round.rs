@@ -194,6 +194,9 @@ pub fn open_limit(nodes: u32) -> Duration {
     Duration::from_secs(30 + u64::from(nodes))
 }
 
+/// The error code of a round for which the controller chose no node. The pool is paused again.
+pub const NONE_CHOSEN: &str = "none-chosen";
+
 /// The decision to open a pool was checked just now, so a slow cluster is not waited for.
 const FIRST_LOOK: Duration = Duration::from_secs(30);
 
@@ -257,7 +260,7 @@ impl Activity for OpenRound {
              oc -n openshift-machine-config-operator logs deployment/machine-config-controller",
             limit.as_secs()
         );
-        Err(ActivityError::transient("none-chosen", message))
+        Err(ActivityError::permanent(NONE_CHOSEN, message))
     }
 
     /// The worker has paused the pool again before it asks.
@@ -322,7 +325,7 @@ impl ClusterActivity for OpenRound {
         [WAIT, &[PATCH_POOL]].concat()
     }
 
-    /// The controller may have to start again first, as its own node is not special.
+    /// The controller may have to restart before it observes the pause.
     fn limits(&self) -> ActivityOptions {
         ActivityOptions {
             timeout: open_limit(self.0.nodes) + minutes(15),
@@ -401,7 +404,14 @@ impl Activity for AwaitRound {
                 self.objections(round, snapshot)
             })
         });
-        seen.await
+        let mut seen = seen.await?;
+        if self.goal == RoundGoal::Rest && !seen.under_way.is_empty() {
+            // These call a person, and a machine that has just woken has an old view of them.
+            let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+            nodes.retain(moves);
+            (seen.under_way).retain(|name, _| nodes.iter().any(|it| it.name() == name.as_str()));
+        }
+        Ok(seen)
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::JournalNotPrivate { .. }
             | RunnerEvent::WorkerNeedsPlainHttp
             | RunnerEvent::NoDefaultReplica { .. }
+            | RunnerEvent::PoolClosed(_)
             | RunnerEvent::ProbeNotAllowed { .. }
     );
     for line in lines(event) {
@@ -62,6 +63,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::NoDefaultReplica { cause } => format!(
             "warning: the journal is not copied to the cluster, so its runs are lost with this \
              machine: {cause}. Or use --mirror DIR, or --mirror none"
+        ),
+        RunnerEvent::PoolClosed(pool) => format!(
+            "pool {pool} was left open, and is paused again; nodes that were chosen still reboot"
         ),
         RunnerEvent::AwaitingClaim { holder, limit } => format!(
             "waiting up to {} s for the claim of {holder} to expire, in case that worker is gone",

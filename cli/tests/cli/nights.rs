@@ -1,9 +1,13 @@
 //! The plan of an update with windows is a calendar.
 
+use serde_json::{Value, json};
+use windlass_engine::journal::Journal as _;
+use windlass_engine::{Effect, Event, Json};
+
 use crate::borders::expect;
 use crate::rehearse::NIGHTS;
 use crate::served::Served;
-use crate::support::{CliHarness, CommandOutput};
+use crate::support::{CliHarness, CommandOutput, append, id, open, scheduled, started};
 
 fn windlass(cli: &CliHarness, sim: &Served, line: &str, window: &[&str]) -> CommandOutput {
     let words: Vec<&str> = line.split(' ').collect();
@@ -46,4 +50,40 @@ fn a_plan_learns_from_the_nodes_of_an_earlier_run() {
     let update = windlass(&cli, &sim, "start cluster-update --to latest --yes", &[]);
     expect(&update, 0, "completed");
     expect(&plan(), 0, "from 6 nodes in earlier runs on this cluster");
+}
+
+/// Catches: a person pauses the run when nodes reboot, and `resume` then leaves the pool open.
+#[test]
+fn resume_closes_the_pool_of_an_interrupted_round_also_for_a_paused_run() {
+    let cli = CliHarness::new();
+    let faults = cli.path("rolling.yaml");
+    let rolling = "world: [{kind: drain-blocked, node: worker/0}, \
+                   {kind: machine-config-added, pool: worker}]";
+    std::fs::write(&faults, rolling).unwrap();
+    let sim = Served::start(&cli, &["--faults", faults.to_str().unwrap()]);
+    let run = |line: &str| windlass(&cli, &sim, line, &[]);
+    let plan: Value =
+        serde_json::from_str(&run("plan cluster-update --to latest -o json").out).unwrap();
+    let mut first = started();
+    if let Event::RunStarted { cluster, .. } = &mut first {
+        *cluster = plan["cluster"].as_str().map(str::to_owned);
+    }
+    let mut round = scheduled(0, "open-round", Effect::Irreversible, "open pool worker");
+    if let Event::ActivityScheduled { input, .. } = &mut round {
+        let seen = json!({"pool": "worker", "target": "t", "nodes": 4, "waiting": 4});
+        *input = Json::of(&seen).unwrap();
+    }
+    let mut journal = open(&cli.journal());
+    append(&mut journal, id(1), 1, vec![(0, first), (1, round)]);
+    Box::new(journal).close().unwrap();
+
+    let warning = "pool worker may be open and rolling";
+    expect(&run("pause latest --reason reboots"), 0, warning);
+    assert!(run("status").transcript().contains(warning));
+    expect(
+        &run("resume latest"),
+        3,
+        "was left open, and is paused again",
+    );
+    assert!(!run("resume latest").transcript().contains("was left open"));
 }

@@ -303,10 +303,19 @@ fn invalid_windows_and_waves_are_refused() {
     let too_long = blocked(
         &cli,
         &sim,
-        &["start", "eus-update", "--to", "4.18", "--window", night],
+        &[
+            "start",
+            "eus-update",
+            "--to",
+            "4.18",
+            "--window",
+            night,
+            "--expect-hop",
+            "15h",
+        ],
     );
     assert!(
-        too_long.contains("takes up to 14 h 47 min, but the longest window is 9 h")
+        too_long.contains("takes up to 15 h, but the longest window is 9 h")
             && too_long.contains("--expect-hop"),
         "{too_long}"
     );

@@ -53,6 +53,12 @@ impl RunView {
             | Event::ActivityProbed { .. } => self.attempted(record),
             Event::TimerFired { command } => self.close(*command, StepState::Done, record.at),
             Event::CommandCancelled { target, .. } => {
+                let step = self.live.get(target).and_then(|at| self.steps.get(*at));
+                if let Some(StepKind::Gate { name }) = step.map(|step| &step.kind) {
+                    // The workflow no longer asks.
+                    self.gates
+                        .retain(|gate| gate.name != *name || !gate.is_open());
+                }
                 self.close(*target, StepState::GivenUp, record.at);
             }
             Event::SignalReceived { .. } if record.event.is_observation() => {}

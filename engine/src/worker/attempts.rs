@@ -319,11 +319,8 @@ impl Worker {
     }
 
     /// Aborts waits, and gives mutating attempts a moment to finish and be recorded.
-    pub(super) async fn shut_down(&mut self) -> Result<(), WorkerError> {
-        self.stopping = true;
-        let mut lifted = Vec::new();
+    async fn finish_attempts(&mut self) -> Result<(), WorkerError> {
         for driven in self.runs.values_mut() {
-            lifted.extend(driven.dismiss_keepers());
             let state = driven
                 .machine
                 .as_ref()
@@ -364,13 +361,29 @@ impl Worker {
             self.announce();
             self.after.clear();
         }
+        Ok(())
+    }
+
+    /// Ends the work, given how the loop has ended. Lifted changes are restored even if the journal
+    /// has failed: their intent has long been on record.
+    pub(super) async fn shut_down(
+        &mut self,
+        mut outcome: Result<(), WorkerError>,
+    ) -> Result<(), WorkerError> {
+        self.stopping = true;
+        let runs = self.runs.values_mut();
+        let lifted: Vec<_> = runs.flat_map(super::ActiveRun::dismiss_keepers).collect();
+        if outcome.is_ok() {
+            outcome = self.finish_attempts().await;
+        }
         for driven in self.runs.values_mut() {
             driven.attempts.clear();
         }
+        let grace = STOP_GRACE.mul_f64(self.clock.speed());
         for keeper in lifted {
             keeper.restore_within(grace).await;
         }
-        Ok(())
+        outcome
     }
 }
 

@@ -32,19 +32,8 @@ impl Worker {
     /// # Errors
     /// Any journal error, at once: an event that can't be made durable ends the worker.
     pub async fn run(mut self) -> Result<WorkerReport, WorkerError> {
-        self.now = self.clock.now();
-        self.load_runs()?;
-        // Queued requests share the first commit, unless attempts must start before them.
-        if self.mailbox.is_empty() || !self.after.is_empty() {
-            self.flush()?;
-        }
-        while !self.stopping && !self.reached_its_end() {
-            self.wait().await?;
-            self.flush()?;
-            self.answer_callers();
-            self.forget_ended();
-        }
-        self.shut_down().await?;
+        let outcome = self.drive_runs().await;
+        self.shut_down(outcome).await?;
         let Self {
             journal,
             runs,
@@ -57,6 +46,22 @@ impl Worker {
             .collect();
         journal.close()?;
         Ok(WorkerReport { runs, foreign })
+    }
+
+    async fn drive_runs(&mut self) -> Result<(), WorkerError> {
+        self.now = self.clock.now();
+        self.load_runs()?;
+        // Queued requests share the first commit, unless attempts must start before them.
+        if self.mailbox.is_empty() || !self.after.is_empty() {
+            self.flush()?;
+        }
+        while !self.stopping && !self.reached_its_end() {
+            self.wait().await?;
+            self.flush()?;
+            self.answer_callers();
+            self.forget_ended();
+        }
+        Ok(())
     }
 
     /// Waits for input, then processes everything pending.

@@ -162,9 +162,10 @@ impl ActiveRun {
         lifted.collect()
     }
 
-    /// Ends all watches. Returns the keepers whose changes are lifted.
+    /// Ends all watches. Returns the keepers whose changes an open step may have lifted.
     pub(super) fn dismiss_keepers(&mut self) -> Vec<Arc<Keeper>> {
-        let lifted = self.lifted();
+        let open = self.state().into_iter().flat_map(|state| state.open.keys());
+        let lifted: Vec<u64> = open.filter_map(|id| self.policy(*id).lifts).collect();
         let all = std::mem::take(&mut self.keepers).into_values();
         let all = all.filter(|keeping| lifted.contains(&keeping.generation));
         all.map(|keeping| keeping.keeper).collect()

@@ -15,3 +15,4 @@ pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
+pub(crate) use survey::Survey;

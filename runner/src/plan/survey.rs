@@ -18,13 +18,13 @@ const READ_ATTEMPTS: u32 = 7;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Reads the cluster with the activities that the run itself will use, outside of any run.
-pub(super) struct Survey<'a> {
-    pub(super) cluster: &'a Arc<Cluster>,
-    pub(super) clock: &'a Arc<dyn Clock>,
+pub(crate) struct Survey<'a> {
+    pub(crate) cluster: &'a Arc<Cluster>,
+    pub(crate) clock: &'a Arc<dyn Clock>,
 }
 
 impl Survey<'_> {
-    pub(super) async fn read<A: Activity<World = Cluster>>(
+    pub(crate) async fn read<A: Activity<World = Cluster>>(
         &self,
         activity: A,
     ) -> Result<A::Output, Failure> {

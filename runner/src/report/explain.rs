@@ -118,6 +118,8 @@ fn headline(details: &RunDetails<'_>) -> String {
         let missed = missed.map(|missed| format!(" It has {}.", missed.summary()));
         let needed = schedule.needed_before(details.now);
         let needed = needed.map(|before| format!(" Resume it {before}."));
+        let open = crate::open_pool_warning(&view.state);
+        let needed = open.map(|it| format!(" Its {it}.")).or(needed);
         return format!(
             "Interrupted: no windlass process drives run {run:#}; its last event was at {last}.{}{}",
             missed.unwrap_or_default(),

@@ -225,6 +225,9 @@ impl RunDetails<'_> {
     }
 
     fn driver(&self) -> String {
+        if let (None, Some(warning)) = (self.worker, crate::open_pool_warning(&self.view.state)) {
+            return format!("not running; {warning}");
+        }
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
             None if self.view.state.paused.is_some() => "not running".to_owned(),

@@ -75,7 +75,12 @@ fn describe(rounds: &Rounds) -> String {
     let [first, last] =
         [rounds.steps.first(), rounds.steps.last()].map(|step| step.map_or(0, |step| step.0));
     let took = format::duration(rounds.ended_at.since(rounds.started_at));
-    let line = format!("#{first} to #{last} {} ({took})", rounds.summary());
+    let steps = if first == last {
+        format!("#{first}")
+    } else {
+        format!("#{first} to #{last}")
+    };
+    let line = format!("{steps} {} ({took})", rounds.summary());
     [&[line], &rounds.holds[..]].concat().join("\n")
 }
 

@@ -9,6 +9,7 @@ use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::round::AwaitRound;
 use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
@@ -367,7 +368,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
 fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
-    let mut steps = Vec::new();
+    let mut steps: Vec<PlannedStep> = Vec::new();
     for (deed, spread) in sources
         .draft
         .dry_run
@@ -397,6 +398,10 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                     wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)),
                 );
             }
+            // A pool that ends after its first window is waited for twice.
+            DryRunStep::Activity { asked, .. }
+                if is::<AwaitRound>(asked)
+                    && (steps.last()).is_some_and(|last| last.summary == asked.summary) => {}
             DryRunStep::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
                 summary: asked.summary.clone(),
                 class: asked.class,

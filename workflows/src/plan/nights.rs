@@ -8,6 +8,7 @@ use windlass_activities::windows::{CalendarError, Placement};
 use windlass_engine::Timestamp;
 
 use super::PlacedStep;
+use crate::run::ROUND_CHECKS;
 use crate::terms::Terms;
 
 /// From the opening of a pool to the choice of its nodes.
@@ -42,8 +43,11 @@ impl Nights {
         };
         let mut from = begins;
         while let Some(calendar) = terms.windows.as_ref().filter(|_| left > 0) {
-            let placement = match calendar.place(from, needs) {
-                Ok(placement) => placement,
+            let placement = match calendar.place(from, needs + ROUND_CHECKS) {
+                Ok(placement) => Placement {
+                    latest_start: placement.latest_start.plus(ROUND_CHECKS),
+                    ..placement
+                },
                 Err(refusal) => {
                     nights.refusal = Some(refusal);
                     break;

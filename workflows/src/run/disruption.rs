@@ -15,6 +15,9 @@ use super::{Boxed, Rank, Run};
 /// How long the checks before a disruptive step hold.
 const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
 
+/// What a window must have beyond a round, for the checks before its first one.
+pub(crate) const ROUND_CHECKS: Duration = Duration::from_secs(3 * 60);
+
 type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
 
 /// Call [`Self::ready`], and then run the step that [starts](super::step::Step::starts) it. If too
@@ -203,7 +206,9 @@ impl<'a> Disruption<'a> {
 
     async fn renew(&self) -> WorkflowResult<Decision> {
         loop {
-            self.run.judge_undone().await?;
+            if self.is_renewed {
+                self.run.judge_undone().await?;
+            }
             // A step that an earlier build scheduled late is stopped by the worker.
             if let Some(decision) = self.decision().filter(|decision| {
                 !decision.is_void
@@ -238,6 +243,10 @@ impl<'a> Disruption<'a> {
         loop {
             let began = run.now();
             (self.check)(again).await?;
+            // Between two rounds, a gate would leave the health checks paused.
+            if !self.is_renewed {
+                run.judge_undone().await?;
+            }
             if latest_start.is_some_and(|latest| run.now() > latest) {
                 let what = &self.what;
                 run.status(format!(
@@ -267,7 +276,10 @@ impl<'a> Disruption<'a> {
         self.run.take_cancel()?;
         match self.calendar {
             Some(calendar) => {
-                in_window(self.run, calendar, &self.name, &self.what, self.needs()).await
+                let lead = ROUND_CHECKS * u32::from(!self.is_renewed);
+                let needs = self.needs() + lead;
+                let latest = in_window(self.run, calendar, &self.name, &self.what, needs).await?;
+                Ok(latest.map(|latest| latest.plus(lead)))
             }
             None => Ok(None),
         }

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-pub(crate) use disruption::Disruption;
+pub(crate) use disruption::{Disruption, ROUND_CHECKS};
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use step::Step;
 

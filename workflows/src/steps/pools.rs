@@ -51,7 +51,7 @@ pub(super) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
 /// Takes over a paused pool, also one that a person paused. Does not change the cluster.
 pub(super) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;
-    run.keep(pool_key(&pool.name), &pause(pool));
+    keep_paused(run, pool);
     if pool.is_resized {
         hold_size(run, &pool.name)?;
     }
@@ -76,6 +76,10 @@ pub(super) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
 
 pub(super) fn size_key(pool: &PoolName) -> String {
     format!("pool/{pool}/max-unavailable")
+}
+
+pub(super) fn keep_paused(run: &Run, pool: &PoolState) {
+    run.keep(pool_key(&pool.name), &pause(pool));
 }
 
 fn pause(pool: &PoolState) -> PausePool {

@@ -2,15 +2,20 @@
 //! stops it, and is opened briefly for each round.
 
 use windlass_activities::update::pool::{PoolReturned, ReturnPool};
-use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
+use windlass_activities::update::round::{
+    AwaitRound, NONE_CHOSEN, OpenRound, PoolProgress, RoundGoal,
+};
 use windlass_cluster::NodeName;
 use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowResult};
 
 use super::enforce_pause::{allow_unpause, refuse_unpause};
 use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use super::pools::pool_key;
+use super::pools::{keep_paused, pool_key};
 use super::rollout::Rollout;
 use crate::run::Run;
+
+/// How often in a row a pool is opened in vain before a person is asked.
+const TRIES: u32 = 3;
 
 /// A rollout, and what it has seen so far.
 struct Rounds<'a> {
@@ -42,8 +47,8 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         };
         rounds.come_to_rest().await?;
         resume_health_checks(run).await?;
-        if rounds.seen.waiting == 0 {
-            return rounds.unpause_for_good().await;
+        if rounds.seen.waiting == 0 && rounds.unpause_for_good().await? {
+            return Ok(());
         }
         refuse_unpause(run, pool).await?;
         if let Some(failure) = failure {
@@ -64,11 +69,12 @@ impl Rounds<'_> {
         let run = self.run;
         let target = self.seen.target.clone();
         let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
+        let mut in_vain = 0;
         while goes_on(&self.seen) {
             let Rollout { disruption, .. } = &self.rollout;
             let PoolProgress { pool, nodes, .. } = &self.seen;
-            let begun = nodes - self.seen.waiting;
-            run.status(format!("pool {pool}: {begun} of {nodes} nodes begun"));
+            let started = nodes - self.seen.waiting;
+            run.status(format!("pool {pool}: {started} of {nodes} nodes started"));
             let open = run.step(OpenRound(self.seen.clone()));
             let open = open.approved(&self.rollout.approval).starts(disruption);
             match open.lifts(pool_key(pool)).fail_when_exhausted().await {
@@ -77,7 +83,15 @@ impl Rounds<'_> {
                 {
                     break;
                 }
-                opened => self.see(opened?),
+                Err(WorkflowError::Activity { error, .. })
+                    if error.code == NONE_CHOSEN && in_vain + 1 < TRIES =>
+                {
+                    in_vain += 1;
+                }
+                opened => {
+                    in_vain = 0;
+                    self.see(opened?);
+                }
             }
             let until = self.rollout.disruption.latest_start();
             self.see(self.follow(RoundGoal::Room, until).await?);
@@ -87,7 +101,13 @@ impl Rounds<'_> {
             let Rollout { update, .. } = self.rollout;
             let disruption = &self.rollout.disruption;
             disruption.goes_on(update.terms.round_needs(self.seen.nodes, &self.took));
-            update.probe(disruption.name()).await?;
+            if let Some(probe) = update.probe(disruption.name()) {
+                match probe.fail_when_exhausted().await {
+                    // The next decision probes again and asks, with the pool at rest.
+                    Err(WorkflowError::Activity { .. }) => break,
+                    passed => drop(passed?),
+                }
+            }
         }
         Ok(())
     }
@@ -111,7 +131,7 @@ impl Rounds<'_> {
         let question = format!(
             "The window has closed, and these nodes of pool {pool} are not back: {}.\nA chosen node \
              can't be recalled. One that is still draining reboots when its drain ends, at any \
-             hour. No further node is begun. `windlass explain` shows what holds them; do not edit \
+             hour. No further node is started. `windlass explain` shows what holds them; do not edit \
              their annotations.\nEither answer only confirms that you have seen this; the run \
              continues.",
             nodes.join(", ")
@@ -144,20 +164,24 @@ impl Rounds<'_> {
         self.seen = seen;
     }
 
-    /// Nothing is left to roll out. Only an open pool takes its taints off the nodes.
-    async fn unpause_for_good(self) -> WorkflowResult<()> {
-        let pool = self.seen.pool;
+    /// Only an open pool takes its taints off the nodes. False if it has got another target.
+    async fn unpause_for_good(&mut self) -> WorkflowResult<bool> {
+        let pool = self.seen.pool.clone();
         let key = pool_key(&pool);
         self.run.stop_keeping(&key);
         let gate = format!("rollout-{pool}");
-        match self.run.step(ReturnPool { pool }).or_ask(gate).await? {
-            PoolReturned::Owed { why } => Err(WorkflowError::Failed(format!(
-                "every node is updated, but the pool stays paused: {why}"
-            ))),
-            PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => {
-                self.run.settle(&key);
-                Ok(())
-            }
+        let returned = self.run.step(ReturnPool { pool }).or_ask(gate).await?;
+        let PoolReturned::Owed { why } = returned else {
+            self.run.settle(&key);
+            return Ok(true);
+        };
+        keep_paused(self.run, self.rollout.pool);
+        self.see(self.follow(RoundGoal::Rest, None).await?);
+        if self.seen.waiting > 0 {
+            return Ok(false);
         }
+        Err(WorkflowError::Failed(format!(
+            "every node is updated, but the pool stays paused: {why}"
+        )))
     }
 }

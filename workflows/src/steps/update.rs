@@ -20,7 +20,7 @@ use super::health_checks::{Reboots, pause_health_checks};
 use super::pools::{is_single_node, pause_pool, pools_to_pause};
 use crate::canary;
 use crate::declaration::{Activities, Purpose, cards};
-use crate::run::{Rank, Reverted, Run};
+use crate::run::{Rank, Reverted, Run, Step};
 use crate::terms::Terms;
 
 /// Activities used by both updates and their plans.
@@ -203,22 +203,20 @@ impl Update<'_> {
         run.step(check)
             .or_ask(format!("health-before-{name}"))
             .await?;
-        self.probe(name).await
-    }
-
-    /// Waits until the probes pass, if there are any.
-    pub(super) async fn probe(&self, name: &str) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
-        if !terms.probes.is_empty() {
-            let probe = ProbeHealth {
-                probes: terms.probes.clone(),
-                label: format!("before {name}"),
-            };
-            run.step(probe)
-                .or_ask(format!("probes-before-{name}"))
-                .await?;
+        if let Some(probe) = self.probe(name) {
+            probe.or_ask(format!("probes-before-{name}")).await?;
         }
         Ok(())
+    }
+
+    /// The step that waits until the probes pass, if there are any.
+    pub(super) fn probe(&self, name: &str) -> Option<Step<'_, ProbeHealth>> {
+        (!self.terms.probes.is_empty()).then(|| {
+            self.run.step(ProbeHealth {
+                probes: self.terms.probes.clone(),
+                label: format!("before {name}"),
+            })
+        })
     }
 
     /// Verifies that the whole cluster is at the last release that it went `through`.

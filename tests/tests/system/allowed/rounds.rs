@@ -1,6 +1,10 @@
 //! A pool rolls round by round, and stops when its window closes or its worker dies.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use chrono::{Datelike as _, Timelike as _};
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_judge::judge;
 use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::disruption::Kind;
@@ -236,6 +240,8 @@ fn a_node_that_is_not_back_at_the_close_calls_a_person() {
         let overruns = judge(&cluster.history(), &sim.disruptions()).overruns;
         let is_late_reboot = |it: &String| it.starts_with("the reboot of worker-");
         assert!(overruns.iter().any(is_late_reboot), "{overruns:?}");
+        let view = windlass_engine::view::RunView::fold(&cluster.history()).unwrap();
+        assert_eq!(view.open_gates().count(), 0);
     });
 }
 
@@ -373,6 +379,14 @@ fn a_plan_counts_the_nodes_of_each_night_and_its_digest_does_not_depend_on_them(
         assert_eq!(steps, ["update 6 of the 12 nodes of pool worker"; 2]);
         until(&cluster.sim, || cluster.sim.clock().now().hour() == 0).await;
         assert_eq!(cluster.plan(&input(12)).await.unwrap().digest, plan.digest);
+        // Now the pool fits the hop's window, and an hour later it does not.
+        let mut short = input(6);
+        short["terms"]["windows"]["slots"][0]["until"] = json!("03:00");
+        let whole = cluster.plan(&short).await.unwrap();
+        cluster.sim.clock().sleep(MINUTE * 70).await;
+        let split = cluster.plan(&short).await.unwrap();
+        assert_eq!((whole.placements.len(), split.placements.len()), (2, 3));
+        assert_eq!(whole.digest, split.digest);
     });
 }
 
@@ -407,4 +421,108 @@ fn a_schedule_blocks_if_it_passes_a_limit_or_the_calendar_runs_out() {
         &master,
         "names pool master, which updates with the control plane",
     );
+}
+
+/// Catches: a window with no time for its checks is planned, and then missed every night.
+#[test]
+fn a_window_must_have_time_for_the_checks_before_its_round() {
+    on_paused_time(async {
+        let blockers = cluster().blockers(&input(57)).await.unwrap().join(" ");
+        assert!(blockers.contains("unpause pool worker"), "{blockers}");
+    });
+}
+
+/// Makes the attempts of an activity fail, whenever the function has an error for them.
+struct Failing<F>(&'static str, F);
+
+impl<F: Fn() -> Option<ActivityError> + Send + Sync + 'static> AttemptHook for Failing<F> {
+    fn before(&self, info: &AttemptInfo) -> Before {
+        let error = (info.activity == self.0).then(&self.1).flatten();
+        error.map_or(Before::Proceed, Before::Fail)
+    }
+}
+
+async fn start_with(cluster: &TestCluster, input: &Value, hook: impl AttemptHook) {
+    let gates = [GATE.to_owned()];
+    let started = cluster.start(input, &gates, None, Some(Arc::new(hook)));
+    started.await.expect("the worker runs");
+}
+
+#[test]
+fn a_pool_that_is_opened_in_vain_asks_at_rest() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let in_vain = || Some(ActivityError::permanent("none-chosen", "it chose no node"));
+        start_with(&cluster, &input(12), Failing("open-round", in_vain)).await;
+        assert_eq!(cluster.ending(), at_gate("retry-rollout-worker"));
+        assert!(paused_checks(cluster.sim.store()).is_empty());
+        cluster.approve("retry-rollout-worker").await.unwrap();
+        assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+/// Catches: the gate opens between two rounds, with the health checks paused.
+#[test]
+fn a_probe_that_fails_between_rounds_asks_at_rest() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let mut input = input(12);
+        input["terms"]["probes"] = json!({"prometheus": {"url": "http://simulated/prometheus"}});
+        let is_down = Arc::new(AtomicBool::new(false));
+        let seen = is_down.clone();
+        let fails = move || {
+            let error = || ActivityError::permanent("probe-failed", "the shop is down");
+            seen.load(Ordering::Relaxed).then(error)
+        };
+        tokio::join!(
+            start_with(&cluster, &input, Failing("probe-health", fails)),
+            async {
+                until(&cluster.sim, || !begun(&cluster.sim).is_empty()).await;
+                is_down.store(true, Ordering::Relaxed);
+            }
+        );
+        assert_eq!(cluster.ending(), at_gate("retry-probes-before-pool-worker"));
+        assert_eq!(begun(&cluster.sim).len(), 1);
+        assert!(paused_checks(cluster.sim.store()).is_empty());
+    });
+}
+
+#[test]
+fn a_new_target_after_the_last_node_asks_too() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let away = || Some(ActivityError::transient("away", "not now"));
+        start_with(&cluster, &input(12), Failing("return-pool", away)).await;
+        disturb(
+            sim,
+            json!({"kind": "machine-config-added", "pool": "worker"}),
+        );
+        sim.clock().sleep(MINUTE * 10).await;
+        send(&cluster, Action::Unpark).await;
+        cluster.resume(None).await.unwrap();
+        assert_eq!(cluster.ending(), at_gate(GATE));
+        assert!(is_paused(sim) && begun(sim).len() == WORKERS);
+    });
+}
+
+#[test]
+fn a_worker_whose_journal_fails_closes_the_pool_first() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || rebooted_workers(sim).len() == 1).await;
+            until_open(sim).await;
+            cluster.journal.fail_after(0);
+            let text = "the worker can't record this".to_owned();
+            drop(
+                cluster
+                    .send_with_reason(Action::Note { text }, "a test")
+                    .await,
+            );
+        });
+        assert!(is_paused(sim));
+    });
 }

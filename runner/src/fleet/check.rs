@@ -34,9 +34,13 @@ pub(super) async fn check(
     };
     let clock = reached.access.settings.clock.clone();
     let cx = ActivityContext::new(reached.cluster.clone(), attempt, clock, Arc::new(report));
+    // In a task of its own, or what it sees of the cluster would go into the fleet's history.
+    let mut task = tokio::task::JoinSet::new();
+    let own = (cx.clone(), input.clone());
+    task.spawn(async move { Box::pin(evidence(&own.0, &own.1)).await });
     let outcome = tokio::select! {
         biased;
-        outcome = Box::pin(evidence(&cx, input)) => outcome,
+        Some(outcome) = task.join_next() => outcome.permanent("panicked")?,
         () = cx.sleep(HEALTHY_WITHIN) => {
             let why = last_seen.lock().unwrap_or_else(PoisonError::into_inner);
             return Ok(MemberHealth::Unhealthy(why.clone()));

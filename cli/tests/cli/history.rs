@@ -82,6 +82,12 @@ fn an_update_over_several_nights_answers_each_question() {
     }
     assert!(page.matches("<rect class=\"window\"").count() > nights.len());
     assert!(!page.contains("for a round") && page.contains("Who approved what"));
+    let (_, timeline) = page.split_once("id=\"timeline\"").unwrap();
+    let labels = timeline.split("<text class=\"idle\" x=\"").skip(1);
+    let position = |label: &str| label.split_once('%').unwrap().0.parse().unwrap();
+    let labels: Vec<f64> = labels.map(position).collect();
+    let has_room = labels.windows(2).all(|pair| pair[1] - pair[0] > 12.0);
+    assert!(!labels.is_empty() && has_room, "{labels:?}");
 
     let other = CliHarness::new();
     let file = other.path("other.jsonl").display().to_string();

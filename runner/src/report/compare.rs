@@ -164,7 +164,8 @@ impl Figures {
             self.text(of, "versions", hop.title());
             self.length(of, "took", hop.took());
             if let Some((slowest, took)) = hop.slowest() {
-                self.slowest(of, "slowest operator", &slowest.operator, took);
+                let text = format!("{} ({})", rough(took), slowest.operator);
+                self.ranked(of, "slowest operator", text, took, hop.among_timed());
             }
             for one in &hop.operators {
                 self.length(of, &format!("operator {}", one.operator), one.took());
@@ -182,13 +183,26 @@ impl Figures {
             self.text(of, "nodes", history.nodes_of(pool).count().to_string());
             self.length(of, "took", pool.took());
             let timed = history.timed_nodes(pool);
-            let median = timed.get(timed.len() / 2).map(|(_, took)| *took);
-            self.length(of, "median node", median);
-            if let Some((slowest, took)) = timed.last() {
-                self.slowest(of, "slowest node", &slowest.node, *took);
+            let among = history.among_timed(pool);
+            if let Some((_, took)) = timed.get(timed.len() / 2) {
+                self.ranked(of, "median node", rough(*took), *took, among.clone());
             }
-            let held = history.nodes_of(pool).filter(|one| !one.holds.is_empty());
-            self.text(of, "nodes held up", held.count().to_string());
+            if let Some((slowest, took)) = timed.last() {
+                let text = format!("{} ({})", rough(*took), slowest.node);
+                self.ranked(of, "slowest node", text, *took, among);
+            }
+            let nodes = || history.nodes_of(pool);
+            let held = nodes().filter(|one| !one.holds.is_empty()).count();
+            let watched = nodes().filter(|one| one.was_watched()).count();
+            if watched == nodes().count() {
+                self.text(of, "nodes held up", held.to_string());
+            } else if watched > 0 {
+                self.text(
+                    of,
+                    "nodes held up",
+                    format!("{held} of the {watched} watched"),
+                );
+            }
         }
     }
 
@@ -202,8 +216,19 @@ impl Figures {
         }
     }
 
-    fn slowest(&mut self, of: &str, name: &str, which: &str, took: Duration) {
-        self.add(of, name, format!("{} ({which})", rough(took)), Some(took));
+    /// A median or a maximum. One of only some operators or nodes says so, and is not compared.
+    fn ranked(
+        &mut self,
+        of: &str,
+        name: &str,
+        text: String,
+        took: Duration,
+        among: Option<String>,
+    ) {
+        match among {
+            Some(among) => self.text(of, name, text + &among),
+            None => self.add(of, name, text, Some(took)),
+        }
     }
 
     fn add(&mut self, of: &str, name: &str, text: String, length: Option<Duration>) {

@@ -315,6 +315,7 @@ fn pools(nodes: &[NodeUpdate], completions: &[PoolCompletion]) -> Vec<PoolUpdate
                 pool: pool.clone(),
                 config: node.config.clone(),
                 started_at: first.at,
+                is_start_known: node.started.is_some(),
                 completed_at: completion.map(|done| done.at),
             });
         }

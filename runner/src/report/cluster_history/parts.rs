@@ -68,6 +68,8 @@ pub struct PoolUpdate {
     pub config: String,
     /// The earliest time of any of its nodes.
     pub started_at: Timestamp,
+    /// If not, the rollout began at some time before `started_at`.
+    pub is_start_known: bool,
     pub completed_at: Option<Timestamp>,
 }
 
@@ -91,6 +93,11 @@ impl ClusterHistory {
         nodes.sort_by_key(|(_, took)| *took);
         nodes
     }
+
+    /// What to add to a figure of [`timed_nodes`](Self::timed_nodes), unless those are all.
+    pub(crate) fn among_timed(&self, pool: &PoolUpdate) -> Option<String> {
+        among(self.timed_nodes(pool).len(), self.nodes_of(pool).count())
+    }
 }
 
 impl Hop {
@@ -103,6 +110,12 @@ impl Hop {
         timed
             .filter_map(|operator| Some((operator, operator.took()?)))
             .max_by_key(|(_, took)| *took)
+    }
+
+    /// What to add to the [`slowest`](Self::slowest), unless every operator was timed.
+    pub(crate) fn among_timed(&self) -> Option<String> {
+        let timed = self.operators.iter().filter_map(OperatorUpdate::took);
+        among(timed.count(), self.operators.len())
     }
 }
 
@@ -131,6 +144,11 @@ impl NodeUpdate {
         between(self.started.or(self.down), end)
     }
 
+    /// Whether it is known if anything held it up.
+    pub(crate) fn was_watched(&self) -> bool {
+        !self.is_done || self.uncordoned.is_some() || !self.holds.is_empty()
+    }
+
     pub fn drain(&self) -> Option<Duration> {
         between(self.started, self.drained)
     }
@@ -147,8 +165,14 @@ impl PoolUpdate {
     }
 
     pub fn took(&self) -> Option<Duration> {
-        Some(self.completed_at?.since(self.started_at))
+        let end = self.completed_at.filter(|_| self.is_start_known)?;
+        Some(end.since(self.started_at))
     }
+}
+
+/// ` of the 3 timed`, if a figure leaves out some operators or nodes.
+fn among(timed: usize, all: usize) -> Option<String> {
+    (timed < all).then(|| format!(" of the {timed} timed"))
 }
 
 fn between(from: Option<Moment>, until: Option<Moment>) -> Option<Duration> {

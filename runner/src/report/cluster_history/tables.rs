@@ -97,7 +97,11 @@ impl ClusterHistory {
     /// Its size and times, and its median and slowest node.
     pub fn pool_summary(&self, pool: &PoolUpdate) -> String {
         let nodes = format::count(self.nodes_of(pool).count(), "node");
-        let span = span(pool.started_at, pool.completed_at);
+        let span = match pool.completed_at {
+            _ if pool.is_start_known => span(pool.started_at, pool.completed_at),
+            Some(end) => format!("start not seen, finished {}", local_time::moment(end)),
+            None => "start not seen, not finished".to_owned(),
+        };
         let timed = self.timed_nodes(pool);
         let (Some((_, median)), Some((slowest, longest))) =
             (timed.get(timed.len() / 2), timed.last())
@@ -106,8 +110,9 @@ impl ClusterHistory {
         };
         let [median, longest] = [*median, *longest].map(rough);
         format!(
-            "{nodes}, {span}; median {median}, slowest {} ({longest})",
-            slowest.node
+            "{nodes}, {span}; median {median}, slowest {} ({longest}){}",
+            slowest.node,
+            self.among_timed(pool).unwrap_or_default()
         )
     }
 }
@@ -121,9 +126,10 @@ impl Hop {
 
     /// Its times, and its slowest operator.
     pub fn summary(&self) -> String {
+        let among = self.among_timed().unwrap_or_default();
         let slowest = self
             .slowest()
-            .map(|(one, took)| format!("; slowest {} ({})", one.operator, rough(took)));
+            .map(|(one, took)| format!("; slowest {} ({}){among}", one.operator, rough(took)));
         span(self.started_at, self.completed_at) + &slowest.unwrap_or_default()
     }
 }

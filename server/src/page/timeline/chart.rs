@@ -133,12 +133,18 @@ impl TimelineChart<'_> {
         ticks
     }
 
-    fn axis(&self, ticks: &[Timestamp]) -> Markup {
-        // In a narrower gap the length would overlap its neighbours. Its row has it, too.
+    /// The gaps whose length overlaps no neighbour. Their rows have it, too.
+    fn labelled_gaps(&self) -> Vec<&TimeSpan> {
         let is_wide = |gap: &&TimeSpan| self.width(**gap) > GAP_WIDTH * 0.7;
+        let mut gaps: Vec<&TimeSpan> = self.scale.gaps.iter().filter(is_wide).collect();
+        gaps.dedup_by(|gap, kept| self.middle(gap) - self.middle(kept) < LABEL_ROOM);
+        gaps
+    }
+
+    fn axis(&self, ticks: &[Timestamp]) -> Markup {
         html! {
             svg aria-hidden="true" {
-                @for gap in self.scale.gaps.iter().filter(is_wide) {
+                @for gap in self.labelled_gaps() {
                     text.idle x=(percent(self.middle(gap))) y="27" { (gap_length(length(gap))) }
                 }
                 @for tick in ticks {

@@ -26,6 +26,8 @@ pub struct RunSchedule {
     /// On record, and the run has changed nothing since.
     missed: Option<MissedWindow>,
     deadlines: Vec<Deadline>,
+    /// A run that has ended, or only reverts its changes, needs no further window.
+    is_ending: bool,
 }
 
 impl RunSchedule {
@@ -56,6 +58,7 @@ impl RunSchedule {
             awaited,
             missed,
             deadlines: deadlines.map(|(_, found)| found).unwrap_or_default(),
+            is_ending: ended || view.state.cancelling,
         }
     }
 
@@ -110,9 +113,12 @@ impl RunSchedule {
         Some(format!("to {} ({needs} at most): {when}", asked.step))
     }
 
-    /// When a worker has to be back for the awaited window: `before Sat 2026-12-05 22:00 UTC`.
+    /// When a worker has to be back for the run's next window: `before Sat 2026-12-05 22:00 UTC`.
     pub fn needed_before(&self, now: Timestamp) -> Option<String> {
-        let (asked, _) = self.awaited.as_ref()?;
+        let Some((asked, _)) = &self.awaited else {
+            let calendar = self.calendar.as_ref().filter(|_| !self.is_ending)?;
+            return before_next_window(calendar, now);
+        };
         let next = self.next_placement(now)?;
         let by = if now < next.begin_at {
             next.begin_at
@@ -219,6 +225,21 @@ impl RunSchedule {
         };
         self.deadlines.iter().map(object).collect()
     }
+}
+
+/// For a run that has not chosen a window: the start of the next one, or the end of the open one.
+fn before_next_window(calendar: &Calendar, now: Timestamp) -> Option<String> {
+    let window = calendar.windows_from(now).next()?;
+    if now < window.begins {
+        return Some(format!("before {}", calendar.local_text(window.begins)));
+    }
+    // Between blackouts, a "window" may last for years.
+    (!calendar.has_only_blackouts()).then(|| {
+        format!(
+            "before the window ends at {}",
+            calendar.local_text(window.ends)
+        )
+    })
 }
 
 fn last_miss(view: &RunView) -> Option<MissedWindow> {

@@ -1,16 +1,23 @@
 //! Leads from a journal that lacks a run to another machine's replica in the cluster.
 
+use windlass_cluster::lease::NAMESPACE;
 use windlass_runner::report::list::{step, subject};
-use windlass_runner::{Failure, FailureClass, RunElsewhere, WITHOUT_REPLICA, local_time};
+use windlass_runner::{
+    Failure, FailureClass, RunElsewhere, WITHOUT_REPLICA, local_time, replica_selector,
+};
 
 use crate::app::App;
 
 const ADOPT: &str = "windlass adopt --from cluster --reason '…'    # if that machine is lost";
+const ASK_DRIVER: &str = "use `windlass status` on the machine that drives the cluster";
 
-/// The open runs of other machines on the current cluster. One that can't be asked has none: these
-/// commands also work without a cluster.
+/// The open runs of other machines on the current cluster.
 pub(crate) async fn find(app: &App) -> Vec<RunElsewhere> {
-    let found = app.runner.runs_elsewhere(&app.cluster_access()).await;
+    or_none(app, app.runner.runs_elsewhere(&app.cluster_access()).await)
+}
+
+/// A cluster that can't be asked has none: most commands that look also work without a cluster.
+pub(crate) fn or_none(app: &App, found: Result<Vec<RunElsewhere>, Failure>) -> Vec<RunElsewhere> {
     found.unwrap_or_else(|failure| {
         // Without a kubeconfig, no cluster was meant.
         if failure.kind != FailureClass::Usage {
@@ -23,29 +30,64 @@ pub(crate) async fn find(app: &App) -> Vec<RunElsewhere> {
     })
 }
 
-/// Names the runs and the command that takes them over, if there are any.
+/// Names the runs and what to do about them, if there are any.
 pub(crate) fn print(app: &App, found: &[RunElsewhere]) {
-    for run in found {
-        app.ui.notice(&describe(run));
-    }
-    if !found.is_empty() {
-        app.ui.notice(&format!("next: {ADOPT}"));
+    if let Some(next) = introduce(app, found) {
+        app.ui.notice(&format!("next: {next}"));
     }
 }
 
 /// Improves the error for a journal or run that is not here.
 pub(crate) async fn explain(app: &App, mut failure: Failure) -> Failure {
-    if failure.kind != FailureClass::NotFound {
-        return failure;
-    }
-    let found = find(app).await;
-    for run in &found {
-        app.ui.notice(&describe(run));
-    }
-    if !found.is_empty() {
-        ADOPT.clone_into(&mut failure.next);
+    if failure.kind == FailureClass::NotFound
+        && let Some(next) = introduce(app, &find(app).await)
+    {
+        next.clone_into(&mut failure.next);
     }
     failure
+}
+
+/// The error for a start beside such a run, with the class that it has within one journal.
+pub(crate) fn refusal(app: &App, run: &RunElsewhere) -> Failure {
+    let kind = if run.driver.is_some() {
+        FailureClass::Busy
+    } else {
+        FailureClass::NeedsPerson
+    };
+    let message = format!(
+        "nothing was changed: run {:#} of another journal is open on this cluster",
+        run.state.run
+    );
+    let next = introduce(app, std::slice::from_ref(run));
+    Failure::new(kind, message, next.unwrap_or(ADOPT))
+}
+
+/// Deletes a journal's replica from the cluster.
+pub(crate) fn removal_command(journal: &str) -> String {
+    format!(
+        "oc delete secret -n {NAMESPACE} -l {}",
+        replica_selector(journal)
+    )
+}
+
+/// Prints the runs. Returns the next step, if there are any.
+fn introduce(app: &App, found: &[RunElsewhere]) -> Option<&'static str> {
+    for run in found {
+        app.ui.notice(&describe(run));
+    }
+    if let Some(driver) = &found.first()?.driver {
+        app.ui
+            .notice(&format!("the cluster is driven now by {driver}"));
+        return Some(ASK_DRIVER);
+    }
+    for run in found {
+        app.ui.notice(&format!(
+            "if run {:#} is known to be over, remove its copy: {}",
+            run.state.run,
+            removal_command(&run.journal)
+        ));
+    }
+    Some(ADOPT)
 }
 
 /// For a machine without a journal, and a cluster without a replica.

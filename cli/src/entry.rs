@@ -6,7 +6,9 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches as _};
-use windlass_runner::{Failure, FailureClass, JournalLocation, Runner, find_worker, has_replica};
+use windlass_runner::{
+    Failure, FailureClass, JournalLocation, Runner, find_worker, is_replica_chosen,
+};
 
 use crate::app::{App, locating, runner_at};
 use crate::args::config::{self, Config};
@@ -125,13 +127,14 @@ fn refuse_mirror_of_etcd(runner: &Runner, options: &ArgMatches) -> Result<(), Fa
     Ok(())
 }
 
-/// Whether a journal is in etcd, has a replica, or has a worker that would have to be notified of
-/// one.
+/// Whether a journal is in etcd, has had a replica or `none` named, or has a worker that would have
+/// to be notified of one.
 fn ignores_default_mirror(journal: &JournalLocation) -> bool {
     let JournalLocation::Folder(dir) = journal else {
         return true;
     };
-    has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
+    is_replica_chosen(dir)
+        || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
 }
 
 /// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of

@@ -7,16 +7,18 @@ use windlass_engine::{NewEvent, OpenRun, RunId};
 use windlass_etcd::claim_unit;
 use windlass_workflows::FLEET;
 
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::abandoned_event;
+use crate::locate::no_context;
 use crate::replica::ReplicaOptions;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
 
 impl Runner {
     /// Ends a run without its workflow. Its temporary changes stay on record as not reverted.
-    /// Refuses if the cluster answers, or if a worker has the run. Returns the run's last state.
+    /// Refuses if the cluster may be there, or a worker has the run. Returns its last state.
     pub fn abandon<'a>(&'a self, run: RunId, reason: &'a str) -> RunnerFuture<'a, OpenRun> {
         Box::pin(async move {
             if reason.trim().is_empty() {
@@ -79,21 +81,56 @@ impl Runner {
         let Some(id) = state.cluster.as_deref() else {
             return Ok(());
         };
-        // Any failure to reach it is what the user has just declared.
-        let reached = self.reach(Some(id), self.candidates(id)).await;
-        if reached.is_ok_and(|reached| reached.cluster.id().as_str() == id) {
-            return Err(Failure::usage(
-                format!("the cluster of run {run:#} answers, so its changes can be reverted"),
-                format!("windlass cancel {run:#} && windlass resume {run:#}"),
-            ));
+        let mut signs = Vec::new();
+        for access in self.candidates(id) {
+            match self.connect(&access).await {
+                Ok(cluster) if cluster.id().as_str() == id => {
+                    return Err(Failure::usage(
+                        format!(
+                            "the cluster of run {run:#} answers, so its changes can be reverted"
+                        ),
+                        format!("windlass cancel {run:#} && windlass resume {run:#}"),
+                    ));
+                }
+                Ok(other) => signs.push(format!("the kubeconfig leads to cluster {}", other.id())),
+                Err(failure) if suggests_loss(&failure) => signs.push(failure.message),
+                Err(Failure { message, next, .. }) => {
+                    return Err(Failure::usage(
+                        format!("the cluster of run {run:#} may still be there: {message}"),
+                        format!(
+                            "{next}. If that address now belongs to another cluster, log in to \
+                             that one, or remove the context from the kubeconfig"
+                        ),
+                    ));
+                }
+            }
         }
+        if signs.is_empty() {
+            signs.push(no_context(id).message);
+        }
+        signs.dedup();
+        self.report(RunnerEvent::ClusterTakenAsGone {
+            cause: &signs.join("; "),
+        });
         Ok(())
     }
 }
 
+/// Whether a failure to connect fits a cluster that is gone: nothing serves its address, or no
+/// context leads to it. A refused login or an unknown certificate is an answer, and a login that
+/// fails on this machine says nothing about the cluster.
+fn suggests_loss(failure: &Failure) -> bool {
+    matches!(
+        failure.kind,
+        FailureClass::Unavailable | FailureClass::Usage
+    )
+}
+
 /// Adds the way out to the advice for a cluster that can't be reached, or is another one now.
 pub(crate) fn or_abandon(mut failure: Failure, open: &[OpenRun]) -> Failure {
-    if let [OpenRun { run, .. }] = open {
+    if let [OpenRun { run, .. }] = open
+        && suggests_loss(&failure)
+    {
         failure.next = format!(
             "{}; if the run's cluster is gone: windlass cancel {run:#} --abandon --reason '…'",
             failure.next

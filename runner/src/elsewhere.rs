@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
+use windlass_cluster::lease::{self, LeaseRecord};
+use windlass_cluster::views::Lease;
 use windlass_engine::journal::JournalId;
-use windlass_engine::{Event, OpenRun};
+use windlass_engine::{Clock, Event, OpenRun};
 
 use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
+use crate::ownership;
+use crate::plan::{BlockingRun, WorkflowInput};
 use crate::replica::ReplicaSource;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -20,6 +24,17 @@ pub struct RunElsewhere {
     pub state: OpenRun,
     /// The machine that drove it last.
     pub host: Option<String>,
+    /// The id of the journal whose replica has it.
+    pub journal: String,
+    /// The worker of another journal that keeps renewing the cluster's lease.
+    pub driver: Option<String>,
+}
+
+impl RunElsewhere {
+    /// Whether a run with this input could start beside it, if both were in one journal.
+    pub fn allows(&self, input: &WorkflowInput) -> bool {
+        BlockingRun::of(&self.state, None).allows(input)
+    }
 }
 
 impl Runner {
@@ -32,7 +47,11 @@ impl Runner {
             if self.is_shared() {
                 return Ok(Vec::new());
             }
-            let lookup = async { self.runs_elsewhere_on(&self.connect(access).await?).await };
+            let lookup = async {
+                let cluster = self.connect(access).await?;
+                self.runs_elsewhere_on(&cluster, &access.settings.clock)
+                    .await
+            };
             let found = tokio::time::timeout(LOOKUP_LIMIT, lookup).await;
             found.unwrap_or_else(|_| {
                 Err(Failure::new(
@@ -47,12 +66,17 @@ impl Runner {
     pub(crate) async fn runs_elsewhere_on(
         &self,
         cluster: &Arc<Cluster>,
+        clock: &Arc<dyn Clock>,
     ) -> Result<Vec<RunElsewhere>, Failure> {
         let own = JournalId::read(self.unchecked_dir()?)?.map(|id| id.to_string());
         let mut found = ReplicaSource::Cluster(cluster.clone()).open_runs().await?;
         found.retain(|found| Some(&found.journal) != own.as_ref());
         // A run that was adopted may have ended here without a replica.
         found.retain(|found| self.first_state(found.run).is_none());
+        if found.is_empty() {
+            return Ok(Vec::new());
+        }
+        let driver = self.other_driver(cluster, clock).await?;
         let elsewhere = found.into_iter().filter_map(|found| {
             let host = found.records.iter().rev().find_map(|record| {
                 let Event::RunResumed { host, .. } = &record.event else {
@@ -63,8 +87,34 @@ impl Runner {
             Some(RunElsewhere {
                 state: OpenRun::fold(&found.records)?,
                 host,
+                journal: found.journal,
+                driver: driver.clone(),
             })
         });
         Ok(elsewhere.collect())
+    }
+
+    /// Trusts the time of the last renewal, which is enough for advice. A takeover watches the lease.
+    async fn other_driver(
+        &self,
+        cluster: &Cluster,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Option<String>, Failure> {
+        let read = cluster
+            .get::<Lease>(Some(lease::NAMESPACE), lease::NAME)
+            .await;
+        let read = read.map_err(|error| {
+            let message = format!("the cluster's lease can't be read: {error}");
+            Failure::new(FailureClass::Unavailable, message, "retry")
+        })?;
+        let us = ownership::existing_holder(self)?;
+        let now = clock.now();
+        let is_live = |lease: &LeaseRecord| {
+            let is_fresh = |at| now.since(at) < lease.term + cluster.clock_skew();
+            let is_ours = us.as_ref().is_some_and(|us| lease.is_of(us));
+            !lease.is_free() && !is_ours && lease.owner.renewed.is_some_and(is_fresh)
+        };
+        let live = read.as_ref().map(LeaseRecord::of).filter(is_live);
+        Ok(live.map(|lease| lease.owner.describe(now)))
     }
 }

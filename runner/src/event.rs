@@ -81,6 +81,15 @@ pub enum RunnerEvent<'a> {
     NoDefaultReplica {
         cause: &'a str,
     },
+    /// The default replica is no longer updated, but its Secrets could not be deleted.
+    DefaultReplicaKept {
+        journal: &'a str,
+        cause: &'a str,
+    },
+    /// Why a run may be abandoned.
+    ClusterTakenAsGone {
+        cause: &'a str,
+    },
     /// The journal was closed before the replica had its last records.
     ReplicaIncomplete {
         replica: &'a str,

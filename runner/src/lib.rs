@@ -91,7 +91,10 @@ pub use plan::{
     BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,
     refuse_missing_programs,
 };
-pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica};
+pub use replica::{
+    IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica, is_replica_chosen,
+    replica_selector,
+};
 pub use request::{Delivery, user_request};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};

@@ -148,7 +148,8 @@ impl Ownership {
             "run {run:#} was adopted by {} into journal {} and continues there",
             adopter.who, adopter.journal
         );
-        let next = "if that machine is lost, take the run back with `windlass adopt --from MIRROR`";
+        let next = "if that machine is lost, take the run back with `windlass adopt --from cluster`, \
+                    or from the directory given to --mirror";
         Some(Failure::new(FailureClass::Busy, message, next))
     }
 

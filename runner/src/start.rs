@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
+use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{private, refuse_newer};
@@ -125,14 +126,20 @@ impl Starter {
 
     /// The runs that other machines have left open on the cluster, if the login may read them.
     /// With another `replica` than the cluster's, no Secret is asked for.
-    pub async fn runs_elsewhere(&self, replica: &ReplicaOptions) -> Vec<RunElsewhere> {
+    pub async fn runs_elsewhere(
+        &self,
+        replica: &ReplicaOptions,
+    ) -> Result<Vec<RunElsewhere>, Failure> {
         let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
         if is_other || self.runner.is_shared() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
-        // The start itself reports a role that allows no replica.
-        let found = self.runner.runs_elsewhere_on(&self.planner.cluster).await;
-        found.unwrap_or_default()
+        let Planner { cluster, clock, .. } = &self.planner;
+        match self.runner.runs_elsewhere_on(cluster, clock).await {
+            // The start itself reports a role that allows no replica.
+            Err(failure) if failure.message.contains(PERMISSION_MISSING) => Ok(Vec::new()),
+            found => found,
+        }
     }
 
     /// Fails if an open run does not allow this one beside it.

@@ -16,7 +16,7 @@ pub(crate) struct Args {}
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let journal = app.runs_if_present().await?;
-    let (mut runs, damage) = match &journal {
+    let (runs, damage) = match &journal {
         // A mistyped prefix must not pass for a clean slate.
         None => app.runner.etcd().map(|_| (Vec::new(), None))?,
         Some(journal) => {
@@ -36,10 +36,13 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     } else {
         Vec::new()
     };
-    runs.extend(others.iter().map(|other| other.state.clone()));
     let holding = runs.iter().filter(|run| !run.held.is_empty());
     let of_run = |run| Leftover::of_run(run, &app.runner.hints(run));
-    let leftovers: Vec<Leftover> = holding.flat_map(of_run).collect();
+    let mut leftovers: Vec<Leftover> = holding.flat_map(of_run).collect();
+    for other in &others {
+        let held = of_run(&other.state).into_iter();
+        leftovers.extend(held.map(|leftover| leftover.in_journal(&other.journal)));
+    }
     match app.ui.format {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,

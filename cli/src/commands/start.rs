@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use windlass_engine::RunId;
 use windlass_runner::report::format;
 use windlass_runner::{
-    Failure, FailureClass, PreparedRun, StartOptions, Started, Starter, WorkflowInput,
+    Failure, FailureClass, PreparedRun, RunElsewhere, StartOptions, Started, Starter, WorkflowInput,
 };
 use windlass_workflows::Plan;
 
@@ -115,7 +115,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     );
     app.ui.page(&shown);
     let replica = args.consent.replica.options();
-    elsewhere::print(app, &starter.runs_elsewhere(&replica).await);
+    let others = elsewhere::or_none(app, starter.runs_elsewhere(&replica).await);
+    check_runs_elsewhere(app, &args.consent, &prepared, &others)?;
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
@@ -215,6 +216,25 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             "windlass start --help",
         )),
     }
+}
+
+/// Only a person who is asked after the notice may start over another machine's open run.
+fn check_runs_elsewhere(
+    app: &App,
+    consent: &Consent,
+    prepared: &PreparedRun,
+    others: &[RunElsewhere],
+) -> Result<(), Failure> {
+    let input = WorkflowInput::read(&prepared.plan.workflow, &prepared.input)?;
+    let is_asked = app.ui.asks && !consent.yes && consent.digest.is_none();
+    if let Some(other) = others
+        .iter()
+        .find(|other| !is_asked && !other.allows(&input))
+    {
+        return Err(elsewhere::refusal(app, other));
+    }
+    elsewhere::print(app, others);
+    Ok(())
 }
 
 /// An approval is for one digest.

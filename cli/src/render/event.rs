@@ -8,6 +8,7 @@ use windlass_runner::report::format;
 use windlass_runner::report::list::{ago, step};
 use windlass_runner::{RunnerEvent, local_time};
 
+use crate::elsewhere::removal_command;
 use crate::output::ui::Ui;
 
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
@@ -18,6 +19,8 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::WorkerNeedsPlainHttp
             | RunnerEvent::NoDefaultReplica { .. }
             | RunnerEvent::PoolClosed(_)
+            | RunnerEvent::DefaultReplicaKept { .. }
+            | RunnerEvent::ClusterTakenAsGone { .. }
             | RunnerEvent::ProbeNotAllowed { .. }
     );
     for line in lines(event) {
@@ -67,6 +70,8 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::PoolClosed(pool) => format!(
             "pool {pool} was left open, and is paused again; nodes that were chosen still reboot"
         ),
+        RunnerEvent::DefaultReplicaKept { journal, cause } => default_replica_kept(journal, cause),
+        RunnerEvent::ClusterTakenAsGone { cause } => format!("the cluster counts as gone: {cause}"),
         RunnerEvent::AwaitingClaim { holder, limit } => format!(
             "waiting up to {} s for the claim of {holder} to expire, in case that worker is gone",
             limit.as_secs()
@@ -186,6 +191,14 @@ fn outage(cause: &str, rebooting: usize, hosts: Option<&str>, until: Timestamp) 
     };
     let until = local_time::moment(until);
     format!("{cause}.{hosts} Waiting until {until}; press Ctrl-C to stop and resume later")
+}
+
+fn default_replica_kept(journal: &str, cause: &str) -> String {
+    format!(
+        "warning: the journal's old copy in the cluster still shows its runs as open: {cause}. \
+         Remove it with `{}`",
+        removal_command(journal)
+    )
 }
 
 fn replica_unavailable(replica: &str, cause: &str, required: bool) -> String {

@@ -15,6 +15,9 @@ pub(crate) struct Leftover {
     workflow: String,
     state: RunStatus,
     cluster: Option<String>,
+    /// The id of the journal that has the run, unless it is ours.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    other_journal: Option<String>,
     key: String,
     text: String,
     prior: serde_json::Value,
@@ -36,6 +39,7 @@ impl Leftover {
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
+            other_journal: None,
             key: key.clone(),
             text: held.text.clone(),
             prior: held.prior.to_value(),
@@ -51,8 +55,17 @@ impl Leftover {
         run.held.iter().map(of).collect()
     }
 
+    pub(crate) fn in_journal(self, journal: &str) -> Self {
+        Self {
+            other_journal: Some(journal.to_owned()),
+            ..self
+        }
+    }
+
     fn who_reverts(&self) -> String {
-        if self.state.is_end() {
+        if let Some(journal) = &self.other_journal {
+            format!("reverted by the run, which is in another journal ({journal}):")
+        } else if self.state.is_end() {
             "the run has ended, so revert these by hand, once no node is rebooting:".to_owned()
         } else {
             format!(

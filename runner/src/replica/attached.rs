@@ -24,6 +24,9 @@ use crate::runner::Runner;
 /// Minimum interval between state saves.
 const SAVED_EVERY: Duration = Duration::from_secs(1);
 
+/// An API server that restarts is back sooner.
+const LASTING_ERROR: Duration = Duration::from_secs(5 * 60);
+
 /// A replica of this process's journal.
 pub(super) struct AttachedReplica {
     recorder: StateRecorder,
@@ -66,13 +69,35 @@ impl ReplicaLag {
 pub(crate) fn needs_lease(dir: &Path, options: &ReplicaOptions) -> Result<bool, Failure> {
     let known = SavedReplica::read(dir)?
         .is_some_and(|known| known.cluster.is_some() || !known.elsewhere.is_empty());
-    Ok(known || options.target.as_deref() == Some(IN_CLUSTER))
+    Ok(known || options.named(dir) == Some(IN_CLUSTER))
 }
 
 impl StateRecorder {
-    async fn keep_saving(mut self, clock: Arc<dyn Clock>) {
+    /// Also reports a replica that keeps failing, once until it takes records again.
+    async fn keep_saving(mut self, runner: Runner, clock: Arc<dyn Clock>) {
+        // The state's own `since` restarts with each attempt on a replica that opens but is full.
+        let mut failing_since = None;
+        let mut is_reported = false;
+        let mut held_to = self.watch.state().held_to;
         while self.watch.changed().await {
             self.save().await;
+            let state = self.watch.state();
+            if state.held_to > held_to {
+                held_to = state.held_to;
+                failing_since = None;
+                is_reported = false;
+            }
+            if let Some(cause) = state.error.as_deref().filter(|_| !is_reported) {
+                let now = clock.now();
+                is_reported = now.since(*failing_since.get_or_insert(now)) >= LASTING_ERROR;
+                if is_reported {
+                    runner.report(RunnerEvent::ReplicaUnavailable {
+                        replica: &self.saved.target,
+                        cause,
+                        required: self.saved.required,
+                    });
+                }
+            }
             sleep_real_time(&clock, SAVED_EVERY).await;
         }
         self.save().await;
@@ -103,6 +128,7 @@ impl StateRecorder {
 
 impl AttachedReplica {
     pub(super) fn start(
+        runner: &Runner,
         setup: &ReplicaSetup<'_>,
         saved: SavedReplica,
         tail: LogTail,
@@ -126,7 +152,7 @@ impl AttachedReplica {
         };
         Self {
             following: tokio::spawn(follower.run()),
-            saving: tokio::spawn(recorder.clone().keep_saving(clock.clone())),
+            saving: tokio::spawn(recorder.clone().keep_saving(runner.clone(), clock.clone())),
             recorder,
             keep_following: Some(keep_following),
             clock,

@@ -2,6 +2,7 @@
 
 mod attached;
 mod configure;
+mod leave;
 mod options;
 mod replicas;
 mod saved;
@@ -9,8 +10,9 @@ mod source;
 mod status;
 
 pub(crate) use attached::needs_lease;
+pub use leave::replica_selector;
 pub use options::{IN_CLUSTER, ReplicaOptions};
 pub(crate) use replicas::{ClusterReplication, Replicas};
 pub(crate) use source::ReplicaSource;
 pub use source::WITHOUT_REPLICA;
-pub use status::{ReplicaStatus, has_replica};
+pub use status::{ReplicaStatus, has_replica, is_replica_chosen};

@@ -1,5 +1,9 @@
 //! Which replica the user asks for.
 
+use std::path::Path;
+
+use super::status::is_replica_chosen;
+
 /// The default keeps the replica that the journal already has.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaOptions {
@@ -12,6 +16,14 @@ pub struct ReplicaOptions {
 }
 
 impl ReplicaOptions {
+    /// The replica that these options name for a journal. To require the default one names it.
+    pub(super) fn named(&self, journal_dir: &Path) -> Option<&str> {
+        let is_implied =
+            || self.required && self.defaults_to_cluster && !is_replica_chosen(journal_dir);
+        let implied = || is_implied().then_some(IN_CLUSTER);
+        self.target.as_deref().or_else(implied)
+    }
+
     pub(crate) fn changes_anything(&self) -> bool {
         self.target.is_some() || self.required
     }

@@ -80,12 +80,31 @@ impl Replicas {
             cluster,
             clock,
         };
+        let replication = self.attach_chosen(&setup, tail, has_lease).await?;
+        // Only now, so that a replica that is refused does not cost the one that there is.
+        if has_lease {
+            let _file = self.file.lock().await;
+            setup.leave_default(&self.runner).await?;
+        }
+        Ok(replication)
+    }
+
+    async fn attach_chosen(
+        &self,
+        setup: &ReplicaSetup<'_>,
+        tail: &LogTail,
+        has_lease: bool,
+    ) -> Result<ClusterReplication, Failure> {
         let mut directory = self.directory.lock().await;
         // A replica that is named may start over, so the options apply only once.
-        let id = cluster.id().to_string();
+        let id = setup.cluster.id().to_string();
         let is_configured = directory.is_some() || self.configured.lock().await.contains(&id);
         let options = &ReplicaOptions {
-            target: self.options.target.clone().filter(|_| !is_configured),
+            target: self
+                .options
+                .named(setup.dir)
+                .filter(|_| !is_configured)
+                .map(str::to_owned),
             required: self.options.required && !is_configured,
             defaults_to_cluster: self.options.defaults_to_cluster && has_lease,
         };
@@ -97,7 +116,7 @@ impl Replicas {
             return Ok(ClusterReplication::default());
         };
         let is_in_cluster = saved.is_in_cluster();
-        let start = || AttachedReplica::start(&setup, saved, tail.fork(), &self.file);
+        let start = || AttachedReplica::start(&self.runner, setup, saved, tail.fork(), &self.file);
         if is_in_cluster {
             drop(directory);
             let replica = start().attached(&self.runner, options).await?;

@@ -122,20 +122,31 @@ impl SavedReplica {
         saved.persist(dir)
     }
 
-    /// Saves durably. Of `none`, only that it was chosen remains.
-    pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
-        let is_over = self.target == NONE && self.elsewhere.is_empty();
-        let name = if self.is_default || is_over {
-            DEFAULT_FILE
-        } else {
-            FILE
-        };
-        let path = dir.join(name);
-        self.save(dir, &path)
-            .map_err(|error| Failure::io("writing", &path, &error))?;
-        if !is_over {
-            return Ok(());
+    /// Drops a cluster's replica from the record, and returns its last known state.
+    pub(super) fn forget(&mut self, cluster: &str) -> Option<LastKnownReplica> {
+        if self.cluster.take_if(|here| here == cluster).is_none() {
+            return self.elsewhere.remove(cluster);
         }
+        Some(LastKnownReplica {
+            vouches: self.vouches,
+            state: std::mem::take(&mut self.state),
+        })
+    }
+
+    /// Saves durably. Of `none`, only that it was chosen remains, and which clusters still have the
+    /// default replica.
+    pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
+        if self.is_default || self.target != NONE || !self.elsewhere.is_empty() {
+            let path = dir.join(if self.is_default { DEFAULT_FILE } else { FILE });
+            let saved = self.save(dir, &path);
+            return saved.map_err(|error| Failure::io("writing", &path, &error));
+        }
+        let turned_off = Self {
+            target: NONE.to_owned(),
+            is_default: true,
+            ..Self::read_default(dir)?.unwrap_or_else(|| self.clone())
+        };
+        turned_off.persist(dir)?;
         let path = dir.join(FILE);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {

@@ -5,7 +5,7 @@ use std::path::Path;
 use windlass_engine::Timestamp;
 use windlass_engine::replica::ReplicaState;
 
-use super::options::IN_CLUSTER;
+use super::options::{IN_CLUSTER, NONE};
 use super::saved::SavedReplica;
 use crate::failure::Failure;
 use crate::journal::JournalView;
@@ -52,4 +52,12 @@ impl ReplicaStatus {
 /// Whether a replica was named for the journal. The default one does not count.
 pub fn has_replica(journal_dir: &Path) -> bool {
     SavedReplica::current(journal_dir).is_ok_and(|saved| saved.is_some_and(|it| !it.is_default))
+}
+
+/// Whether a replica, or `none`, was ever named for the journal. Settings that can't be read are
+/// reported when the replica is attached.
+pub fn is_replica_chosen(journal_dir: &Path) -> bool {
+    let is_off = |saved: Option<SavedReplica>| saved.is_some_and(|it| it.target == NONE);
+    SavedReplica::read(journal_dir).is_ok_and(|saved| saved.is_some())
+        || SavedReplica::read_default(journal_dir).is_ok_and(is_off)
 }

@@ -19,6 +19,7 @@ use windlass_tests::served::{Daemon, Served, poll, try_until};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const NOTIFY: &str = r#"echo "$WINDLASS_EVENT: $WINDLASS_TEXT" >> notified"#;
+const REMOVAL: &str = "oc delete secret -n windlass -l windlass.dev/journal=";
 
 /// A cluster in this process, and a machine on which commands run.
 struct Site {
@@ -114,6 +115,32 @@ impl Site {
         self.edit_kubeconfig("began_micros", &Utc::now().timestamp_micros().to_string());
         self.edit_kubeconfig("showed_micros", &to.timestamp_micros().to_string());
         self.edit_kubeconfig("speed", "1");
+    }
+
+    fn fail_secrets(&self, effect: FaultEffect) {
+        self.sim.faults().add(FaultScript {
+            api: vec![ApiFault {
+                on: Match {
+                    resource: Some("secrets".to_owned()),
+                    namespace: Some("windlass".to_owned()),
+                    ..Match::default()
+                },
+                when: FaultTrigger::default(),
+                effect,
+            }],
+        });
+    }
+
+    /// Resumes a run, and stops the worker once it has driven it.
+    fn resume_briefly(&self, run: RunId, args: &[&str]) {
+        let resumes = |records: &[_]| Some(RunView::fold(records)?.resumes.len());
+        let before = resumes(&self.laptop.records(run));
+        let mut worker = self.spawn(&[&["resume"], args].concat());
+        poll("the next worker", || {
+            assert!(!worker.has_ended(), "{}", worker.log());
+            (resumes(&self.laptop.records(run)) > before).then_some(())
+        });
+        worker.terminate();
     }
 
     fn notified(&self) -> String {
@@ -320,10 +347,22 @@ fn a_run_whose_cluster_is_gone_is_abandoned() {
         &["answers, so its changes can be reverted"],
     );
 
+    fs::write(site.laptop.path("sim/token"), "sim-second").unwrap();
+    site.edit_kubeconfig("token", "sim-first");
+    let refusal = ["may still be there", "oc login", "remove the context"];
+    expect(&site.laptop, &abandon, 2, &refusal);
+    let resumed = expect(&site.laptop, &["resume"], 1, &["oc login"]);
+    assert!(!resumed.contains("--abandon"), "{resumed}");
+
     site.sim.service().cut_off(true);
     expect(&site.laptop, &["resume"], 1, &["--abandon"]);
     let left = "not reverted: pool worker is paused";
-    expect(&site.laptop, &abandon, 0, &[left]);
+    expect(
+        &site.laptop,
+        &abandon,
+        0,
+        &["counts as gone: the API server", left],
+    );
     let end = ["abandoned by ana", "it was deleted", left];
     expect(&site.laptop, &["explain"], 0, &end);
     assert!(matches!(
@@ -351,6 +390,17 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
             &[&found, "next: windlass adopt --from cluster"],
         );
     }
+    let start = [&["start", "--yes"], &UPDATE[..]].concat();
+    let ways_on = ["nothing was changed", "adopt --from cluster", REMOVAL];
+    expect(&other, &start, 3, &ways_on);
+    let mark = |machine: &Served| {
+        let held = machine.succeed(&["leftovers", "-o", "json"]);
+        let held: Value = serde_json::from_str(&held).unwrap();
+        held[0].as_object().unwrap().contains_key("other_journal")
+    };
+    assert!(mark(&other) && !mark(&site.laptop));
+    assert!(!other.succeed(&["leftovers"]).contains("cancel"));
+
     expect(&other, &["adopt", "--from", "cluster"], 3, &["adopted"]);
     expect(
         &other,
@@ -402,17 +452,7 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
 #[test]
 fn a_role_without_secrets_gets_a_warning_and_its_run() {
     let site = Site::new(600.0);
-    site.sim.faults().add(FaultScript {
-        api: vec![ApiFault {
-            on: Match {
-                resource: Some("secrets".to_owned()),
-                namespace: Some("windlass".to_owned()),
-                ..Match::default()
-            },
-            when: FaultTrigger::default(),
-            effect: FaultEffect::Forbidden,
-        }],
-    });
+    site.fail_secrets(FaultEffect::Forbidden);
     let (worker, ..) = site.start_before_window(&[]);
     let warning = "warning: the journal is not copied to the cluster";
     assert!(worker.log().contains(warning), "{}", worker.log());
@@ -422,4 +462,118 @@ fn a_role_without_secrets_gets_a_warning_and_its_run() {
         0,
         &["permission missing: list secrets"],
     );
+}
+
+#[test]
+fn a_default_replica_that_is_left_is_removed() {
+    for place in ["none", "share"] {
+        let site = Site::new(600.0);
+        fs::create_dir(site.laptop.path("share")).unwrap();
+        let (worker, run, _) = site.start_before_window(&[]);
+        worker.terminate();
+        let other = site.other_machine();
+        expect(
+            &other,
+            &["status"],
+            4,
+            &["is open on this cluster", REMOVAL],
+        );
+
+        site.resume_briefly(run, &["--mirror", place]);
+        expect(
+            &other,
+            &["adopt", "--from", "cluster"],
+            4,
+            &["has no open run"],
+        );
+
+        // It was not marked as ended.
+        site.resume_briefly(run, &["--mirror", "cluster"]);
+        expect(&other, &["status"], 4, &["is open on this cluster"]);
+    }
+}
+
+#[test]
+fn the_config_file_does_not_override_a_remembered_none() {
+    let mut site = Site::new(600.0);
+    let config = site.laptop.path("config.yaml");
+    fs::write(&config, "mirror: cluster\n").unwrap();
+    site.laptop.env("WINDLASS_CONFIG", config);
+    let (worker, run, _) = site.start_before_window(&["--mirror", "none"]);
+    worker.terminate();
+    site.resume_briefly(run, &[]);
+    let adopt = ["adopt", "--from", "cluster"];
+    expect(&site.other_machine(), &adopt, 4, &["has no open run"]);
+}
+
+#[test]
+fn the_default_replica_can_be_required() {
+    let site = Site::new(600.0);
+    let _started = site.start_before_window(&["--mirror-required"]);
+    let status = site.laptop.succeed(&["status", "-o", "json"]);
+    let status: Value = serde_json::from_str(&status).unwrap();
+    assert_eq!(status["mirror"]["required"], true, "{status}");
+}
+
+#[test]
+fn a_run_with_a_live_worker_is_not_offered_for_adoption() {
+    let site = Site::new(600.0);
+    let (worker, ..) = site.start_before_window(&[]);
+    worker.terminate();
+    // A lease is renewed too rarely for a fast clock.
+    site.set_clock(site.sim.clock().now());
+    let _worker = site.spawn(&["resume"]);
+    let other = site.other_machine();
+    let status = || expect(&other, &["status"], 4, &[]);
+    await_text("the cluster is driven now by ana", status);
+    let text = status();
+    assert!(!text.contains("adopt") && !text.contains(REMOVAL), "{text}");
+}
+
+#[test]
+fn a_replica_that_keeps_failing_is_reported() {
+    let site = Site::new(600.0);
+    let (worker, ..) = site.start_before_window(&[]);
+    site.fail_secrets(FaultEffect::Forbidden);
+    site.laptop.succeed(&["note", "one more record"]);
+    await_text("; it will be updated later", || worker.log());
+}
+
+#[test]
+fn a_hop_without_a_worker_names_the_next_window_and_leaves_marked_figures() {
+    let site = Site::new(1500.0);
+    let today = site.sim.clock().now();
+    let ends = today + Duration::days(2);
+    let window = format!(
+        "--window={} 00:00 to {} 00:00 UTC",
+        today.date_naive(),
+        ends.date_naive()
+    );
+    let (worker, run) = site.start(&["--yes", &window], "wait until the control plane");
+    await_text("slowest", || {
+        let output = site.laptop.run(&["history", "--operators"]);
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    });
+    drop(worker);
+    expect(&site.laptop, &["status"], 0, &["before the window ends at"]);
+
+    let later = site.sim.clock().now() + Duration::hours(2);
+    poll("the hop", || (site.sim.clock().now() > later).then_some(()));
+    let _worker = site.spawn(&["resume"]);
+    site.await_step(run, "wait until the control plane is at 4.18");
+    expect(&site.laptop, &["history", "--operators"], 0, &[" timed"]);
+    expect(
+        &site.laptop,
+        &["history", "--nodes"],
+        0,
+        &["start not seen"],
+    );
+    let compared = ["history", "latest", "--compare", "latest"];
+    let compared = expect(&site.laptop, &compared, 0, &[" timed"]);
+    let (_, pool) = compared.split_once("pool master").unwrap();
+    let figures = pool
+        .lines()
+        .skip(1)
+        .take_while(|line| line.starts_with(' '));
+    assert_eq!(figures.count(), 0, "{compared}");
 }

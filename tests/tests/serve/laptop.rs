@@ -32,11 +32,16 @@ struct Site {
 impl Site {
     fn new(speed: f64) -> Self {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
+        let runtime = runtime
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .expect("a runtime");
         let mut laptop = Served::new();
         let (sim, server) = runtime.block_on(async {
             let clock = SimClock::new(Utc::now(), speed);
-            let sim = Sim::start(ClusterShape::default(), Scenario::calm(), clock).unwrap();
+            let sim = Sim::start(ClusterShape::default(), Scenario::calm(), clock)
+                .expect("the shape can be built");
             let server = serve(&sim, &laptop.path("sim")).await;
             (sim, server)
         });
@@ -97,17 +102,23 @@ impl Site {
                 .chain(args.iter().copied()),
         );
         let (worker, run) = self.start(&all, "wait for the window");
-        (worker, run, day.and_hms_opt(10, 0, 0).unwrap().and_utc())
+        (
+            worker,
+            run,
+            day.and_hms_opt(10, 0, 0).expect("it is a time").and_utc(),
+        )
     }
 
     fn edit_kubeconfig(&self, field: &str, value: &str) {
         let path = self.laptop.path("sim/kubeconfig");
-        let text = fs::read_to_string(&path).unwrap();
-        let (before, rest) = text.split_once(&format!(" {field}: ")).unwrap();
-        let (_, after) = rest.split_once('\n').unwrap();
+        let text = fs::read_to_string(&path).expect("it can be read");
+        let (before, rest) = text
+            .split_once(&format!(" {field}: "))
+            .expect("it has the field");
+        let (_, after) = rest.split_once('\n').expect("its line ends");
         let new = self.laptop.path("sim/kubeconfig.new");
-        fs::write(&new, format!("{before} {field}: {value}\n{after}")).unwrap();
-        fs::rename(new, path).unwrap();
+        fs::write(&new, format!("{before} {field}: {value}\n{after}")).expect("it can be written");
+        fs::rename(new, path).expect("it can be renamed");
     }
 
     /// Later commands run at this time, in real time.

@@ -119,7 +119,7 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
     );
 }
 
-/// For a patch update, only the journal shows that the nodes are waiting for it.
+/// The pool's field manager shows that a run has paused it, also without that run's journal.
 #[test]
 fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
@@ -149,16 +149,10 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
             error.ends_with(&format!("windlass start cluster-update --to {release}")),
             "{error}"
         );
-        let mut input = json!({"wanted": {"version": release}, "pause_days": 14});
+        let input = json!({"wanted": {"version": release}, "pause_days": 14});
         let cluster = cluster.next_run("cluster-update");
         let blockers = cluster.blockers(&input).await.expect("there is a plan");
-        assert!(
-            blockers
-                .iter()
-                .any(|line| line.starts_with("pools: pool worker is")),
-            "{blockers:?}"
-        );
-        input["terms"] = json!({"left_paused": ["worker"]});
+        assert_eq!(blockers, [""; 0]);
         let cluster = continued(cluster, &input, &["release-pool-worker"]).await;
         assert!(
             cluster

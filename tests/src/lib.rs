@@ -5,6 +5,7 @@ pub mod browser;
 mod bytes;
 mod cli_harness;
 pub mod clusters;
+mod dying;
 pub mod etcd;
 pub mod migration;
 pub mod ovn_harness;
@@ -22,6 +23,7 @@ mod test_cluster;
 pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
 pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
+pub use dying::DyingJournal;
 pub use proof::{
     Hooks, Proof, assert_rule, cancel_after_every_rejection, cancel_at_every_append,
     crash_at_every_append, crash_before_every_effect, delay_every_step, fail_every_activity,

@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use windlass_activities::ovn::{RaftStatus, ServerRef};
 use windlass_engine::control::Action;
-use windlass_engine::journal::MemoryJournal;
+use windlass_engine::journal::Journal;
 use windlass_engine::{AttemptHook, OpenCommand};
 use windlass_sim::ClusterShape;
 use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
@@ -343,7 +343,7 @@ impl RealOvnHarness {
     /// If the worker fails for a reason other than its journal.
     pub async fn drive(
         &self,
-        journal: MemoryJournal,
+        journal: impl Journal + 'static,
         hook: Option<Arc<dyn AttemptHook>>,
     ) -> Result<RunOutcome> {
         let (input, approvals) = self.terms();

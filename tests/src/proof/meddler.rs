@@ -108,8 +108,9 @@ async fn cases(proof: &Proof) -> Vec<(String, Case)> {
             let must_notice = (until - step.at).to_std().is_ok_and(|left| left > PATIENCE)
                 || (matters && until - step.at > TimeDelta::minutes(1));
             // An unpause at the moment of the run's own can't be told from it.
-            let is_lifted =
-                step.activity == "open-round" && change.to_string().contains("machineconfigpool");
+            let mut at_once = steps[attempt..].iter().take_while(|it| it.at == step.at);
+            let is_lifted = at_once.any(|it| it.activity == "open-round")
+                && change.to_string().contains("machineconfigpool");
             let case = Case {
                 attempt,
                 change: index,

@@ -10,11 +10,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::FutureExt as _;
-use windlass_engine::journal::MemoryJournal;
+use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
 use windlass_sim::Rng;
 use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all};
-use windlass_tests::{RunOutcome, seeds};
+use windlass_tests::{DyingJournal, RunOutcome, seeds};
 
 /// More workers than any run needs at one step each.
 const MAX_WORKERS: u64 = 400;
@@ -31,10 +31,10 @@ const LEAVING: [LeavingMember; 4] = [
 ];
 
 /// Drives a run to completion with successive workers, each on the journal it is given.
-async fn by_many(
+async fn by_many<J: Journal + 'static>(
     real: &RealOvnHarness,
     hook: Option<Arc<dyn AttemptHook>>,
-    dying: impl Fn(u64) -> MemoryJournal,
+    dying: impl Fn(u64) -> J,
 ) -> Result<u64> {
     for worker in 0..MAX_WORKERS {
         match real.drive(dying(worker), hook.clone()).await? {
@@ -71,11 +71,7 @@ async fn after_every_append(leaving: LeavingMember) -> Result<()> {
     else {
         return Ok(());
     };
-    let dying = |worker: u64| {
-        let journal = real.cluster.journal.reopen();
-        journal.fail_after(1 + worker % 2);
-        journal
-    };
+    let dying = |worker: u64| DyingJournal::after(1 + worker % 2, &real.cluster.journal);
     let workers = by_many(&real, None, dying).await?;
     let steps = steps(&real);
     ensure!(
@@ -178,11 +174,8 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
             };
             let append = rng.range(APPENDS);
             let dying = |worker: u64| {
-                let journal = real.cluster.journal.reopen();
-                if worker == 0 {
-                    journal.fail_after(append);
-                }
-                journal
+                let appends = if worker == 0 { append } else { u64::MAX };
+                DyingJournal::after(appends, &real.cluster.journal)
             };
             by_many(&real, None, dying)
                 .await

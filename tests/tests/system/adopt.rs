@@ -169,8 +169,9 @@ impl Harness {
                 .filter(|_| !self.writes().is_empty());
             // An optional replica can lag by hours of cluster time and miss completed steps. The
             // manual recovery for that is not tested here.
+            let steps = |all: &[Record]| all.iter().filter(|it| !it.event.is_observation()).count();
             let whole = |run: &Adoptable| {
-                run.required || run.records.len() == records(&self.path("a")).len()
+                run.required || steps(&run.records) == steps(&records(&self.path("a")))
             };
             if let Some(run) = run.filter(whole) {
                 return run;

@@ -10,7 +10,7 @@ use windlass_engine::{Event, Record};
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+use windlass_tests::{DyingJournal, RunOutcome, TestCluster, on_paused_time};
 
 /// Half of Saturday night. A hop takes up to seven hours, ten rounds of nodes just over seven: one
 /// hop or one pool fits, never two.
@@ -230,8 +230,7 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
             );
             fix(&cluster).await;
             // One append records the resume, one makes progress, and the next kills the worker.
-            let journal = cluster.journal.reopen();
-            journal.fail_after(2);
+            let journal = DyingJournal::after(2, &cluster.journal);
             cluster
                 .drive(Box::new(journal), None, None)
                 .await

@@ -60,6 +60,42 @@ async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
     assert!(sim.reboot_counts().values().all(|count| *count == 1));
 }
 
+/// Catches: a machine that wakes after the close calls a person for a node that is long back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_that_sleeps_through_the_close_starts_no_node_and_calls_no_person() {
+    let harness = CliHarness::new(1, SPEED / 4.0).await;
+    let sim = harness.sim();
+    let chosen = || {
+        let all = sim.disruptions().into_iter();
+        all.filter(|it| it.kind == Kind::Drain && it.pool != "master")
+            .count()
+    };
+    let line = "start cluster-update --to latest --yes --expect-hop 5m --window";
+    let mut start = command(&harness, &line.split(' ').collect::<Vec<_>>());
+    let mut worker = start.arg("cron 0 * * * * 40m UTC").spawn().unwrap();
+    let pid = worker.id().unwrap().to_string();
+    let signal = async |name: &str| {
+        let sent = Command::new("sh")
+            .args(["-c", "kill $0 $1", name, &pid])
+            .status()
+            .await;
+        assert!(sent.unwrap().success());
+    };
+
+    until(sim, || chosen() == 1 && paused_pools(sim.store())["infra"]).await;
+    signal("-STOP").await;
+    until(sim, || sim.clock().now().minute() >= 45).await;
+    assert_eq!(chosen(), 1);
+    signal("-CONT").await;
+    until(sim, || chosen() == 2).await;
+    worker.kill().await.unwrap();
+
+    let calls = harness.records().into_iter().filter(
+        |it| matches!(&it.event, Event::GateOpened { gate, .. } if gate.starts_with("overrun-")),
+    );
+    assert_eq!(calls.count(), 0);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pause() {
     let harness = CliHarness::new(1, SPEED).await;

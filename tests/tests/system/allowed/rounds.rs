@@ -111,13 +111,15 @@ fn a_pool_spans_nights_and_rests_paused_with_working_health_checks() {
 fn an_estimate_that_is_far_too_low_is_corrected_by_the_first_nodes() {
     on_paused_time(async {
         let cluster = cluster();
-        start(&cluster, &input(1)).await;
+        let mut input = input(1);
+        input["terms"]["windows"]["slots"][0]["until"] = json!("00:55");
+        start(&cluster, &input).await;
         assert_each_once_in_a_window(&cluster).await;
         let latest = begun(&cluster.sim)
             .iter()
             .map(chrono::DateTime::minute)
             .max();
-        assert!(latest < Some(51), "a round began at minute {latest:?}");
+        assert!(latest < Some(45), "a round began at minute {latest:?}");
     });
 }
 

@@ -9,14 +9,15 @@ use crate::api::{Fencing, Patch, Projection, Query};
 use crate::client::Cluster;
 use crate::error::CallError;
 use crate::transport::ApiResponse;
-use crate::views::{ApiResource, ListPage};
+use crate::views::{ApiResource, Condition, ListPage};
 
-/// The metadata and desired state of an object of any kind.
+/// An object of any kind.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct UntypedObject {
     pub metadata: ObjectMeta,
     pub spec: Value,
+    pub status: Value,
 }
 
 impl UntypedObject {
@@ -39,6 +40,12 @@ impl UntypedObject {
 
     pub fn finalizers(&self) -> &[String] {
         self.metadata.finalizers.as_deref().unwrap_or_default()
+    }
+
+    /// Leaves out entries of another shape.
+    pub fn conditions(&self) -> Vec<Condition> {
+        let entries = self.status["conditions"].as_array().into_iter().flatten();
+        entries.flat_map(Condition::deserialize).collect()
     }
 
     pub fn is_terminating(&self) -> bool {

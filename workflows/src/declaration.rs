@@ -58,7 +58,7 @@ impl Declaration {
 
     /// Whether it works on one hosted cluster. Its input is then a `HostedInput`.
     pub fn is_hosted(&self) -> bool {
-        matches!(self.scope, RoleScope::Hosted)
+        matches!(self.scope, RoleScope::Hosted | RoleScope::HostedDeleted)
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
@@ -128,6 +128,8 @@ pub(crate) enum RoleScope {
     KubeOvn,
     /// The namespaces of one hosted cluster.
     Hosted,
+    /// The namespace of one HostedCluster, but not that of its control plane, which the run deletes.
+    HostedDeleted,
     /// The objects of two network plugins.
     Migration {
         from: NetworkPlugin,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use windlass_activities::card::Card;
 use windlass_activities::hosted::checks::HostedCheck;
-use windlass_activities::hosted::rbac::{beyond_control_plane, for_hosted};
+use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
 use windlass_activities::hosted::restore::DeleteHosted;
 use windlass_activities::network::narrowed;
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
@@ -19,8 +19,6 @@ use crate::catalogue::CATALOGUE;
 pub use crate::declaration::Purpose;
 use crate::declaration::RoleScope;
 use crate::hosted::HostedInput;
-use crate::hosted::relocate::HOSTED_MOVE;
-use crate::hosted::restore::HOSTED_RESTORE;
 
 /// Every command first identifies the cluster.
 const CONNECT: Permission = on("get", "config.openshift.io", "clusterversions").named("version");
@@ -80,6 +78,7 @@ fn scoped(
     match scope {
         RoleScope::Cluster => permissions,
         RoleScope::Hosted => for_hosted(permissions, hosted),
+        RoleScope::HostedDeleted => for_hosted(beyond_control_plane(permissions), hosted),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
         RoleScope::Migration { from, to } => {
             // Only adopting a migration reads objects of the new plugin.
@@ -148,19 +147,10 @@ pub async fn missing(
     Ok((!lacking.is_empty()).then_some(blocker))
 }
 
-/// Why the roles that [`of`] gives for one hosted cluster may not be enough.
-pub fn narrowed_too_far(workflow: &str) -> Option<String> {
-    let why = if workflow == HOSTED_RESTORE.name {
-        "except on Agent, the restore deletes the control plane's namespace and the roles in it"
-    } else if workflow == HOSTED_MOVE.name {
-        "the target must not have the control plane's namespace, and the source's is deleted with \
-         the roles in it"
-    } else {
-        return None;
-    };
-    Some(format!(
-        "{why}; `windlass rbac {workflow}` without --cluster prints roles that outlast it"
-    ))
+/// Whether [`of`] can't narrow the roles of a workflow to a control plane's namespace.
+pub fn outlast_control_plane(workflow: &str) -> bool {
+    let found = CATALOGUE.iter().find(|known| known.name == workflow);
+    found.is_some_and(|known| matches!(known.scope, RoleScope::HostedDeleted))
 }
 
 /// Checks that this login may do what these steps on a hosted cluster do. Otherwise the run would
@@ -174,46 +164,49 @@ pub(crate) async fn check_hosted_steps(
     let hosted = &input.terms.cluster;
     let permissions = steps.iter().flat_map(Card::permissions);
     let required = permissions.filter(|one| !(one.is_on_secrets() && one.verb == "get"));
-    let required: BTreeSet<Permission> = required.chain(LEASE).collect();
-    let lasting = beyond_control_plane(&required);
-    let needed = for_hosted(required, Some(hosted));
-    let mut found = CheckFindings::default();
-    match lacking(cluster, &needed).await {
-        Ok(lacking) => found.block(lacking.iter().map(|one| format!("may not {one}"))),
-        Err(error) => found.unknown(error.to_string(), "run the preflight again"),
-    }
-    found.fine(format!("all {} that the steps need", needed.len()));
-    let mut remedy = format!("`windlass rbac {workflow} --cluster {hosted}` prints the roles");
+    let required = required.filter(|one| !OPTIONAL.contains(one));
+    let mut required: BTreeSet<Permission> = required.chain(LEASE).collect();
     let target = input.options.get("to_context").and_then(Value::as_str);
     let deletes = |step: &Card| step.name() == DeleteHosted::NAME.as_str();
-    if target.is_some() || steps.iter().any(deletes) {
-        remedy = narrowed_too_far(workflow).unwrap_or(remedy);
-        for context in std::iter::once(None).chain(target.map(Some)) {
-            match lacking_on(cluster, context, &lasting).await {
-                Ok(blocker) => found.block(blocker),
-                Err(error) => found.unknown(error.message, "run the preflight again"),
-            }
+    // A restore on Agent keeps the namespace, so a Role in it is enough.
+    let loses_namespace = target.is_some() || steps.iter().any(deletes);
+    if loses_namespace {
+        required = beyond_control_plane(required);
+    }
+    let needed = for_hosted(required, Some(hosted));
+    let mut found = CheckFindings::default();
+    for context in std::iter::once(None).chain(target.map(Some)) {
+        let place = context.map_or_else(String::new, |context| format!(" on {context}"));
+        let line = |one: &Permission| match one.namespace {
+            None if loses_namespace => format!("may not {one} cluster-wide{place}"),
+            Some(_) | None => format!("may not {one}{place}"),
+        };
+        match lacking_on(cluster, context, &needed).await {
+            Ok(lacking) => found.block(lacking.iter().map(line)),
+            Err(error) => found.unknown(error.message, "run the preflight again"),
         }
     }
+    found.fine(format!("all {} that the steps need", needed.len()));
+    let both = target.map(|context| {
+        let namespace = &hosted.namespace;
+        format!("; apply them on {context} too, where namespace {namespace} must exist")
+    });
+    let remedy = format!(
+        "`windlass rbac {workflow} --cluster {hosted}` prints the roles{}",
+        both.unwrap_or_default()
+    );
     HostedCheck::PERMISSIONS.judge(found, &remedy)
 }
 
-/// Names the cluster-wide permissions that the login lacks, here or in another context.
+/// The permissions that the login lacks, here or in another context.
 async fn lacking_on(
     cluster: &Cluster,
     context: Option<&str>,
     needed: &BTreeSet<Permission>,
-) -> Result<Option<String>, ActivityError> {
-    let (place, lacking) = match context {
-        None => (String::new(), lacking(cluster, needed).await?),
-        Some(context) => {
-            let peer = Box::pin(cluster.peer(context, None)).await?;
-            (format!(" of {context}"), lacking(&peer, needed).await?)
-        }
+) -> Result<Vec<Permission>, ActivityError> {
+    let Some(context) = context else {
+        return Ok(lacking(cluster, needed).await?);
     };
-    let lacking: Vec<String> = lacking.iter().map(ToString::to_string).collect();
-    Ok(lacking.first().map(|first| match lacking.len() - 1 {
-        0 => format!("may not {first} in all namespaces{place}"),
-        more => format!("may not {first} in all namespaces{place}, and lacks {more} more"),
-    }))
+    let peer = Box::pin(cluster.peer(context, None)).await?;
+    Ok(lacking(&peer, needed).await?)
 }

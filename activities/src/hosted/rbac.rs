@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::HostedName;
 
-use crate::rbac::{Permission, within};
+use crate::rbac::{Permission, on, within};
 
 /// Stands for the namespace of the HostedCluster and its NodePools.
 pub(crate) const HOSTED: &str = "<hosted>";
@@ -27,12 +27,21 @@ pub(crate) const GET_CONTROL_PLANE: Permission =
 /// is an administrator's.
 pub const HOSTED_API: Permission = within(HOSTED, "get", "", "secrets").named(KUBECONFIG);
 
-/// The permissions in the control plane's namespace, for all namespaces. A Role there is deleted with
-/// it.
-pub fn beyond_control_plane(permissions: &BTreeSet<Permission>) -> BTreeSet<Permission> {
-    let own = permissions.iter().copied();
-    let own = own.filter(|one| one.namespace == Some(CONTROL_PLANE));
-    for_hosted(own.collect(), None)
+pub(crate) const LIST_STORAGE_CLASSES: Permission = on("list", "storage.k8s.io", "storageclasses");
+pub(crate) const GET_API_SERVICE: Permission =
+    within(CONTROL_PLANE, "get", "", "services").named("kube-apiserver");
+
+/// Reads that the roles of earlier releases lack. A step does without them, so P02 does not ask.
+pub const OPTIONAL: &[Permission] = &[LIST_STORAGE_CLASSES, GET_API_SERVICE];
+
+/// Widens the permissions in the control plane's namespace to all namespaces. A Role there is
+/// deleted with it, and can't be created before it.
+pub fn beyond_control_plane(permissions: BTreeSet<Permission>) -> BTreeSet<Permission> {
+    let widened = |one: Permission| Permission {
+        namespace: one.namespace.filter(|name| *name != CONTROL_PLANE),
+        ..one
+    };
+    permissions.into_iter().map(widened).collect()
 }
 
 /// Narrows permissions to one hosted cluster. Without one, they apply to all namespaces.

@@ -199,9 +199,11 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         app.ui
             .info("not included: --mirror cluster, which lets a run survive its machine");
     }
-    if let Some(why) = roles::narrowed_too_far(workflow).filter(|_| args.cluster.is_some()) {
-        app.ui
-            .notice(&format!("these roles may not be enough: {why}"));
+    if args.cluster.is_some() && roles::outlast_control_plane(workflow) {
+        app.ui.notice(
+            "the run deletes the control plane's namespace with its roles, so what it may do there \
+             is granted in all namespaces; remove the bindings after the run",
+        );
     }
     if grantees.is_empty() {
         app.ui.info(

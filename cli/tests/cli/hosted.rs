@@ -62,7 +62,7 @@ fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
 }
 
 #[test]
-fn roles_that_a_run_would_delete_say_so() {
+fn roles_that_are_wider_than_the_hosted_cluster_say_so() {
     for (words, warns) in [
         ("rbac hosted-restore --cluster clusters/lab", true),
         ("rbac hosted-move --cluster clusters/shop", true),
@@ -70,7 +70,7 @@ fn roles_that_a_run_would_delete_say_so() {
         ("rbac hosted-backup --cluster clusters/lab", false),
     ] {
         let printed = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
-        let has_warned = printed.err.contains("may not be enough");
+        let has_warned = printed.err.contains("is granted in all namespaces");
         assert_eq!(has_warned, warns, "{}", printed.transcript());
     }
 }

@@ -57,7 +57,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
             }),
         ],
     ],
-    scope: RoleScope::Hosted,
+    scope: RoleScope::HostedDeleted,
     options: |input| Ok(input.to::<HostedMove>()?.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_move),
 };

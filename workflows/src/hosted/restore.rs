@@ -45,7 +45,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
             cards! { hosted::restore::{CheckRestore, DeleteHosted} },
         )],
     ],
-    scope: RoleScope::Hosted,
+    scope: RoleScope::HostedDeleted,
     options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_restore),
 };

@@ -141,6 +141,15 @@ pub struct DataUploadSpec {
     pub source_namespace: String,
     #[serde(rename = "sourcePVC")]
     pub source_claim: String,
+    #[serde(deserialize_with = "nullable")]
+    pub csi_snapshot: UploadSnapshot,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct UploadSnapshot {
+    /// That of the claim.
+    pub storage_class: String,
 }
 
 /// The copy of one volume from the object store.

@@ -138,8 +138,8 @@ async fn a_restore_does_not_delete_the_roles_that_it_needs() {
         if keeps_namespace {
             assert_eq!(found, "");
         } else {
-            let next = "`windlass rbac hosted-restore` without --cluster";
-            assert_has(&found, &["persistentvolumeclaims in all namespaces", next]);
+            let next = "`windlass rbac hosted-restore --cluster clusters/lab`";
+            assert_has(&found, &["persistentvolumeclaims cluster-wide", next]);
         }
     }
 }
@@ -150,10 +150,7 @@ async fn a_move_needs_roles_outside_the_namespace_that_the_target_lacks() {
     forbid_claims_cluster_wide(cluster.sim.target().unwrap());
     assert_has(
         &blockers(&cluster, &input).await,
-        &[
-            "in all namespaces of target",
-            "`windlass rbac hosted-move` without --cluster",
-        ],
+        &["cluster-wide on target", "apply them on target too"],
     );
 }
 

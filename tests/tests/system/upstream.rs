@@ -1,4 +1,5 @@
-//! Checks that the code referenced in docs/upstream.md exists, as do the rows referenced by tests.
+//! Checks that the code referenced in docs/upstream.md exists, as do the rows referenced by tests,
+//! and that each row says which releases were read or run.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use anyhow::{Context as _, Result};
 struct Row {
     id: String,
     upstream: String,
+    evidence: String,
     code: String,
 }
 
@@ -25,12 +27,13 @@ fn rows(page: &str) -> Result<Vec<Row>> {
     let lines = page.lines().filter(|line| line.starts_with("| `"));
     let row = |line: &str| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [id, _, upstream, _, code] = cells[..] else {
+        let [id, _, upstream, evidence, code] = cells[..] else {
             anyhow::bail!("not five cells: {line}")
         };
         Ok(Row {
             id: id.trim_matches('`').to_owned(),
             upstream: upstream.to_owned(),
+            evidence: evidence.to_owned(),
             code: code.to_owned(),
         })
     };
@@ -119,6 +122,71 @@ fn named(line: &str) -> impl Iterator<Item = &str> {
     });
     ids.map(|id| id.trim_end_matches('.'))
         .take_while(|id| is_row_id(id))
+}
+
+/// Whether a text names a version, a date or a commit. The name of a branch is none of them.
+fn names_a_release(text: &str) -> bool {
+    let words: Vec<&str> = text.split([' ', ',']).collect();
+    let is_numbers = |word: &str, separator: char| {
+        word.contains(separator) && word.split(separator).all(|n| n.parse::<u32>().is_ok())
+    };
+    let is_version = |word: &str| is_numbers(word.trim_start_matches('v'), '.');
+    let is_date = |word: &str| word.len() == 10 && is_numbers(word, '-');
+    let is_hash = |word: &str| word.len() >= 7 && word.chars().all(|c| c.is_ascii_hexdigit());
+    words.iter().any(|word| is_version(word) || is_date(word))
+        || words
+            .windows(2)
+            .any(|pair| pair[0] == "commit" && is_hash(pair[1]))
+}
+
+/// Whether a cell is `read: RELEASES` or `read: RELEASES; run: RELEASES`.
+fn is_evidence(cell: &str) -> bool {
+    let is_read = |part: &str| {
+        part.strip_prefix("read: ")
+            .is_some_and(|releases| releases == "all" || names_a_release(releases))
+    };
+    let is_run = |part: &str| part.strip_prefix("run: ").is_some_and(names_a_release);
+    match cell.split("; ").collect::<Vec<_>>()[..] {
+        [read] => is_read(read),
+        [read, run] => is_read(read) && is_run(run),
+        _ => false,
+    }
+}
+
+#[test]
+fn each_row_says_which_releases_were_read_or_run() -> Result<()> {
+    let rows = rows(&page()?)?;
+    let wrong = rows.iter().filter(|row| !is_evidence(&row.evidence));
+    let wrong: Vec<String> = wrong
+        .map(|row| format!("{}: {}", row.id, row.evidence))
+        .collect();
+    assert!(
+        wrong.is_empty(),
+        "write \"read: 4.14 to 4.23\" or \"read: all; run: 4.20\"; without releases, name a \
+         commit or a date:\n{}",
+        wrong.join("\n")
+    );
+    Ok(())
+}
+
+#[test]
+fn a_branch_alone_is_no_evidence() {
+    for (cell, is_accepted) in [
+        ("read: all", true),
+        ("read: 4.14 to 4.23; run: 4.20, in part", true),
+        ("read: Kube-OVN v1.16.1", true),
+        ("read: commit 6723beac", true),
+        ("read: main of 2026-08-21", true),
+        ("4.20", false),
+        ("read: main", false),
+        ("read: API v1", false),
+        ("read: main; run: 4.20", false),
+        ("read: 4.20; run: all", false),
+        ("read: 4.20; 4.21", false),
+        ("run: 4.20", false),
+    ] {
+        assert_eq!(is_evidence(cell), is_accepted, "{cell}");
+    }
 }
 
 #[test]

@@ -48,14 +48,15 @@ impl BudgetAllowance {
             .iter()
             .filter(|p| is_ready(p) && !is_terminating(p))
             .count();
-        let expected = expected(store, ns, &pods);
-        let desired = match (
-            pdb["spec"].get("minAvailable"),
-            pdb["spec"].get("maxUnavailable"),
-        ) {
-            (_, Some(max)) => (expected - share(max, expected)).max(0),
-            (Some(least), None) => share(least, expected),
-            (None, None) => 0,
+        let spec = &pdb["spec"];
+        let expected = match (&spec["minAvailable"], &spec["maxUnavailable"]) {
+            (Value::Null, Value::Null) => 0,
+            (Value::Number(_), Value::Null) => count(pods.len()),
+            _ => expected(store, ns, &pods),
+        };
+        let desired = match &spec["maxUnavailable"] {
+            Value::Null => share(&spec["minAvailable"], expected),
+            max => (expected - share(max, expected)).max(0),
         };
         Ok(Self {
             expected,
@@ -92,14 +93,13 @@ fn share(value: &Value, whole: i64) -> i64 {
         .unwrap_or(0)
 }
 
-/// The total replicas of these pods' owners; an unowned pod counts as one.
+/// The total replicas of these pods' controllers. A pod without one does not count, and one whose
+/// controller has no known size counts as one.
 fn expected(store: &Store, ns: Option<&str>, pods: &[Arc<Value>]) -> i64 {
     let mut owners = std::collections::BTreeMap::new();
     let mut alone = 0;
-    for pod in pods {
-        match controller(pod)
-            .and_then(|owner| replicas(store, ns, owner).map(|n| (owner["uid"].to_string(), n)))
-        {
+    for owner in pods.iter().filter_map(|pod| controller(pod)) {
+        match replicas(store, ns, owner).map(|n| (owner["uid"].to_string(), n)) {
             Some((uid, n)) => _ = owners.insert(uid, n),
             None => alone += 1,
         }
@@ -237,23 +237,23 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     let violation = "Cannot evict pod as it would violate the pod's disruption budget.";
     let refusal = ApiError::new(429, "TooManyRequests", violation);
     let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
-    if let Some(failed) =
-        condition(pdb, "DisruptionAllowed").filter(|condition| condition["reason"] == SYNC_FAILED)
-    {
+    let budget = BudgetAllowance::of(store, pdb)?;
+    let failed = condition(pdb, "DisruptionAllowed").filter(|c| c["reason"] == SYNC_FAILED);
+    if !is_ready(pod) {
+        // An unready pod is free to evict while the budget is met, or always with `AlwaysAllow`.
+        let always = pdb["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
+        let is_met = failed.is_none() && budget.healthy >= budget.desired && budget.desired > 0;
+        if always || is_met {
+            return Ok(());
+        }
+    }
+    if let Some(failed) = failed {
         let why = failed["message"].as_str().unwrap_or_default();
         let message = format!(
             "The disruption budget {name} does not allow evicting pods currently because it \
              failed sync: {why}"
         );
         return Err(refusal.because(&[StatusCause::new("DisruptionBudget", "", message)]));
-    }
-    let budget = BudgetAllowance::of(store, pdb)?;
-    if !is_ready(pod) {
-        // An unready pod is free to evict while the budget is met, or always with `AlwaysAllow`.
-        let always = pdb["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
-        if always || budget.healthy >= budget.desired && budget.desired > 0 {
-            return Ok(());
-        }
     }
     if budget.allowed() > 0 {
         return Ok(());

@@ -74,7 +74,7 @@ impl Controller for BudgetController {
 /// The expected number of pods, or why it is unknown.
 ///
 /// An integer `minAvailable` uses the existing pods. Anything else uses the scale of their
-/// controllers and ignores pods without one.
+/// controllers and ignores pods without one. A budget with neither limit expects none.
 fn expected(
     cx: &ReconcileContext<'_>,
     ns: &str,
@@ -82,7 +82,8 @@ fn expected(
     pods: &[&CachedPod],
 ) -> Result<usize, String> {
     if spec["maxUnavailable"].is_null() && !spec["minAvailable"].is_string() {
-        return Ok(pods.len());
+        let has_limit = !spec["minAvailable"].is_null();
+        return Ok(if has_limit { pods.len() } else { 0 });
     }
     let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
     for (kind, owner) in pods.iter().filter_map(|pod| pod.owner.as_ref()) {
@@ -164,7 +165,7 @@ pub(crate) fn apply(budget: &mut Value, expected: usize, healthy: usize, now: Da
 
 fn desired_healthy(spec: &Value, expected: usize) -> usize {
     match (&spec["minAvailable"], &spec["maxUnavailable"]) {
-        (Value::Null, Value::Null) => expected.saturating_sub(1),
+        (Value::Null, Value::Null) => 0,
         (Value::Null, max) => expected.saturating_sub(scaled(max, expected)),
         (least, _) => scaled(least, expected),
     }

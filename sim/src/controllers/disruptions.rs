@@ -14,7 +14,8 @@ use crate::store::resources::{
     CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES, PDBS, SECRETS,
 };
 use crate::world::json::{ConditionValue, annotate, annotation, set_condition};
-use crate::world::pools::{machine_config, mco};
+use crate::world::pools::mco;
+use crate::world::render::{file, machine_config};
 use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
 use crate::world::workloads::{Workload, budget_object};
@@ -131,7 +132,8 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         }
         WorldFault::MachineConfigAdded { pool, .. } => {
             let name = format!("99-{pool}-added-{}", cx.now.timestamp() % 100_000);
-            cx.create(&MACHINECONFIGS, machine_config(&name, pool, ADDED_FILE));
+            let added = file(ADDED_FILE, &name);
+            cx.create(&MACHINECONFIGS, machine_config(&name, pool, &added));
         }
         WorldFault::PoolPaused { pool, .. } => {
             cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {

@@ -15,9 +15,11 @@ use crate::store::resources::{
 };
 use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotation, set_condition, text};
+use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use crate::world::network::Network;
 use crate::world::nodes::{beat, install, kubelet_conditions};
-use crate::world::pools::{mco, prepared_for};
+use crate::world::pools::mco;
+use crate::world::render::prepared_for;
 use crate::world::shape::NetworkPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 
@@ -308,7 +310,10 @@ impl Kubelets {
         };
         let boot_id = self.rng.uuid().to_string();
         let now = cx.now;
+        let [before, max_pods] =
+            ["currentConfig", "desiredConfig"].map(|key| max_pods_of(cx, node, key));
         let fresh = cx.modify(&NODES, None, node, |n| {
+            show_max_pods(n, before, max_pods);
             n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
             install(n, release);
             show_network_not_ready(n, now);
@@ -322,6 +327,7 @@ impl Kubelets {
                 boot_id,
                 config,
                 version: release.version.clone(),
+                max_pods,
                 scripted,
             };
             cx.shared.ledger().reboots.push(reboot);
@@ -379,6 +385,16 @@ impl Kubelets {
             ready_at: cx.in_seconds(self.rng.range(20..50)),
         }
     }
+}
+
+/// `maxPods` in the config that one of a node's annotations names.
+fn max_pods_of(cx: &ReconcileContext<'_>, node: &str, key: &str) -> u32 {
+    let node = cx.informer.nodes.get(node);
+    node.and_then(|n| {
+        cx.store
+            .get(&MACHINECONFIGS, None, annotation(n, &mco(key)))
+    })
+    .map_or(DEFAULT_MAX_PODS, |config| max_pods(&config))
 }
 
 /// Reports a kubelet that is up and waiting for its network plugin.

@@ -16,6 +16,8 @@ pub struct Reboot {
     pub config: String,
     /// The release it booted into.
     pub version: String,
+    /// `maxPods` of the kubelet that it booted with.
+    pub max_pods: u32,
     /// Whether only the scenario caused it.
     pub scripted: bool,
 }

@@ -19,11 +19,11 @@ use crate::world::graph::Release;
 use crate::world::json::{
     condition, has_annotation, name, namespace, node_ready, selects, text, time,
 };
+use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use crate::world::network::Network;
 use crate::world::nodes::{
     HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object,
 };
-use crate::world::pools::RELEASE;
 use crate::world::workloads::daemon_pods;
 
 /// The machine-api controllers.
@@ -259,7 +259,7 @@ impl MachineController {
             };
             let set = machine.rsplit_once('-').map_or("", |(set, _)| set);
             let (pool, zone) = pool_and_zone(cx, set);
-            let Some((config, release)) = initial_release(cx, &pool) else {
+            let Some((rendered, release)) = initial_release(cx, &pool) else {
                 continue;
             };
             let taken = cx
@@ -276,7 +276,7 @@ impl MachineController {
             let index = number - number % 3 + position;
             let node = format!("{pool}-{number}");
             let shape = &cx.shared.shape;
-            let config = config.as_str();
+            let config = name(&rendered);
             let release = &release;
             let now = cx.now;
             let plan = NodePlan {
@@ -289,7 +289,9 @@ impl MachineController {
                 now,
                 shape,
             };
-            cx.create(&NODES, node_object(&plan, &mut self.rng));
+            let mut joined = node_object(&plan, &mut self.rng);
+            show_max_pods(&mut joined, DEFAULT_MAX_PODS, max_pods(&rendered));
+            cx.create(&NODES, joined);
             for (set, mut pod) in daemon_pods(&node, Network::read(cx.store).running) {
                 let owner = cx.store.get(&DAEMONSETS, Some(namespace(&pod)), set);
                 let uid = owner.map_or(Value::Null, |o| o["metadata"]["uid"].clone());
@@ -381,18 +383,14 @@ fn pool_and_zone(cx: &ReconcileContext<'_>, set: &str) -> (String, String) {
 }
 
 /// The config and the release that a new node of a pool starts with.
-fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, Release)> {
+fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(Arc<Value>, Release)> {
     let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
-    let config = text(&pool, "/status/configuration/name").to_owned();
+    let config = text(&pool, "/status/configuration/name");
     let rendered = cx
         .store
-        .get(&crate::store::resources::MACHINECONFIGS, None, &config)?;
-    let version = rendered["metadata"]["annotations"][RELEASE].as_str()?;
-    let release = cx.shared.graph.release(version).cloned();
-    Some((
-        config,
-        release.unwrap_or_else(|| Release::unlisted(version)),
-    ))
+        .get(&crate::store::resources::MACHINECONFIGS, None, config)?;
+    let release = super::mco::system_of(cx, &rendered);
+    Some((rendered, release))
 }
 
 #[cfg(test)]

@@ -16,12 +16,11 @@ use crate::rng::Rng;
 use crate::store::resources::{
     CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS,
 };
-use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotation, condition, condition_is, name, node_ready, selects, set_condition,
     text, time,
 };
-use crate::world::pools::{RELEASE, mco};
+use crate::world::pools::mco;
 
 /// The controller behind NodeHealthChecks.
 pub(super) struct RemediationController {
@@ -168,13 +167,7 @@ impl RemediationController {
         let Some(rendered) = cx.store.get(&MACHINECONFIGS, None, config) else {
             return;
         };
-        let version = annotation(&rendered, RELEASE).to_owned();
-        let release = cx
-            .shared
-            .graph
-            .release(&version)
-            .cloned()
-            .unwrap_or(Release::unlisted(&version));
+        let release = super::mco::system_of(cx, &rendered);
         self.in_flight.insert(node.to_owned(), cx.now);
         cx.shared.ledger().remediations.push(Remediated {
             check: check.to_owned(),

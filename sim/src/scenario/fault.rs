@@ -263,12 +263,18 @@ pub enum Pressure {
 /// Why a release cannot be loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PayloadFailure {
-    /// The image or its signature cannot be fetched.
+    /// The image cannot be pulled.
     RetrievePayload,
     /// The image's version does not match its name.
     VerifyPayloadVersion,
     /// The image's manifests cannot be read.
     LoadPayload,
+    /// The pull hangs, and each attempt ends only at its timeout.
+    PullHangs,
+    /// The signature store has no signature for it.
+    SignatureMissing,
+    /// The signature store cannot be reached.
+    SignatureStoreDown,
 }
 
 impl WorldFault {

@@ -289,7 +289,9 @@ impl Store {
             meta.get("generateName").and_then(Value::as_str),
         ) {
             (Some(name), _) if !name.is_empty() => name.to_owned(),
-            (_, Some(prefix)) if !prefix.is_empty() => format!("{prefix}{}", inner.rng.suffix()),
+            (_, Some(prefix)) if !prefix.is_empty() => {
+                format!("{prefix}{}", inner.draw(how, Rng::suffix))
+            }
             _ => {
                 return Err(ApiError::invalid(
                     r,
@@ -514,7 +516,7 @@ impl Store {
             meta.remove("namespace");
         }
         meta.insert("name".to_owned(), json!(key.1));
-        meta.insert("uid".to_owned(), json!(inner.rng.uuid()));
+        meta.insert("uid".to_owned(), json!(inner.draw(how, Rng::uuid)));
         meta.insert(
             "creationTimestamp".to_owned(),
             json!(rfc3339(self.clock.now())),
@@ -571,6 +573,15 @@ const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too 
      consistent list result. You can start a new list without the continue parameter.";
 
 impl StoreState {
+    /// Draws a name or a uid. A dry run does not change those of later objects.
+    fn draw<T>(&mut self, how: Edit, draw: impl FnOnce(&mut Rng) -> T) -> T {
+        if how.dry_run {
+            draw(&mut self.rng.fork("dry-run"))
+        } else {
+            draw(&mut self.rng)
+        }
+    }
+
     fn admit(
         &self,
         r: &ResourceType,

@@ -44,6 +44,7 @@ pub const ALL: &[&ResourceType] = &[
     &MACHINECONFIGS,
     &MACHINECONFIGNODES,
     &CONTROLLERCONFIGS,
+    &KUBELETCONFIGS,
     &MACHINEOSCONFIGS,
     &MACHINEOSBUILDS,
     &MACHINES,
@@ -379,6 +380,13 @@ pub const CONTROLLERCONFIGS: ResourceType = custom(
     "machineconfiguration.openshift.io",
     "v1",
     ["controllerconfigs", "controllerconfig", "ControllerConfig"],
+    &[],
+)
+.with_status();
+pub const KUBELETCONFIGS: ResourceType = custom(
+    "machineconfiguration.openshift.io",
+    "v1",
+    ["kubeletconfigs", "kubeletconfig", "KubeletConfig"],
     &[],
 )
 .with_status();

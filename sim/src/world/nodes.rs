@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::graph::Release;
 use super::json::{ConditionValue, set_condition};
+use super::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use super::pools::mco;
 use super::shape::{ARBITER, ClusterShape, NodeSize};
 use super::{BuildContext, ObjectDraft, pools};
@@ -54,7 +55,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         .collect();
     for (pool, count) in pools {
         all.extend(machine_sets(plan, &pool, count));
-        let config = pools::initial_rendered(plan, &pool);
+        let rendered = pools::initial_config(plan, &pool);
+        let config = super::json::name(&rendered).to_owned();
         for index in 0..count {
             let name = format!("{pool}-{index}");
             let set = machine_set(&plan.infra, &pool, zone(index));
@@ -80,6 +82,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
                 machine.owned_by(&MACHINESETS, MACHINE_API, &set)
             });
             let mut object = node_object(&node, &mut plan.rng);
+            show_max_pods(&mut object, DEFAULT_MAX_PODS, max_pods(&rendered));
             super::image_mode::install(plan, &pool, &mut object);
             // The order in which nodes joined is the order in which they are updated.
             let joined = i64::try_from(index).unwrap_or(0) * 7;

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::graph::Release;
-use super::json::{ConditionValue, name, selects, set_condition, text};
-use super::network::NodeNetworkConfig;
-use super::shape::{ARBITER, NetworkPlugin, PoolShape};
+use super::json::{ConditionValue, name, set_condition};
+use super::kubelets::{self, DEFAULT_MAX_PODS};
+use super::render::{ROLE, configuration, file, machine_config, rendered_object, selected};
+use super::shape::{ARBITER, PoolShape};
 use super::{BuildContext, ObjectDraft};
-use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS};
+use crate::store::resources::{KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 
 /// Prefix of the machine-config operator's annotations.
 pub(crate) const MCO: &str = "machineconfiguration.openshift.io/";
@@ -17,8 +17,6 @@ pub(crate) fn mco(key: &str) -> String {
     format!("{MCO}{key}")
 }
 
-/// The label by which pools select machine configs.
-pub(crate) const ROLE: &str = "machineconfiguration.openshift.io/role";
 /// The first minor release whose pools list the kubelets' client CA certificates and get new ones
 /// without a rollout.
 pub(crate) const CERTIFICATES_SINCE: u64 = 14;
@@ -26,24 +24,22 @@ pub(crate) const CERTIFICATES_SINCE: u64 = 14;
 pub(crate) const WAITING_TAINT: &str = "UpdateInProgress";
 /// The label on pools required for a control-plane update.
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
-/// The script that creates the host's bridges for a network plugin.
-const CONFIGURE_OVS: &str = "/usr/local/bin/configure-ovs.sh";
-/// The unit that lowers the MTU of routes during a migration.
-const MTU_UNIT: &str = "mtu-migration.service";
-/// The annotation with a rendered config's source release.
-pub(crate) const RELEASE: &str = "machineconfiguration.openshift.io/release-image-version";
+
+/// The image of a pool that has its own system.
+const OWN_SYSTEM: &str = "registry.example.com/platform/own-system";
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
-    let mut all: Vec<ObjectDraft> = roles(plan)
+    let sources = all_sources(plan);
+    let requests = kubelet_configs(plan).into_iter();
+    let mut all: Vec<ObjectDraft> = sources
         .iter()
-        .flat_map(|role| sources(role))
-        .map(|mc| ObjectDraft::new(MACHINECONFIGS, mc))
+        .map(|mc| ObjectDraft::new(MACHINECONFIGS, mc.clone()))
+        .chain(requests.map(|config| ObjectDraft::new(KUBELETCONFIGS, config)))
         .collect();
-    let sources: Vec<Value> = all.iter().map(|d| d.object.clone()).collect();
     let master = PoolShape::new("master", plan.shape.control_plane);
     for pool in std::iter::once(&master).chain(&plan.shape.pools) {
-        let object = pool_object(plan, pool, &sources);
-        let rendered = rendered_object(&object, &sources, &plan.release, plan.shape.network.into());
+        let rendered = initial_config(plan, &pool.name);
+        let object = pool_object(plan, pool, &rendered, &sources);
         all.push(ObjectDraft::new(MACHINECONFIGPOOLS, object));
         all.push(ObjectDraft::new(MACHINECONFIGS, rendered).owned_by(
             &MACHINECONFIGPOOLS,
@@ -55,14 +51,49 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 }
 
 /// The config that a pool's nodes run when the simulation starts.
-pub(super) fn initial_rendered(plan: &BuildContext<'_>, pool: &str) -> String {
-    let sources: Vec<Value> = roles(plan).iter().flat_map(|role| sources(role)).collect();
-    rendered_name(
+pub(super) fn initial_config(plan: &BuildContext<'_>, pool: &str) -> Value {
+    rendered_object(
         pool,
-        &selected(&selector(pool), sources.iter()),
+        &selected(&selector(pool), all_sources(plan).iter()),
         &plan.release,
         plan.shape.network.into(),
     )
+}
+
+/// The name of that config.
+pub(super) fn initial_rendered(plan: &BuildContext<'_>, pool: &str) -> String {
+    name(&initial_config(plan, pool)).to_owned()
+}
+
+fn kubelet_configs(plan: &BuildContext<'_>) -> Vec<Value> {
+    let asked = plan.shape.max_pods.iter();
+    asked
+        .map(|(pool, max_pods)| kubelets::kubelet_config((pool, &own_label(pool)), *max_pods))
+        .collect()
+}
+
+/// The label that only this pool has.
+fn own_label(pool: &str) -> Value {
+    json!({ format!("pools.operator.machineconfiguration.openshift.io/{pool}"): "" })
+}
+
+fn all_sources(plan: &BuildContext<'_>) -> Vec<Value> {
+    let asked = kubelet_configs(plan);
+    let mut all = vec![];
+    for role in roles(plan) {
+        all.extend(sources(&role));
+        all.extend(kubelets::defaults(&role, &plan.release));
+        let pool = (role.as_str(), &own_label(&role));
+        all.extend(kubelets::requested(pool, asked.iter(), &plan.release));
+        if plan.shape.add_ons.own_system_image.contains(&role) {
+            let digest = blake3::hash(role.as_bytes()).to_hex();
+            all.push(json!({
+                "metadata": { "name": format!("60-{role}-own-system"), "labels": { ROLE: role } },
+                "spec": { "osImageURL": format!("{OWN_SYSTEM}@sha256:{digest}") },
+            }));
+        }
+    }
+    all
 }
 
 fn roles(plan: &BuildContext<'_>) -> Vec<String> {
@@ -81,37 +112,27 @@ fn roles(plan: &BuildContext<'_>) -> Vec<String> {
 /// The machine configs of a role: the platform's for built-in roles, one of the administrator's for
 /// a custom one.
 fn sources(role: &str) -> Vec<Value> {
-    let names = match role {
-        "master" | "worker" | ARBITER => vec![
-            format!("00-{role}"),
-            format!("01-{role}-container-runtime"),
-            format!("01-{role}-kubelet"),
-            format!("97-{role}-generated-kubelet"),
-            format!("98-{role}-generated-kubelet"),
-            format!("99-{role}-generated-registries"),
-            format!("99-{role}-ssh"),
-        ],
-        custom => vec![format!("50-{custom}-tuning")],
+    let plain = |name: String| {
+        machine_config(
+            &name,
+            role,
+            &file(&format!("/etc/windlass/{name}.conf"), ""),
+        )
     };
-    names
-        .iter()
-        .map(|name| machine_config(name, role, &format!("/etc/windlass/{name}.conf")))
-        .collect()
-}
-
-/// A machine config that writes one file.
-pub(crate) fn machine_config(name: &str, role: &str, path: &str) -> Value {
-    json!({
-        "metadata": { "name": name, "labels": { ROLE: role } },
-        "spec": {
-            "config": {
-                "ignition": { "version": "3.4.0" },
-                "storage": {
-                    "files": [{ "path": path, "mode": 420, "contents": { "source": "data:," } }],
-                },
-            },
-        },
-    })
+    match role {
+        "master" | "worker" | ARBITER => vec![
+            plain(format!("00-{role}")),
+            plain(format!("01-{role}-container-runtime")),
+            machine_config(
+                &format!("01-{role}-kubelet"),
+                role,
+                &kubelets::settings(DEFAULT_MAX_PODS),
+            ),
+            plain(format!("99-{role}-generated-registries")),
+            plain(format!("99-{role}-ssh")),
+        ],
+        custom => vec![plain(format!("50-{custom}-tuning"))],
+    }
 }
 
 fn selector(pool: &str) -> Value {
@@ -129,146 +150,16 @@ fn selector(pool: &str) -> Value {
     }
 }
 
-/// The machine configs that a pool selects, by name, excluding rendered ones.
-pub(crate) fn selected<'a>(
-    selector: &Value,
-    all: impl Iterator<Item = &'a Value>,
-) -> Vec<&'a Value> {
-    let source = |mc: &&Value| {
-        !name(mc).starts_with("rendered-") && selects(selector, &mc["metadata"]["labels"])
-    };
-    let mut found: Vec<&Value> = all.filter(source).collect();
-    found.sort_by_key(|mc| name(mc).to_owned());
-    found
-}
-
-/// The name of a pool's rendered config: a digest of its sources and the release's templates.
-pub(crate) fn rendered_name(
-    pool: &str,
-    sources: &[&Value],
-    release: &Release,
-    network: NodeNetworkConfig,
-) -> String {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(release.version.as_bytes());
-    if network.plugin != NetworkPlugin::default() {
-        hasher.update(network.plugin.name().as_bytes());
-    }
-    if let Some(mtu) = network.routable_mtu {
-        hasher.update(&mtu.to_le_bytes());
-    }
-    for source in sources {
-        hasher
-            .update(name(source).as_bytes())
-            .update(source["spec"].to_string().as_bytes());
-    }
-    format!("rendered-{pool}-{}", &hasher.finalize().to_hex()[..32])
-}
-
-/// A pool's rendered config, given all machine configs.
-pub(crate) fn rendered_object<'a>(
-    pool: &Value,
-    all: impl IntoIterator<Item = &'a Value>,
-    release: &Release,
-    network: NodeNetworkConfig,
+fn pool_object(
+    plan: &BuildContext<'_>,
+    shape: &PoolShape,
+    config: &Value,
+    sources: &[Value],
 ) -> Value {
-    let sources = selected(&pool["spec"]["machineConfigSelector"], all.into_iter());
-    let files: Vec<&Value> = sources
-        .iter()
-        .filter_map(|mc| mc.pointer("/spec/config/storage/files")?.as_array())
-        .flatten()
-        .collect();
-    json!({
-        "metadata": {
-            "name": rendered_name(name(pool), &sources, release, network),
-            "annotations": {
-                mco("generated-by-controller-version"): controller_version(release),
-                RELEASE: release.version,
-            },
-        },
-        "spec": {
-            "config": { "ignition": { "version": "3.4.0" }, "storage": { "files": files },
-                "systemd": { "units": units(network) } },
-            "kernelArguments": [], "kernelType": "default", "osImageURL": release.image(),
-        },
-    })
-}
-
-/// The version of a release's machine-config controller: a commit.
-pub(crate) fn controller_version(release: &Release) -> String {
-    blake3::hash(release.version.as_bytes()).to_hex()[..40].to_owned()
-}
-
-fn units(network: NodeNetworkConfig) -> Vec<Value> {
-    let unit = |name: &str, contents: String| {
-        json!({
-            "name": name,
-            "enabled": true,
-            "contents": contents,
-        })
-    };
-    let mut all = vec![unit(
-        "ovs-configuration.service",
-        ovs_configuration(network.plugin),
-    )];
-    all.extend(network.routable_mtu.map(|mtu| {
-        unit(
-            MTU_UNIT,
-            format!(
-                "[Service]\nEnvironment=CNI_TARGET_MTU={mtu}\n\
-                 ExecStart=/usr/local/bin/mtu-migration.sh\n"
-            ),
-        )
-    }));
-    all
-}
-
-/// Whether a rendered config lowers the MTU of routes.
-pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
-    rendered["spec"]["config"]["systemd"]["units"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|unit| unit["name"] == MTU_UNIT)
-}
-
-/// The unit that creates the host's bridges before the kubelet starts.
-fn ovs_configuration(plugin: NetworkPlugin) -> String {
-    format!(
-        "[Unit]\nBefore=kubelet.service\n[Service]\nType=oneshot\nExecStart={CONFIGURE_OVS} {}\n\
-         [Install]\nWantedBy=network-online.target\n",
-        plugin.name()
-    )
-}
-
-/// The plugin that a rendered config prepares its nodes for.
-pub(crate) fn prepared_for(rendered: &Value) -> Option<NetworkPlugin> {
-    let units = rendered.pointer("/spec/config/systemd/units")?.as_array()?;
-    let unit = units
-        .iter()
-        .find(|unit| unit["name"] == "ovs-configuration.service")?;
-    let words = text(unit, "/contents").split_once(CONFIGURE_OVS)?.1;
-    NetworkPlugin::named(words.split_whitespace().next()?)
-}
-
-/// A pool's `spec.configuration` for a rendered config.
-pub(crate) fn configuration(rendered: &Value, sources: &[&Value]) -> Value {
-    let source = |mc: &&Value| {
-        json!({
-            "apiVersion": "machineconfiguration.openshift.io/v1",
-            "kind": "MachineConfig",
-            "name": name(mc),
-        })
-    };
-    json!({ "name": name(rendered), "source": sources.iter().map(source).collect::<Vec<_>>() })
-}
-
-fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) -> Value {
     let pool = shape.name.as_str();
     let chosen = selected(&selector(pool), sources.iter());
-    let rendered = rendered_name(pool, &chosen, &plan.release, plan.shape.network.into());
-    let mut labels =
-        json!({ format!("pools.operator.machineconfiguration.openshift.io/{pool}"): "" });
+    let rendered = name(config);
+    let mut labels = own_label(pool);
     let is_arbiter = pool == ARBITER && plan.shape.has_arbiter();
     if matches!(pool, "master" | "worker") || is_arbiter {
         labels["machineconfiguration.openshift.io/mco-built-in"] = json!("");
@@ -279,7 +170,7 @@ fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) ->
     let mut object = json!({
         "metadata": { "name": pool, "labels": labels },
         "spec": {
-            "configuration": configuration(&json!({ "metadata": { "name": rendered } }), &chosen),
+            "configuration": configuration(config, &chosen),
             "machineConfigSelector": selector(pool),
             "nodeSelector": { "matchLabels": { format!("node-role.kubernetes.io/{pool}"): "" } },
             "paused": shape.paused,

@@ -3,6 +3,8 @@
 mod add_ons;
 mod parts;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -41,6 +43,9 @@ pub struct ClusterShape {
     pub channel: String,
     /// The capacity of each node.
     pub node_size: NodeSize,
+    /// `maxPods` of the KubeletConfig of each pool that has one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub max_pods: BTreeMap<String, u32>,
     /// Application pods on each worker.
     pub workloads_per_node: usize,
     /// Resource requests of each application pod.
@@ -198,6 +203,8 @@ pub struct Timing {
     /// more. The time depends only on the seed and the node's name.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub uneven_workers: bool,
+    /// The chance that pools are `RenderDegraded` for some seconds in an update.
+    pub render_degraded: f64,
 }
 
 impl Default for Timing {
@@ -211,6 +218,7 @@ impl Default for Timing {
             write_minutes: 2.5,
             reboot_minutes: 4.0,
             uneven_workers: false,
+            render_degraded: 0.5,
         }
     }
 }
@@ -225,6 +233,7 @@ impl Default for ClusterShape {
             version: "4.16.21".into(),
             channel: "stable-4.16".into(),
             node_size: NodeSize::default(),
+            max_pods: BTreeMap::new(),
             workloads_per_node: 8,
             pod_requests: PodRequests::default(),
             bare_pods: 0,

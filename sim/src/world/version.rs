@@ -93,8 +93,12 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
 
 /// The message of ReleaseAccepted once a release is loaded.
 pub(crate) fn payload_loaded(release: &Release) -> String {
+    payload_loaded_from(release, &release.image())
+}
+
+/// The same, for a pull spec that may be a mirror's.
+pub(crate) fn payload_loaded_from(release: &Release, image: &str) -> String {
     let version = &release.version;
-    let image = release.image();
     let architecture = release.architecture();
     format!(
         "Payload loaded version=\"{version}\" image=\"{image}\" architecture=\"{architecture}\""

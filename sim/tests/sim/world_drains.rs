@@ -1,8 +1,8 @@
 //! Pods that are hard to drain.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_sim::shape::{NodeSize, PodRequests};
-use windlass_sim::store::resources::{NODES, PODS, STATEFULSETS};
+use windlass_sim::store::resources::{NODES, PDBS, PODS, STATEFULSETS};
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{
@@ -188,4 +188,51 @@ async fn pods_with_oversized_requests_cannot_be_rescheduled() {
             .iter()
             .all(|n| n["spec"]["unschedulable"].is_null())
     );
+}
+
+/// upstream: pdb-expects-no-pods
+#[tokio::test(start_paused = true)]
+async fn a_budget_that_expects_no_pods_holds_a_pod_without_a_controller() {
+    for (mut spec, expected, code) in [
+        (json!({ "maxUnavailable": 1 }), 0, 429),
+        (json!({ "minAvailable": "0%" }), 0, 429),
+        (json!({}), 0, 429),
+        (json!({ "minAvailable": 0 }), 1, 201),
+    ] {
+        let metadata = json!({ "name": "lone", "namespace": "x", "labels": { "a": "b" } });
+        spec["selector"] = json!({ "matchLabels": { "a": "b" } });
+        let ready = json!([{ "type": "Ready", "status": "True" }]);
+        let objects = vec![
+            json!({
+                "apiVersion": "v1", "kind": "Pod", "metadata": metadata,
+                "spec": { "nodeName": "worker-0", "containers": [{ "name": "main" }] },
+                "status": { "phase": "Running", "conditions": ready },
+            }),
+            json!({
+                "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
+                "metadata": metadata, "spec": spec,
+            }),
+        ];
+        let shape = ClusterShape {
+            objects,
+            ..ClusterShape::default()
+        };
+        let sim = start(shape, vec![]);
+        advance_minutes(&sim, 1).await;
+        let status = &get(&sim, &PDBS, Some("x"), "lone")["status"];
+        let counts = [
+            "expectedPods",
+            "desiredHealthy",
+            "currentHealthy",
+            "disruptionsAllowed",
+        ];
+        let counts = counts.map(|key| status[key].as_u64());
+        assert_eq!(counts, [expected, 0, 1, expected].map(Some), "{spec}");
+        let request = http::Request::post("/api/v1/namespaces/x/pods/lone/eviction")
+            .header("content-type", "application/json")
+            .body(http_body_util::Full::<bytes::Bytes>::from("{}"))
+            .expect("a request");
+        let reply = sim.service().handle(request).await.expect("a reply");
+        assert_eq!(reply.status().as_u16(), code, "{spec}");
+    }
 }

@@ -31,7 +31,7 @@ async fn create_pool(sim: &Sim, name: &str) {
     .await;
 }
 
-async fn label(sim: &Sim, node: &str, pool: &str, value: Value) {
+pub async fn label(sim: &Sim, node: &str, pool: &str, value: Value) {
     let labels = json!({ format!("node-role.kubernetes.io/{pool}"): value });
     patch(
         sim,
@@ -41,7 +41,7 @@ async fn label(sim: &Sim, node: &str, pool: &str, value: Value) {
     .await;
 }
 
-async fn delete_pool(sim: &Sim, name: &str) {
+pub async fn delete_pool(sim: &Sim, name: &str) {
     send(sim, Method::DELETE, &format!("{POOLS}/{name}"), None).await;
 }
 
@@ -59,18 +59,18 @@ fn of_node(sim: &Sim, name: &str, key: &str) -> String {
         .to_owned()
 }
 
-fn target(sim: &Sim, name: &str) -> String {
+pub fn target(sim: &Sim, name: &str) -> String {
     pool(sim, name)["spec"]["configuration"]["name"]
         .as_str()
         .unwrap_or_default()
         .to_owned()
 }
 
-fn suffix(rendered: &str) -> &str {
+pub fn suffix(rendered: &str) -> &str {
     rendered.rsplit('-').next().unwrap_or_default()
 }
 
-fn settled(sim: &Sim, name: &str) -> bool {
+pub fn settled(sim: &Sim, name: &str) -> bool {
     sim.store()
         .get(&MACHINECONFIGPOOLS, None, name)
         .is_some_and(|p| condition_status(&p, "Updated") == "True")
@@ -78,7 +78,7 @@ fn settled(sim: &Sim, name: &str) -> bool {
 }
 
 /// A canary pool of the first two workers.
-async fn with_canaries(sim: &Sim) {
+pub async fn with_canaries(sim: &Sim) {
     create_pool(sim, "canary").await;
     for name in ["worker-0", "worker-1"] {
         label(sim, name, "canary", json!("")).await;

@@ -214,7 +214,7 @@ async fn the_gate_of_the_second_hop_appears_after_the_first() {
     assert_eq!(
         condition_status(&version(&sim), "Upgradeable"),
         "",
-        "an acknowledged gate is open at once"
+        "an acknowledged gate opens"
     );
     until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.18.5")).await;
 }

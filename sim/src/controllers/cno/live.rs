@@ -19,7 +19,7 @@ use crate::world::json::{
     ConditionValue, condition, condition_is, has_annotation, name, namespace, text,
 };
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION, overhead};
-use crate::world::pools::{has_routable_mtu, prepared_for};
+use crate::world::render::{has_routable_mtu, prepared_for};
 use crate::world::shape::NetworkPlugin::{self, Ovn, Sdn};
 
 /// The first minor release that supports the annotation.

@@ -1,5 +1,6 @@
 //! The cluster version operator: accepts or rejects a release, and updates every operator to it.
 
+mod load;
 mod preconditions;
 mod rollout;
 mod signatures;
@@ -15,20 +16,26 @@ use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
-use crate::scenario::PayloadFailure;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS};
+use crate::world::config::{ADMIN_ACKS, ADMIN_GATES};
 use crate::world::graph::{Release, digest, ordinal, parse};
 use crate::world::json::{
     ConditionValue, condition, condition_is, drop_condition, name, set_condition, text, time,
 };
-use crate::world::version::{STATIC_REVISION, payload_loaded, version_hash};
-use preconditions::{check, summary};
+use crate::world::version::{STATIC_REVISION, payload_loaded_from, version_hash};
+use load::{PRECONDITIONS, PayloadLoad};
 use rollout::PayloadRollout;
 
 /// Interval between evaluations of `Upgradeable`.
 const UPGRADEABLE_EVERY: TimeDelta = TimeDelta::minutes(2);
 /// The interval for two minutes after a release fails its preconditions.
 const UPGRADEABLE_AFTER_REFUSAL: TimeDelta = TimeDelta::seconds(15);
+/// Seconds from a change of the gates or their acknowledgements to the next status.
+const ACKNOWLEDGED_SECONDS: std::ops::Range<u64> = 3..16;
+/// Seconds from a new spec to the next pass over the payload.
+const PASS_SECONDS: std::ops::Range<u64> = 100..241;
+/// The time between two attempts to load a refused release.
+const RETRY_EVERY: TimeDelta = TimeDelta::seconds(72);
 /// How long a degraded operator is tolerated outside an update.
 const DEGRADED_AFTER: TimeDelta = TimeDelta::minutes(40);
 
@@ -36,6 +43,10 @@ pub(super) struct Cvo {
     rng: Rng,
     /// When the latest spec is synced.
     sync_at: Option<DateTime<Utc>>,
+    /// The generation and the overrides of the spec that was synced last.
+    synced: (Value, Value),
+    /// When the next pass over the payload starts, which reports that generation as observed.
+    pass_at: Option<DateTime<Utc>>,
     /// The channel and upstream of the last retrieval, and the service's change count at that time.
     retrieved: Option<([String; 2], usize)>,
     retrieve_at: Option<DateTime<Utc>>,
@@ -56,19 +67,13 @@ struct UpdateRequest {
     force: bool,
 }
 
-/// A release that is being fetched and checked.
-struct PayloadLoad {
-    release: Option<Release>,
-    request: UpdateRequest,
-    since: DateTime<Utc>,
-    due: DateTime<Utc>,
-}
-
 impl Cvo {
     pub(super) fn new(rng: Rng) -> Self {
         Self {
             rng,
             sync_at: None,
+            synced: (Value::Null, Value::Null),
+            pass_at: None,
             retrieved: None,
             retrieve_at: None,
             upgradeable_at: None,
@@ -96,15 +101,18 @@ impl Controller for Cvo {
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
         self.observe(cx, &version);
         self.retrieve(cx, &version);
-        self.sync_upgradeable(cx, &version);
         self.try_load(cx);
+        self.start_pass(cx);
+        self.sync_upgradeable(cx);
         let rollout = self.advance(cx);
         let idle = self.watch_operators(cx);
         let load = self.load.as_ref().map(|l| l.due);
+        let hangs = self.load.as_ref().is_some_and(PayloadLoad::hangs);
+        let status = earlier(self.pass_at, self.upgradeable_at);
         [
-            self.sync_at,
+            self.sync_at.filter(|_| !hangs),
             self.retrieve_at,
-            self.upgradeable_at,
+            status.filter(|_| !self.is_syncing()),
             load,
             rollout,
             idle,
@@ -135,21 +143,43 @@ fn request_of(version: &Value) -> Option<UpdateRequest> {
 }
 
 impl Cvo {
+    /// Whether a sync is about to begin or is fetching a payload. It writes the status at its end.
+    fn is_syncing(&self) -> bool {
+        self.sync_at.is_some() || self.load.as_ref().is_some_and(PayloadLoad::is_fetching)
+    }
+
+    /// Reports the synced generation, once a pass over the payload starts.
+    fn start_pass(&mut self, cx: &ReconcileContext<'_>) {
+        if !self.is_syncing() && self.pass_at.take_if(|at| *at <= cx.now).is_some() {
+            write(cx, |v| {
+                v["status"]["observedGeneration"] = self.synced.0.clone();
+            });
+        }
+    }
+
     /// Picks up a new spec shortly after it is written.
     fn observe(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
-        if version["metadata"]["generation"] == version["status"]["observedGeneration"] {
+        let generation = &version["metadata"]["generation"];
+        let spec = (generation.clone(), version["spec"]["overrides"].clone());
+        if *generation == version["status"]["observedGeneration"] || *generation == self.synced.0 {
+            self.synced = spec;
             self.sync_at = None;
             return;
         }
         let at = *self
             .sync_at
             .get_or_insert_with(|| cx.in_seconds(self.rng.range(1..5)));
-        if at > cx.now {
+        if at > cx.now || self.load.as_ref().is_some_and(PayloadLoad::hangs) {
             return;
         }
         self.sync_at = None;
-        let generation = version["metadata"]["generation"].clone();
-        write(cx, |v| v["status"]["observedGeneration"] = generation);
+        if spec.1 != self.synced.1 {
+            // Other overrides are new work, which starts a pass.
+            self.pass_at = Some(cx.now);
+        } else if self.pass_at.is_none() {
+            self.pass_at = Some(cx.in_seconds(self.rng.range(PASS_SECONDS)));
+        }
+        self.synced = spec;
         let request = request_of(version);
         if request != self.request {
             self.request.clone_from(&request);
@@ -173,7 +203,7 @@ impl Cvo {
                     .as_ref()
                     .is_none_or(|r| digest(&r.image()) != digest(current)) =>
             {
-                self.begin_load(cx, request, release);
+                self.load = Some(PayloadLoad::new(request, release, cx.now));
             }
             (Some(_), Some(Err(invalid))) => {
                 self.load = None;
@@ -188,11 +218,12 @@ impl Cvo {
             }
             _ => {
                 self.load = None;
-                let known = cx.shared.graph.by_image(current).cloned();
-                let release = known
-                    .unwrap_or_else(|| Release::unlisted(text(version, "/status/desired/version")));
-                let reported =
-                    ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release));
+                if condition_is(version, "ReleaseAccepted", "True") {
+                    return;
+                }
+                let running = text(version, "/status/desired/version");
+                let message = format!("Payload loaded version=\"{running}\" image=\"{current}\"");
+                let reported = ConditionValue::new("True", "PayloadLoaded", message);
                 write(cx, |v| {
                     set_condition(v, "ReleaseAccepted", &reported, cx.now);
                 });
@@ -200,72 +231,42 @@ impl Cvo {
         }
     }
 
-    fn begin_load(
-        &mut self,
-        cx: &mut ReconcileContext<'_>,
-        request: UpdateRequest,
-        release: Option<Release>,
-    ) {
-        let image = release
-            .as_ref()
-            .map_or_else(|| request.image.clone(), Release::image);
-        let message = format!(
-            "Retrieving and verifying payload version=\"{}\" image=\"{image}\"",
-            request.version
-        );
-        write(cx, |v| {
-            set_condition(
-                v,
-                "ReleaseAccepted",
-                &ConditionValue::new("Unknown", "RetrievePayload", message),
-                cx.now,
-            );
-        });
-        let due = cx.in_seconds(self.rng.range(15..90));
-        self.load = Some(PayloadLoad {
-            release,
-            request,
-            since: cx.now,
-            due,
-        });
-    }
-
     /// Accepts the loaded release, or reports why not and retries later.
     fn try_load(&mut self, cx: &mut ReconcileContext<'_>) {
-        let Some(load) = self.load.take_if(|l| l.due <= cx.now) else {
+        if let Some(load) = &mut self.load {
+            load.begin(cx, &mut self.rng);
+        }
+        let Some(mut load) = self.load.take_if(|l| l.due <= cx.now) else {
             return;
         };
         let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else {
             return;
         };
-        if let Some(sync_at) = self.sync_at
+        if let Some(sync_at) = self.sync_at.filter(|_| !load.hangs())
             && request_of(&version).as_ref() != Some(&load.request)
         {
             // Withdrawn during the load. The real operator may accept it, but turns back at once.
-            self.load = Some(PayloadLoad {
-                due: sync_at,
-                ..load
-            });
+            load.due = sync_at;
+            self.load = Some(load);
             return;
         }
-        match verify_release(cx, &version, &load) {
-            Ok((release, risks)) => self.accept(cx, release, &load.request, risks),
-            Err((reason, message)) => {
-                let young = reason == PRECONDITIONS && cx.now - load.since < UPGRADEABLE_EVERY;
-                let due = if young {
-                    cx.now + UPGRADEABLE_AFTER_REFUSAL
+        match load.end(cx, &version) {
+            Ok((release, risks)) => self.accept(cx, release, &load, risks),
+            Err(refusal) => {
+                let young =
+                    refusal.reason == PRECONDITIONS && cx.now - load.since < UPGRADEABLE_EVERY;
+                let pause = if young {
+                    UPGRADEABLE_AFTER_REFUSAL
                 } else {
-                    cx.in_seconds(self.rng.range(120..240))
+                    RETRY_EVERY
                 };
+                refusal.announce(cx);
+                let reported = ConditionValue::new("False", refusal.reason, refusal.message);
                 write(cx, |v| {
-                    set_condition(
-                        v,
-                        "ReleaseAccepted",
-                        &ConditionValue::new("False", reason, message),
-                        cx.now,
-                    );
+                    set_condition(v, "ReleaseAccepted", &reported, cx.now);
                 });
-                self.load = Some(PayloadLoad { due, ..load });
+                load.due = cx.now + pause;
+                self.load = Some(load);
             }
         }
     }
@@ -274,15 +275,10 @@ impl Cvo {
         &mut self,
         cx: &mut ReconcileContext<'_>,
         release: Release,
-        request: &UpdateRequest,
+        load: &PayloadLoad,
         risks: Option<String>,
     ) {
-        // Keep a mirror's pull spec as requested.
-        let image = if request.image.is_empty() {
-            release.image()
-        } else {
-            request.image.clone()
-        };
+        let PayloadLoad { image, request, .. } = load;
         let mut entry = json!({
             "state": "Partial",
             "startedTime": rfc3339(cx.now),
@@ -307,12 +303,9 @@ impl Cvo {
                 history.insert(0, entry);
                 history.truncate(100);
             }
-            set_condition(
-                v,
-                "ReleaseAccepted",
-                &ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release)),
-                cx.now,
-            );
+            let loaded = payload_loaded_from(&release, image);
+            let accepted = ConditionValue::new("True", "PayloadLoaded", loaded);
+            set_condition(v, "ReleaseAccepted", &accepted, cx.now);
             set_condition(
                 v,
                 "Progressing",
@@ -337,6 +330,7 @@ impl Cvo {
         ));
         self.revision += 1;
         // The release's own version operator takes over.
+        self.pass_at = Some(cx.now);
         self.judged_at = None;
         self.retrieved = None;
         self.retrieve_at = Some(cx.in_seconds(5));
@@ -364,6 +358,8 @@ impl Cvo {
         });
         if done {
             self.rollout = None;
+            // The status changes all through an update, so the last verdict is always recent.
+            self.judged_at = Some(cx.now);
             cx.shared.wake("cvo");
         }
         due
@@ -373,10 +369,9 @@ impl Cvo {
     fn retrieve(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         let service = ["/spec/channel", "/spec/upstream"].map(|at| text(version, at).to_owned());
         let wanted = (service, cx.shared.graph_changes);
-        let seen = version["metadata"]["generation"] == version["status"]["observedGeneration"];
         if self.retrieved.as_ref() != Some(&wanted)
             && self.retrieve_at.is_none()
-            && (seen || self.sync_at.is_none())
+            && self.sync_at.is_none()
         {
             // A new channel is queried immediately; changes in the service show up minutes later.
             let same_service = self
@@ -400,24 +395,33 @@ impl Cvo {
         }
     }
 
-    /// Updates `Upgradeable`: immediately for ConfigMaps, otherwise within two minutes of the last
-    /// evaluation.
-    fn sync_upgradeable(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
-        if cx.change_set.of(&CLUSTERVERSIONS)
-            || cx.change_set.of(&CLUSTEROPERATORS)
-            || self.judged_at.is_none()
-        {
-            let next = self
-                .judged_at
-                .map_or(cx.now, |at| at + pause_of_verdict(version, cx.now));
-            self.upgradeable_at = Some(self.upgradeable_at.map_or(next, |at| at.min(next)));
+    /// Updates `Upgradeable`. The gates and a change of the ClusterVersion prompt that; an operator's
+    /// change waits for the next round, here always for the longest time.
+    fn sync_upgradeable(&mut self, cx: &mut ReconcileContext<'_>) {
+        let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else {
+            return;
+        };
+        let pause = pause_of_verdict(&version, cx.now);
+        let changes = cx.change_set;
+        let of_gates = changes
+            .keys(&CONFIGMAPS)
+            .any(|(ns, map)| [ADMIN_ACKS, ADMIN_GATES].contains(&(ns.as_str(), map.as_str())));
+        let allowed = self.judged_at.map_or(cx.now, |at| at + pause);
+        let prompts = [
+            (self.judged_at.is_none() || changes.of(&CLUSTERVERSIONS)).then_some(allowed),
+            changes.of(&CLUSTEROPERATORS).then(|| cx.now + pause),
+            of_gates.then(|| cx.in_seconds(self.rng.range(ACKNOWLEDGED_SECONDS))),
+        ];
+        self.upgradeable_at = prompts.into_iter().fold(self.upgradeable_at, earlier);
+        if self.is_syncing() || self.upgradeable_at.is_none_or(|at| at > cx.now) {
+            return;
         }
-        if cx.change_set.of(&CONFIGMAPS) || self.upgradeable_at.is_some_and(|at| at <= cx.now) {
-            self.upgradeable_at = None;
-            self.judged_at = Some(cx.now);
-            let conditions = upgradeable::conditions(cx, version);
-            write(cx, |v| upgradeable::write(v, &conditions, cx.now));
-        }
+        // What the other controllers report at the start counts as long known.
+        let is_start = self.judged_at.is_none() && cx.shared.accepted.is_empty();
+        self.upgradeable_at = is_start.then(|| cx.in_seconds(1));
+        self.judged_at = Some(cx.now);
+        let conditions = upgradeable::conditions(cx, &version);
+        write(cx, |v| upgradeable::write(v, &conditions, cx.now));
     }
 
     /// Reports operators that stay degraded outside an update.
@@ -523,87 +527,6 @@ fn pause_of_verdict(version: &Value, now: DateTime<Utc>) -> TimeDelta {
     } else {
         UPGRADEABLE_EVERY
     }
-}
-
-/// The loaded release and its accepted risks, or the reason and message for rejecting it.
-fn verify_release(
-    cx: &mut ReconcileContext<'_>,
-    version: &Value,
-    load: &PayloadLoad,
-) -> Result<(Release, Option<String>), (&'static str, String)> {
-    let request = &load.request;
-    if let Some(message) = signatures::objection(cx, request, load.release.as_ref()) {
-        return Err((RETRIEVE, message));
-    }
-    let Some(release) = &load.release else {
-        return Err((RETRIEVE, retrieval_failed(request, &request.image)));
-    };
-    let image = release.image();
-    if let Some(scripted) = cx.shared.faults.refusal(&release.version, cx.now) {
-        let asked = &request.version;
-        return Err(match scripted {
-            PayloadFailure::RetrievePayload => (RETRIEVE, retrieval_failed(request, &image)),
-            PayloadFailure::VerifyPayloadVersion => {
-                (VERIFY, verification_failed(&image, asked, "0.0.1-snapshot"))
-            }
-            PayloadFailure::LoadPayload => (
-                "LoadPayload",
-                format!(
-                    "Loading payload failed version=\"{asked}\" image=\"{image}\" failure=unable \
-                     to read manifests"
-                ),
-            ),
-        });
-    }
-    if !request.version.is_empty() && request.version != release.version {
-        return Err((
-            VERIFY,
-            verification_failed(&image, &request.version, &release.version),
-        ));
-    }
-    let unmet = check(
-        version,
-        &release.version,
-        cx.store.get(&CLUSTEROPERATORS, None, "etcd").as_deref(),
-    );
-    let blocks = unmet.iter().any(|unmet| unmet.blocks);
-    let version = &release.version;
-    let described = summary(&unmet);
-    match (blocks, request.force) {
-        _ if unmet.is_empty() => Ok((release.clone(), None)),
-        (true, false) => Err((
-            PRECONDITIONS,
-            format!(
-                "Preconditions failed for payload loaded version=\"{version}\" image=\"{image}\": \
-                 {described}"
-            ),
-        )),
-        (true, true) => Ok((
-            release.clone(),
-            Some(format!("Forced through blocking failures: {described}")),
-        )),
-        (false, _) => Ok((release.clone(), Some(described))),
-    }
-}
-
-const RETRIEVE: &str = "RetrievePayload";
-const VERIFY: &str = "VerifyPayloadVersion";
-const PRECONDITIONS: &str = "PreconditionChecks";
-
-fn retrieval_failed(request: &UpdateRequest, image: &str) -> String {
-    format!(
-        "Retrieving payload failed version=\"{}\" image=\"{image}\" failure=Unable to download \
-         and prepare the update: deadline exceeded, reason: \"DeadlineExceeded\", message: \"Job \
-         was active longer than specified deadline\"",
-        request.version
-    )
-}
-
-fn verification_failed(image: &str, asked: &str, is: &str) -> String {
-    format!(
-        "Verifying payload failed version=\"{asked}\" image=\"{image}\" failure=release image \
-         version {is} does not match the expected upstream version {asked}"
-    )
 }
 
 fn complete(version: &mut Value, release: &Release, now: DateTime<Utc>) {

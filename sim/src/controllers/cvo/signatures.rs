@@ -2,10 +2,8 @@
 
 use serde_json::Value;
 
-use super::UpdateRequest;
 use crate::controllers::ReconcileContext;
 use crate::store::resources::{CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS};
-use crate::world::graph::{Release, digest};
 use crate::world::json::{label, text};
 
 /// The namespace of the ConfigMaps that hold signatures.
@@ -13,41 +11,8 @@ const NAMESPACE: &str = "openshift-config-managed";
 /// The label that selects them.
 const LABEL: &str = "release.openshift.io/verification-signatures";
 
-/// Why a release cannot be retrieved: its signature or image is unreachable. Signatures of known
-/// releases are public.
-pub(super) fn objection(
-    cx: &ReconcileContext<'_>,
-    request: &UpdateRequest,
-    release: Option<&Release>,
-) -> Option<String> {
-    let image = if request.image.is_empty() {
-        release?.image()
-    } else {
-        request.image.clone()
-    };
-    let disconnected = cx.shared.shape.disconnected;
-    let public = release.is_some() && !disconnected;
-    let failed = |why: String| {
-        format!(
-            "Retrieving payload failed version=\"{}\" image=\"{image}\" failure={why}",
-            request.version
-        )
-    };
-    if !request.force && !public && !is_signed(cx, digest(&image)) {
-        let why = format!(
-            "unable to verify {} against keyrings: verifier-public-key-redhat",
-            digest(&image)
-        );
-        return Some(failed(format!("The update cannot be verified: {why}")));
-    }
-    (disconnected && !is_mirrored(cx, &image)).then(|| {
-        let job = "deadline exceeded, reason: \"DeadlineExceeded\", message: \"Job was active \
-             longer than specified deadline\"";
-        failed(format!("Unable to download and prepare the update: {job}"))
-    })
-}
-
-fn is_signed(cx: &ReconcileContext<'_>, digest: &str) -> bool {
+/// Whether a ConfigMap holds the signature of a digest.
+pub(super) fn is_signed(cx: &ReconcileContext<'_>, digest: &str) -> bool {
     let map = cx
         .store
         .get(&CONFIGMAPS, Some(NAMESPACE), &digest.replacen(':', "-", 1));
@@ -58,7 +23,7 @@ fn is_signed(cx: &ReconcileContext<'_>, digest: &str) -> bool {
 }
 
 /// Whether the image is available on the cluster's own network, directly or through a mirror.
-fn is_mirrored(cx: &ReconcileContext<'_>, image: &str) -> bool {
+pub(super) fn is_mirrored(cx: &ReconcileContext<'_>, image: &str) -> bool {
     let repository = image
         .rsplit_once('@')
         .map_or(image, |(repository, _)| repository);

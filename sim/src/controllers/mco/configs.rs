@@ -6,9 +6,11 @@ use serde_json::Value;
 use crate::controllers::ReconcileContext;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODES};
+use crate::world::graph::{Release, parse};
 use crate::world::json::{annotate, annotation, name};
 use crate::world::placement::is_windows;
 use crate::world::pools::mco;
+use crate::world::render::{OVERRIDDEN, RELEASE};
 
 /// Suffix of a node's error for a missing config.
 const NOT_FOUND: &str = "not found";
@@ -43,10 +45,32 @@ pub(super) fn not_found(config: &str) -> String {
     format!("machineconfig.machineconfiguration.openshift.io \"{config}\" {NOT_FOUND}")
 }
 
+/// The release whose system and kubelet a rendered config boots. An administrator's own image
+/// counts as built on the release that first rendered it.
+pub(in crate::controllers) fn system_of(cx: &ReconcileContext<'_>, rendered: &Value) -> Release {
+    let own = annotation(rendered, RELEASE);
+    if annotation(rendered, OVERRIDDEN).is_empty() {
+        return super::find_release(cx, own);
+    }
+    let configs = cx.store.list(&MACHINECONFIGS);
+    let first = configs
+        .iter()
+        .filter(|mc| mc["spec"]["osImageURL"] == rendered["spec"]["osImageURL"])
+        .map(|mc| annotation(mc, RELEASE))
+        .filter(|version| !version.is_empty())
+        .min_by_key(|version| parse(version));
+    super::find_release(cx, first.unwrap_or(own))
+}
+
 /// Garbage-collects a deleted pool's rendered configs.
 pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
-    let owned = |mc: &Value| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid);
-    for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| owned(mc)) {
+    delete_where(cx, |mc| {
+        mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid)
+    });
+}
+
+pub(super) fn delete_where(cx: &ReconcileContext<'_>, goes: impl Fn(&Value) -> bool) {
+    for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| goes(mc)) {
         if cx
             .store
             .delete(
@@ -57,7 +81,7 @@ pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
             )
             .is_err()
         {
-            tracing::debug!(config = name(config), "a rendered config was already gone");
+            tracing::debug!(config = name(config), "a machine config was already gone");
         }
     }
 }

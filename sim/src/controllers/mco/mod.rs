@@ -3,6 +3,7 @@
 
 mod configs;
 mod drain;
+mod generator;
 mod image;
 mod membership;
 mod operator;
@@ -23,17 +24,19 @@ use super::node_facts::NodeFacts;
 use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{
-    CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSCONFIGS,
-    NETWORKS_CONFIG, NODES,
+    CLUSTEROPERATORS, CONFIGMAPS, KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS,
+    MACHINEOSCONFIGS, NETWORKS_CONFIG, NODES,
 };
 use crate::world::config::MCO_IMAGES;
 use crate::world::graph::Release;
-use crate::world::json::{ConditionValue, annotate, name, set_condition, text};
+use crate::world::json::{ConditionValue, annotate, annotation, name, set_condition, text};
 use crate::world::network::Network;
-use crate::world::pools::{
-    CERTIFICATES_SINCE, RELEASE, WAITING_TAINT, configuration, mco, rendered_name, rendered_object,
-    selected, spell_out_conditions,
+use crate::world::pools::{CERTIFICATES_SINCE, WAITING_TAINT, mco, spell_out_conditions};
+use crate::world::render::{
+    GENERATED_BY, configuration, controller_version, rendered_object, selected,
 };
+pub(super) use configs::system_of;
+use generator::{Generator, is_outdated};
 use image::Image;
 use membership::PoolAssignments;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
@@ -46,6 +49,7 @@ pub(super) struct Mco {
     rng: Rng,
     pools: BTreeMap<String, PoolSync>,
     membership: PoolAssignments,
+    generator: Generator,
     rolling: operator::Rolling,
     /// Nodes that are being updated.
     updates: BTreeMap<String, NodeUpdate>,
@@ -71,6 +75,7 @@ struct PoolSync {
 impl Mco {
     pub(super) fn new(rng: Rng) -> Self {
         Self {
+            generator: Generator::new(rng.fork("generator")),
             rng,
             pools: BTreeMap::new(),
             membership: PoolAssignments::default(),
@@ -90,6 +95,7 @@ impl Controller for Mco {
             &MACHINECONFIGPOOLS,
             &MACHINECONFIGS,
             &MACHINEOSCONFIGS,
+            &KUBELETCONFIGS,
             &CONFIGMAPS,
             &CLUSTEROPERATORS,
             &NETWORKS_CONFIG,
@@ -101,10 +107,12 @@ impl Controller for Mco {
         let release = release(cx);
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
+        let recovered = self.generator.step(cx, &pools, &release);
         if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG]
             .iter()
             .any(|r| cx.change_set.of(r))
             || reshaped
+            || recovered
         {
             self.plan_renders(cx, &pools, &release);
             configs::check_node_configs(cx);
@@ -117,7 +125,8 @@ impl Controller for Mco {
         }
         self.step_updates(cx);
         let timeout = operator::report(cx, &release, &mut self.rolling);
-        let pools = self.pools.values().fold(timeout, |due, p| {
+        let due = earlier(timeout, self.generator.due());
+        let pools = self.pools.values().fold(due, |due, p| {
             earlier(due, earlier(p.render_at, p.steps.due().or(p.sync_at)))
         });
         self.updates
@@ -195,13 +204,14 @@ impl Mco {
             let Some(state) = self.pools.get_mut(name(pool)) else {
                 continue;
             };
-            show_render(cx, pool, sources.len());
-            if sources.is_empty() {
+            let failure = render_failure(&sources, release);
+            show_render(cx, pool, failure.as_deref(), self.generator.is_recovering());
+            if failure.is_some() {
                 state.render_at = None;
                 continue;
             }
-            let wanted = rendered_name(name(pool), &sources, release, network);
-            if wanted == text(pool, "/spec/configuration/name") {
+            let rendered = rendered_object(name(pool), &sources, release, network);
+            if configuration(&rendered, &sources) == pool["spec"]["configuration"] {
                 state.render_at = None;
             } else if state.render_at.is_none() {
                 state.render_at = Some(cx.in_seconds(self.rng.range(5..20)));
@@ -220,8 +230,11 @@ impl Mco {
                 continue;
             }
             let configs = cx.store.list(&MACHINECONFIGS);
-            let mut rendered =
-                rendered_object(pool, configs.iter().map(|mc| &**mc), release, network);
+            let sources = selected(
+                &pool["spec"]["machineConfigSelector"],
+                configs.iter().map(|mc| &**mc),
+            );
+            let mut rendered = rendered_object(name(pool), &sources, release, network);
             rendered["metadata"]["ownerReferences"] = json!([{
                 "apiVersion": "machineconfiguration.openshift.io/v1",
                 "kind": "MachineConfigPool",
@@ -230,10 +243,6 @@ impl Mco {
                 "controller": true,
                 "blockOwnerDeletion": true,
             }]);
-            let sources = selected(
-                &pool["spec"]["machineConfigSelector"],
-                configs.iter().map(|mc| &**mc),
-            );
             let spec = configuration(&rendered, &sources);
             cx.create(&MACHINECONFIGS, rendered);
             cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
@@ -312,10 +321,11 @@ impl Mco {
             return;
         }
         let rendered = cx.store.get(&MACHINECONFIGS, None, &choice.target);
-        let version = rendered
-            .as_ref()
-            .and_then(|mc| mc["metadata"]["annotations"][RELEASE].as_str())
-            .unwrap_or_default();
+        let system = system_of(cx, rendered.as_deref().unwrap_or(&Value::Null));
+        if pool == "master" {
+            // The drain of a control-plane node moves the controller's pod.
+            self.generator.restart(cx.now);
+        }
         cx.modify(&NODES, None, &choice.node, |n| {
             annotate(n, &mco("desiredConfig"), &choice.target);
             choice.image.request_on(n);
@@ -323,7 +333,7 @@ impl Mco {
         let update = NodeUpdate::new(
             pool,
             &choice.target,
-            find_release(cx, version),
+            system,
             cx.now,
             cx.in_seconds(self.rng.range(2..6)),
         );
@@ -382,24 +392,33 @@ fn report(cx: &ReconcileContext<'_>, pool: &str, nodes: &[Arc<NodeFacts>], relea
     });
 }
 
-/// Reports whether a pool's sources rendered. A selector that matches nothing is an error.
-fn show_render(cx: &ReconcileContext<'_>, pool: &Value, sources: usize) {
-    let reported = if sources > 0 {
-        ConditionValue::no()
-    } else {
-        let why = "no MachineConfigs found matching selector";
-        ConditionValue::new(
-            "True",
-            "",
-            format!(
-                "Failed to render configuration for pool {}: {why}",
-                name(pool)
-            ),
-        )
-    };
-    cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
+/// Why a pool's sources do not render.
+fn render_failure(sources: &[&Value], release: &Release) -> Option<String> {
+    if sources.is_empty() {
+        return Some("no MachineConfigs found matching selector".to_owned());
+    }
+    let outdated = sources.iter().find(|mc| is_outdated(mc, release))?;
+    Some(format!(
+        "could not generate rendered MachineConfig: Ignoring MC {} generated by older version {} \
+         (my version: {})",
+        name(outdated),
+        annotation(outdated, GENERATED_BY),
+        controller_version(release)
+    ))
+}
+
+/// Reports whether a pool's sources rendered. If `Degraded` lingers, it outlasts the failure.
+fn show_render(cx: &ReconcileContext<'_>, pool: &Value, failure: Option<&str>, lingers: bool) {
+    let pool = name(pool);
+    let reported = failure.map_or_else(ConditionValue::no, |why| {
+        let message = format!("Failed to render configuration for pool {pool}: {why}");
+        ConditionValue::new("True", "", message)
+    });
+    cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
         set_condition(p, "RenderDegraded", &reported, cx.now);
-        pool::show_degraded(p, cx.now);
+        if failure.is_some() || !lingers {
+            pool::show_degraded(p, cx.now);
+        }
         spell_out_conditions(p);
     });
 }

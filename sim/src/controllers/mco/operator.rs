@@ -7,9 +7,12 @@ use serde_json::{Value, json};
 use crate::controllers::ReconcileContext;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use crate::world::graph::{Release, kubernetes, ordinal, parse};
-use crate::world::json::{ConditionValue, condition, condition_is, name, set_condition, text};
+use crate::world::json::{
+    ConditionValue, annotation, condition, condition_is, name, set_condition, text,
+};
 use crate::world::operators::{MACHINE_CONFIG, PayloadOperator};
-use crate::world::pools::{RELEASE, REQUIRED, controller_version, mco};
+use crate::world::pools::REQUIRED;
+use crate::world::render::{GENERATED_BY, RELEASE, controller_version};
 
 /// The last minor release that blocks a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;
@@ -194,7 +197,10 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Optio
     let current = text(pool, "/status/configuration/name");
     let rendered = cx.store.get(&MACHINECONFIGS, None, current);
     let expected = controller_version(release);
-    let has = rendered.as_ref().map_or("", |mc| made_by(mc)).to_owned();
+    let has = rendered
+        .as_ref()
+        .map_or("", |mc| annotation(mc, GENERATED_BY))
+        .to_owned();
     if rendered.is_none_or(|mc| mc["metadata"]["annotations"][RELEASE] != release.version.as_str())
     {
         return wait(format!(
@@ -223,13 +229,6 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Optio
         "error required MachineConfigPool {pool_name} is not ready, retrying. Status: ({counts}, \
          degraded: {degraded})"
     ))
-}
-
-/// The version of the controller that rendered a config.
-fn made_by(rendered: &Value) -> &str {
-    rendered["metadata"]["annotations"][mco("generated-by-controller-version")]
-        .as_str()
-        .unwrap_or_default()
 }
 
 fn counts(pool: &Value) -> String {

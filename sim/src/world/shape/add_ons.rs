@@ -12,6 +12,8 @@ pub struct AddOns {
     pub windows_nodes: usize,
     /// Pools whose operating system image is built on the cluster.
     pub image_mode: Vec<String>,
+    /// Pools with a MachineConfig that overrides `osImageURL`.
+    pub own_system_image: Vec<String>,
     /// Number of live-migratable VMs, one per worker.
     pub virtual_machines: usize,
     /// `PostgreSQL` clusters of three instances under `CloudNativePG`.
@@ -60,6 +62,13 @@ impl ClusterShape {
             }
         }
         Ok(self)
+    }
+
+    /// Gives a pool a KubeletConfig that sets `maxPods`.
+    #[must_use]
+    pub fn with_max_pods(mut self, pool: &str, max_pods: u32) -> Self {
+        self.max_pods.insert(pool.to_owned(), max_pods);
+        self
     }
 
     /// Uses NodeHealthChecks for the workers instead of MachineHealthChecks; each disables itself

@@ -8,7 +8,7 @@ use super::{CapturedKind, SnapshotFile, describe};
 use crate::world::json::{condition_is, name, text};
 use crate::world::operators::OPERATORS;
 use crate::world::placement::is_windows;
-use crate::world::pools::ROLE;
+use crate::world::render::ROLE;
 
 impl SnapshotFile {
     /// Describes how a rehearsal will differ from the real cluster, one line each.

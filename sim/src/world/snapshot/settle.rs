@@ -15,7 +15,8 @@ use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition_is, name, set_condition, text,
 };
-use crate::world::pools::{WAITING_TAINT, mco, prepared_for, rendered_object};
+use crate::world::pools::{WAITING_TAINT, mco};
+use crate::world::render::{prepared_for, rendered_object, selected};
 
 impl SnapshotFile {
     /// Whether the version operator was applying a release.
@@ -111,8 +112,11 @@ impl SnapshotFile {
                 .find(|config| name(config) == target)
                 .and_then(|config| prepared_for(config));
             let old = rendered_object(
-                &object,
-                configs.iter().map(|config| &**config),
+                &pool,
+                &selected(
+                    &object["spec"]["machineConfigSelector"],
+                    configs.iter().map(|config| &**config),
+                ),
                 &release,
                 plugin.unwrap_or_default().into(),
             );

@@ -28,11 +28,16 @@ async fn evict(harness: &ApiHarness, pod: &str, options: &Value) -> Result<(u16,
     Ok((answer.code, answer.body))
 }
 
+/// The pods of a stateful set.
 fn pods(harness: &ApiHarness, ready: usize, unready: usize) -> Result<()> {
+    let spec = json!({ "replicas": ready + unready });
+    let set = json!({ "metadata": { "name": "web", "namespace": "x" }, "spec": spec });
+    harness.store.create(&STATEFULSETS, set)?;
     for n in 0..ready + unready {
-        harness
-            .store
-            .create(&PODS, pod(&format!("p{n}"), "n", n < ready))?;
+        let mut pod = pod(&format!("p{n}"), "n", n < ready);
+        pod["metadata"]["ownerReferences"] =
+            json!([{ "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true }]);
+        harness.store.create(&PODS, pod)?;
     }
     Ok(())
 }
@@ -48,6 +53,9 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
         (3, 0, json!({ "maxUnavailable": "34%" }), "p0", 201),
         (2, 1, json!({ "maxUnavailable": 1 }), "p0", 429),
         (2, 1, json!({ "maxUnavailable": 1 }), "p2", 201),
+        (3, 0, json!({}), "p0", 429),
+        (2, 1, json!({}), "p2", 429),
+        (1, 1, json!({ "minAvailable": 1 }), "p1", 201),
         (1, 1, json!({ "minAvailable": 2 }), "p1", 429),
         (
             1,

@@ -22,14 +22,16 @@ struct ClockSamples {
 }
 
 impl ServerTime {
-    /// Records a `Date` header received at `local`.
-    pub(crate) fn note_date(&self, date: &str, local: Timestamp) {
+    /// Records a `Date` header received at `local`, on a clock of this speed.
+    pub(crate) fn note_date(&self, date: &str, local: Timestamp, speed: f64) {
         let Ok(date) = DateTime::parse_from_rfc2822(date) else {
             return;
         };
         let ahead = date.timestamp_micros().saturating_sub(local.as_micros());
+        // A simulated cluster's fast clock is ours too, and outruns any date that is on its way.
+        let is_outrun = speed > 1.0 && ahead < 0;
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.ahead_micros = if ahead.abs() < RESOLUTION_MICROS {
+        seen.ahead_micros = if is_outrun || ahead.abs() < RESOLUTION_MICROS {
             0
         } else {
             ahead
@@ -64,7 +66,7 @@ mod tests {
         let local = Timestamp::from_micros(1_700_000_000_000_000);
         let check = |date: Option<&str>, event: Option<i64>, expect_ahead_seconds: i64| {
             let time = ServerTime::default();
-            time.note_date(date.unwrap_or_default(), local);
+            time.note_date(date.unwrap_or_default(), local, 1.0);
             time.note_event(Timestamp::from_micros(event.unwrap_or_default()));
             assert_eq!(
                 time.at(local).as_micros() - local.as_micros(),
@@ -82,5 +84,16 @@ mod tests {
             Some(1_600_000_000_000_000),
             30,
         );
+    }
+
+    #[test]
+    fn only_a_date_that_is_ahead_of_a_fast_clock_is_skew() {
+        let skew = |date| {
+            let time = ServerTime::default();
+            time.note_date(date, Timestamp::from_micros(1_700_000_000_000_000), 60.0);
+            time.skew().as_secs()
+        };
+        assert_eq!(skew("Tue, 14 Nov 2023 21:13:20 GMT"), 0);
+        assert_eq!(skew("Tue, 14 Nov 2023 23:13:20 GMT"), 3_600);
     }
 }

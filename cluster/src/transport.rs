@@ -339,7 +339,8 @@ impl ApiTransport {
             .get(header::DATE)
             .and_then(|date| date.to_str().ok())
         {
-            self.time.note_date(date, self.clock.now());
+            self.time
+                .note_date(date, self.clock.now(), self.clock.speed());
         }
         if status.is_success() {
             Ok(body)

@@ -95,6 +95,10 @@ impl ReplicaSetController {
             .pods_of(set)
             .filter(|(_, p)| !p.terminating)
             .collect();
+        let ready = alive.iter().filter(|(_, p)| p.ready).count();
+        if cx.store.delegates_pods() {
+            return report(cx, &object, alive.len(), ready);
+        }
         for _ in alive.len()..wanted {
             let mut pod = pod_of(
                 &object["spec"]["template"],
@@ -120,7 +124,6 @@ impl ReplicaSetController {
                 tracing::debug!(pod = key.1, "a surplus pod was already gone");
             }
         }
-        let ready = alive.iter().filter(|(_, p)| p.ready).count();
         report(cx, &object, alive.len().max(wanted), ready);
     }
 

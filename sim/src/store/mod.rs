@@ -2,6 +2,7 @@
 
 mod builders;
 mod columns;
+mod delegation;
 mod error;
 mod hosted_resources;
 mod log;

@@ -35,6 +35,8 @@ pub(super) struct StoreState {
     rng: Rng,
     /// Pods that have a deletionTimestamp, so that termination needs no search.
     pub(super) terminating: BTreeSet<Key>,
+    /// Set by [`Store::delegate_pods`].
+    pub(super) wanted_evictions: Option<BTreeSet<Key>>,
     /// The pods of each node.
     pods_on: HashMap<String, BTreeSet<Key>>,
     /// Number of objects returned to readers.
@@ -166,6 +168,7 @@ impl Store {
             log,
             rng,
             terminating: BTreeSet::new(),
+            wanted_evictions: None,
             pods_on: HashMap::new(),
             read: 0,
             served: resources::ALL.into(),

@@ -55,7 +55,7 @@ impl Drain {
             return true;
         }
         for (key, pod) in left {
-            if !pod.terminating {
+            if !pod.terminating && !cx.store.delegate_eviction(key) {
                 evict(cx, key, pod);
             }
         }

@@ -1,5 +1,7 @@
 //! The scheduler: picks a node for a pod, or explains why none fits.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 
 use super::ReconcileContext;
@@ -7,8 +9,8 @@ use super::capacity::{Amount, NodeLoad};
 use super::central::{crashes_on, is_central};
 use super::informer::CachedPod;
 use crate::store::resources::{PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES};
-use crate::world::json::{cordoned, node_ready, selects, text};
-use crate::world::placement::selects_node;
+use crate::world::json::{cordoned, label, node_ready, selects, text};
+use crate::world::placement::{ZONE, affinity_holds, selects_node};
 
 /// Counts of nodes that reject a pod, by reason.
 #[derive(Default)]
@@ -70,7 +72,8 @@ impl Scheduler {
         ns: &str,
         pod: &CachedPod,
     ) -> Result<String, String> {
-        let home = volume_home(cx, ns, &pod.object);
+        let volumes = volumes_of(cx, ns, &pod.object);
+        let taken = self.taken_places(cx, ns, pod);
         let siblings = self.siblings(cx, ns, pod);
         let mut refused = FitErrors::default();
         let mut best: Option<((bool, usize, u64), &String)> = None;
@@ -87,14 +90,12 @@ impl Scheduler {
             if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
             }
-            let crowded = self.keeps_away(cx, ns, name, pod);
-            if takes(
-                (name, node),
-                load,
-                pod,
-                (home.as_deref(), crowded),
-                &mut refused,
-            ) {
+            let crowded = taken.contains(&name.as_str())
+                || label(node, ZONE).is_some_and(|zone| taken.contains(&zone));
+            let reaches = volumes
+                .iter()
+                .all(|volume| affinity_holds(&volume["spec"]["nodeAffinity"]["required"], node));
+            if takes(node, load, pod, (reaches, crowded), &mut refused) {
                 best = Some((rank, name));
             }
         }
@@ -105,31 +106,33 @@ impl Scheduler {
         Ok(node)
     }
 
-    /// Whether anti-affinity keeps the pod off a node. Terminating pods count too.
-    fn keeps_away(&self, cx: &ReconcileContext<'_>, ns: &str, node: &str, pod: &CachedPod) -> bool {
+    /// The nodes and zones that anti-affinity keeps the pod from. Terminating pods count too.
+    fn taken_places<'a>(
+        &self,
+        cx: &'a ReconcileContext<'_>,
+        ns: &str,
+        pod: &CachedPod,
+    ) -> Vec<&'a str> {
         let rules = pod.object.pointer(
             "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution",
         );
-        let Some(rules) = rules.and_then(Value::as_array) else {
-            return false;
-        };
-        let there = cx
-            .informer
-            .pods_on(node)
-            .filter(|((other_ns, _), _)| other_ns == ns)
-            .map(|(_, other)| other);
-        let placed = self
-            .placed
-            .iter()
-            .filter(|(at, _)| at == node)
-            .map(|(_, other)| other);
-        there.chain(placed).any(|other| {
-            let labels = &other.object["metadata"]["labels"];
-            text(&other.object, "/metadata/namespace") == ns
-                && rules
-                    .iter()
-                    .any(|rule| selects(&rule["labelSelector"], labels))
-        })
+        let mut taken = vec![];
+        for rule in rules.and_then(Value::as_array).into_iter().flatten() {
+            let settled = cx.informer.pods_in(ns).map(|(_, one)| (&one.node, one));
+            let placed = self.placed.iter().map(|(at, one)| (at, one));
+            let rivals = settled.chain(placed).filter(|(_, other)| {
+                text(&other.object, "/metadata/namespace") == ns
+                    && selects(&rule["labelSelector"], &other.object["metadata"]["labels"])
+            });
+            for (name, node) in rivals.filter_map(|(at, _)| cx.informer.nodes.get_key_value(at)) {
+                if rule["topologyKey"] == ZONE {
+                    taken.extend(label(node, ZONE));
+                } else {
+                    taken.push(name.as_str());
+                }
+            }
+        }
+        taken
     }
 
     /// The node of each pod with the same owner.
@@ -160,15 +163,15 @@ impl Scheduler {
 
 /// Whether a pod fits on a node with this load; counts the reason if not.
 fn takes(
-    (name, node): (&str, &Value),
+    node: &Value,
     load: NodeLoad,
     pod: &CachedPod,
-    (home, crowded): (Option<&str>, bool),
+    (reaches_volumes, crowded): (bool, bool),
     refused: &mut FitErrors,
 ) -> bool {
     let reason = if !admits(node, &pod.object) {
         &mut refused.selector
-    } else if home.is_some_and(|home| home != name) {
+    } else if !reaches_volumes {
         &mut refused.volume
     } else if crowded {
         &mut refused.apart
@@ -230,21 +233,14 @@ pub(super) fn admits(node: &Value, pod: &Value) -> bool {
             .is_none_or(|taints| taints.iter().filter(of_node).all(tolerated))
 }
 
-/// The node that holds a pod's local volume.
-fn volume_home(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Option<String> {
-    let volumes = pod["spec"]["volumes"].as_array()?;
-    volumes.iter().find_map(|v| {
-        let claim = cx.store.get(
-            &PERSISTENTVOLUMECLAIMS,
-            Some(ns),
-            v.pointer("/persistentVolumeClaim/claimName")?.as_str()?,
-        )?;
-        let volume = cx
-            .store
-            .get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))?;
-        let home = volume.pointer(
-            "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0",
-        )?;
-        home.as_str().map(str::to_owned)
-    })
+/// The persistent volumes that a pod's claims are bound to.
+fn volumes_of(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Vec<Arc<Value>> {
+    let bound = |source: &Value| {
+        let claim = source["persistentVolumeClaim"]["claimName"].as_str()?;
+        let claim = cx.store.get(&PERSISTENTVOLUMECLAIMS, Some(ns), claim)?;
+        cx.store
+            .get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))
+    };
+    let sources = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    sources.filter_map(bound).collect()
 }

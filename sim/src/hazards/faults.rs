@@ -149,7 +149,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F61, F71 to F101)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F61, F71 to F111)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

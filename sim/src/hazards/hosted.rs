@@ -1,4 +1,5 @@
-//! Hazards of hosted clusters' updates, node pools and operators: F71 to F80, F83, F94 to F99.
+//! Hazards of hosted clusters' updates, node pools and operators: F71 to F80, F83, F94 to F99,
+//! F103, F108 and F111.
 
 use serde_json::{Value, json};
 
@@ -174,6 +175,35 @@ pub(super) const ALL: &[Hazard] = &[
             target(shape, "shop").stale_certificate = true;
         },
     ),
+    hazard(
+        103,
+        "shop is behind a proxy, so that each release of its control plane rolls every pool",
+        |shape| target(shape, "shop").proxy = true,
+    ),
+    hazard(
+        108,
+        "the console of shop is degraded, and no restart cures it",
+        |shape| {
+            let degraded = json!({
+                "type": "Degraded",
+                "status": "True",
+                "reason": "RouteHealth_FailedGet",
+                "message": "The console's route does not answer.",
+                "lastTransitionTime": "2025-01-01T00:00:00Z",
+            });
+            inside(shape, 0.0, cluster_operator("console", &degraded));
+        },
+    ),
+    hazard(
+        111,
+        "the old machines of web wait without end for their volumes to be detached",
+        |shape| {
+            if let Some(pool) = target(shape, "web").pools.first_mut() {
+                pool.upgrade = UpgradeType::Replace;
+                pool.stuck_volumes = true;
+            }
+        },
+    ),
 ];
 
 fn first_pool(shape: &mut ClusterShape) -> &mut NodePoolShape {
@@ -195,7 +225,7 @@ fn hosted_cluster(shape: &mut ClusterShape, mut fields: Value) -> Value {
 }
 
 /// Changes an object in the hosted cluster.
-fn inside(shape: &mut ClusterShape, after_minutes: f64, object: Value) {
+pub(super) fn inside(shape: &mut ClusterShape, after_minutes: f64, object: Value) {
     let event = HostedEvent {
         from: HostedMoment::Start,
         after_minutes,
@@ -216,11 +246,18 @@ fn upgradeable(shape: &mut ClusterShape, after_minutes: f64, status: &str) {
         condition["reason"] = json!("DeprecatedConfiguration");
         condition["message"] = json!("The monitoring configuration has a deprecated field.");
     }
-    let operator = json!({
+    inside(
+        shape,
+        after_minutes,
+        cluster_operator("monitoring", &condition),
+    );
+}
+
+fn cluster_operator(name: &str, condition: &Value) -> Value {
+    json!({
         "apiVersion": "config.openshift.io/v1",
         "kind": "ClusterOperator",
-        "metadata": { "name": "monitoring" },
+        "metadata": { "name": name },
         "status": { "conditions": [condition] },
-    });
-    inside(shape, after_minutes, operator);
+    })
 }

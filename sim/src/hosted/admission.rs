@@ -107,6 +107,14 @@ fn node_pool(pool: &mut Value) -> Vec<StatusCause> {
             "Both replicas or autoScaling should not be set",
         ));
     }
+    let platform = &spec["platform"];
+    let has_arm = ["aws", "azure", "agent"]
+        .iter()
+        .any(|field| !platform[field].is_null());
+    if spec["arch"] == "arm64" && !has_arm && platform["type"] != "None" {
+        let rule = "Setting Arch to arm64 is only supported for AWS, Azure, Agent and None";
+        causes.push(invalid("spec", rule));
+    }
     if !management["inPlace"].is_null() && management["upgradeType"] != "InPlace" {
         let rule = "The 'inPlace' field can only be set when 'upgradeType' is 'InPlace'";
         causes.push(invalid("spec.management", rule));

@@ -14,6 +14,7 @@ use crate::world::json::{
     ConditionValue, annotate, annotation, condition, condition_is, has_annotation, name, namespace,
     set_condition, text,
 };
+use crate::world::placement::{HOSTNAME, ZONE};
 
 /// The annotation of a control-plane pod that names its release.
 pub(super) const RELEASE_IMAGE: &str = "hypershift.openshift.io/release-image";
@@ -23,6 +24,8 @@ pub(super) const CONFIG_OPERATOR: &str = "hosted-cluster-config-operator";
 pub(super) const VERSION_OPERATOR: &str = "cluster-version-operator";
 const ETCD: &str = "etcd";
 const OPENSHIFT_APISERVER: &str = "openshift-apiserver";
+/// The first minor release that does not require different zones on KubeVirt.
+const KUBEVIRT_SHARES_ZONES_SINCE: u64 = 18;
 
 pub(super) struct Component {
     pub(super) name: &'static str,
@@ -294,14 +297,23 @@ fn workload(
             .cluster_shape(name(plane))
             .is_some_and(|shape| shape.crowded_etcd);
     if replicas > 1 && !is_crowded {
-        let apart = json!({
-            "labelSelector": { "matchLabels": { "app": app } },
-            "topologyKey": "kubernetes.io/hostname",
-        });
-        let rules = json!({ "requiredDuringSchedulingIgnoredDuringExecution": [apart] });
-        template["spec"]["affinity"] = json!({ "podAntiAffinity": rules });
+        template["spec"]["affinity"] = anti_affinity(plane, release, app);
     }
     object
+}
+
+/// Keeps a component's pods on different nodes, and in different zones.
+fn anti_affinity(plane: &Value, release: &Release, app: &str) -> Value {
+    let shares_zones = plane["spec"]["platform"]["type"] == "KubeVirt"
+        && release.ordinal() >= KUBEVIRT_SHARES_ZONES_SINCE;
+    let rules: Vec<Value> = [ZONE, HOSTNAME]
+        .into_iter()
+        .filter(|key| !(shares_zones && *key == ZONE))
+        .map(
+            |key| json!({ "labelSelector": { "matchLabels": { "app": app } }, "topologyKey": key }),
+        )
+        .collect();
+    json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": rules } })
 }
 
 fn make_stateful(spec: &mut Value, plane: &Value, release: &Release) {

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::addresses;
 use super::components::{
     self, CONTROL_PLANE_OPERATOR, KUBE_APISERVER, OPERANDS, OPERATORS, RELEASE_IMAGE, image_of,
     is_available, is_rolled_out,
@@ -53,9 +54,10 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         cx.ensure(&SECRETS, &ns, "kas-server-crt", || {
             serving_certificate(cx, key)
         });
+        addresses::publish(cx, &plane);
         components::roll_out(cx, &plane, &OPERANDS);
     }
-    report(cx, &ns, &plane);
+    report(cx, key, &plane);
 }
 
 /// Starts and stops the hosted API with its pods and its etcd.
@@ -66,7 +68,8 @@ pub(super) fn follow_api(cx: &HostedContext<'_>, key: &ClusterKey, etcd: &EtcdCl
     }
 }
 
-fn report(cx: &HostedContext<'_>, ns: &str, plane: &Value) {
+fn report(cx: &HostedContext<'_>, key: &ClusterKey, plane: &Value) {
+    let ns = &key.control_plane();
     let components = OPERATORS.iter().chain(&OPERANDS);
     let workloads: Vec<(&str, Arc<Value>)> = components
         .map(|one| {
@@ -92,7 +95,10 @@ fn report(cx: &HostedContext<'_>, ns: &str, plane: &Value) {
                 && shown["observedGeneration"] == plane["metadata"]["generation"]
         })
     };
-    if versioned.is_none() && conditions.iter().all(is_shown) {
+    let host = addresses::bare_address(cx, key)
+        .unwrap_or_else(|| format!("api.{}.example.com", name(plane)));
+    let has_host = plane["status"]["controlPlaneEndpoint"]["host"] == host;
+    if versioned.is_none() && has_host && conditions.iter().all(is_shown) {
         return;
     }
     let seen = spec_id(plane);
@@ -103,7 +109,6 @@ fn report(cx: &HostedContext<'_>, ns: &str, plane: &Value) {
         for (kind, value) in &conditions {
             stamp(plane, kind, value, cx.now);
         }
-        let host = format!("api.{}.example.com", name(plane));
         plane["status"]["ready"] = json!(condition_is(plane, "Available", "True"));
         plane["status"]["initialized"] = json!(true);
         plane["status"]["kubeConfig"] = json!({ "name": ADMIN_KUBECONFIG, "key": "kubeconfig" });

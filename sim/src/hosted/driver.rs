@@ -8,18 +8,23 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::backup::HostedBackups;
 use super::context::{
-    AGENT_NAMESPACE, HostedChanges, HostedContext, HostedController, has_ready_pod,
+    AGENT_NAMESPACE, HostedChanges, HostedContext, HostedController, OPERATOR_NAMESPACE,
+    has_ready_pod,
 };
 use super::etcd::EtcdClusters;
 use super::ledger::RecordedRelease;
 use super::state::{ClusterKey, HostedState};
-use super::{control_plane, events, operator, pools, stateful, version};
+use super::{
+    addresses, boot_disks, control_plane, events, operator, pools, roles, stateful, storage,
+    version,
+};
 use crate::controllers::earlier;
 use crate::store::resources::{
     AGENTMACHINES, AGENTS, AWSMACHINES, CAPI_CLUSTERS, CAPI_MACHINEDEPLOYMENTS,
     CAPI_MACHINEHEALTHCHECKS, CAPI_MACHINES, CAPI_MACHINESETS, CLUSTEROPERATORS, CLUSTERVERSIONS,
-    CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, KUBEVIRTMACHINES, NODEPOOLS,
-    NODES, PERSISTENTVOLUMECLAIMS, PODS, SECRETS, STATEFULSETS,
+    CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, KUBEVIRTMACHINES, NAMESPACES,
+    NODEPOOLS, NODES, PERSISTENTVOLUMECLAIMS, PODS, SECRETS, SERVICES, STATEFULSETS,
+    STORAGECLASSES,
 };
 use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
 use crate::world::json::{name, namespace, text};
@@ -57,6 +62,7 @@ impl HostedDriver {
     ) -> Self {
         let of_site = |site| {
             let mut all = control_plane_controllers(etcd);
+            all.extend(platform_controllers());
             all.extend(pool_controllers());
             all.extend(etcd.controllers(site));
             all.extend(backups.controllers(site));
@@ -172,7 +178,7 @@ impl HostedDriver {
             }
         }
         let of_site = |here: Vec<Arc<StoreChange>>| HostedChanges {
-            all: all || here.iter().any(|change| starts_or_stops(change)),
+            all: all || here.iter().any(|change| restarts_controller(change)),
             here,
             inside: inside.clone(),
         };
@@ -189,10 +195,12 @@ fn stores(state: &HostedState) -> impl Iterator<Item = &Store> {
         .map(crate::api::ApiService::store)
 }
 
-/// Whether a Deployment got its first ready pod or lost its last. Controllers run in such pods.
-fn starts_or_stops(change: &StoreChange) -> bool {
+/// Whether a Deployment got its first ready pod or lost its last, or the operator's changed.
+/// Controllers run in such pods.
+fn restarts_controller(change: &StoreChange) -> bool {
     change.resource == DEPLOYMENTS
         && (change.kind == ChangeKind::Deleted
+            || namespace(&change.object) == OPERATOR_NAMESPACE
             || change.previous.as_deref().is_some_and(has_ready_pod)
                 != has_ready_pod(&change.object))
 }
@@ -257,7 +265,7 @@ impl PerCluster {
         let control_plane = key.control_plane();
         let fits = |change: &Arc<StoreChange>| {
             self.here.contains(&&change.resource)
-                && [&*key.namespace, &*control_plane, AGENT_NAMESPACE]
+                && [&*key.namespace, &*control_plane, AGENT_NAMESPACE, ""]
                     .contains(&namespace(&change.object))
         };
         changes.all
@@ -310,7 +318,7 @@ fn control_plane_controllers(etcd: &EtcdClusters) -> Vec<Box<dyn HostedControlle
             operator::reconcile_components,
         ),
         per_cluster(
-            &[&HOSTEDCONTROLPLANES, &DEPLOYMENTS, &STATEFULSETS],
+            &[&HOSTEDCONTROLPLANES, &DEPLOYMENTS, &STATEFULSETS, &SERVICES],
             &[],
             control_plane::reconcile,
         ),
@@ -327,6 +335,22 @@ fn control_plane_controllers(etcd: &EtcdClusters) -> Vec<Box<dyn HostedControlle
             version::reconcile,
         ),
         per_cluster(&[&HOSTEDCONTROLPLANES], &[&CLUSTERVERSIONS], version::relay),
+    ]
+}
+
+/// What the management cluster itself does in a control plane's namespace.
+fn platform_controllers() -> Vec<Box<dyn HostedController>> {
+    vec![
+        per_cluster(&[&KUBEVIRTMACHINES, &PODS], &[], boot_disks::reconcile),
+        per_cluster(
+            &[&PERSISTENTVOLUMECLAIMS, &PODS, &STORAGECLASSES],
+            &[],
+            storage::reconcile,
+        ),
+        per_cluster(&[&SERVICES], &[], addresses::assign),
+        per_cluster(&[&NAMESPACES], &[], |cx, key| {
+            roles::expire(cx.state, cx.site, key);
+        }),
     ]
 }
 

@@ -9,6 +9,7 @@ use chrono::{DateTime, Utc};
 use super::ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll};
 use crate::api::ApiService;
 use crate::disruption::{Cause, Kind};
+use crate::faults::Match;
 use crate::world::graph::Release;
 
 /// A hosted cluster's API and machines. Both outlive its control planes.
@@ -31,6 +32,10 @@ pub(super) struct GuestState {
     /// Nodes whose kubelets don't report.
     pub(super) silent: BTreeSet<String>,
     pub(super) kubeconfig: String,
+    /// By the name of a workload claim, the uids of the claims that have had its data.
+    pub(super) data_holders: BTreeMap<String, BTreeSet<String>>,
+    /// By management cluster, the rights that end with the control plane's namespace.
+    pub(super) namespace_rights: BTreeMap<usize, Vec<Match>>,
     /// The management clusters on which its control plane works.
     sites: BTreeSet<usize>,
     /// The management cluster that its DNS name leads to; `None` for any.
@@ -44,6 +49,8 @@ pub(super) struct Instance {
     pub(super) pool: String,
     pub(super) node: String,
     pub(super) release: Release,
+    /// The address that it was given for an API without a name.
+    pub(super) api_address: Option<String>,
     /// When its kubelet first starts.
     pub(super) joins_at: DateTime<Utc>,
     /// The readiness that its Node was last given; `None` before it registered.

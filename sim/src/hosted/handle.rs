@@ -10,10 +10,12 @@ use super::etcd::EtcdClusters;
 use super::guest::Guest;
 use super::ledger::{DestroyedMachine, HostedLedger, NodeRoll};
 use super::state::{ClusterKey, HostedState};
-use super::{guest_objects, objects, warm};
+use super::{guest_objects, objects, roles, storage, warm};
 use crate::api::ApiService;
 use crate::disruption::Disruption;
+use crate::faults::Match;
 use crate::store::ApiError;
+use crate::store::resources::AWSMACHINES;
 use crate::world::graph::{Release, UpdateGraph};
 use crate::world::shape::ClusterShape;
 use crate::world::workloads::POD_AGE;
@@ -117,6 +119,33 @@ impl Hosted {
             .unwrap_or_default()
     }
 
+    /// The provider ids of a cluster's AWS instances that run without an AWSMachine.
+    pub fn stray_instances(&self, cluster: &str) -> Vec<String> {
+        let mut all = self.instances(cluster);
+        all.retain(|id| id.starts_with("aws://"));
+        for site in &self.state.sites {
+            for machine in site.store().list(&AWSMACHINES) {
+                all.retain(|id| machine["spec"]["providerID"] != *id);
+            }
+        }
+        all
+    }
+
+    /// The claims in the control plane's namespace whose data is on no management cluster any more.
+    /// Those of etcd and of boot disks do not count.
+    pub fn lost_claims(&self, cluster: &str) -> Vec<String> {
+        let lost = |key| storage::lost_claims(&self.state, key);
+        self.key(cluster).map(lost).unwrap_or_default()
+    }
+
+    /// Leaves clients these rights only by a Role in the control plane's namespace: not across
+    /// namespaces, not where that namespace is missing, and never again once it is deleted.
+    pub fn grant_in_namespace(&self, cluster: &str, rights: impl IntoIterator<Item = Match>) {
+        if let Some(key) = self.key(cluster) {
+            roles::grant(&self.state, key, &Vec::from_iter(rights));
+        }
+    }
+
     /// Stops a hosted node's kubelet from reporting, or lets it report again.
     pub fn silence(&self, cluster: &str, node: &str, silent: bool) {
         if let Some(guest) = self.guest(cluster) {
@@ -149,10 +178,12 @@ impl Hosted {
         all.filter(|machine| machine.cause.is_loss()).collect()
     }
 
+    fn key(&self, cluster: &str) -> Option<&ClusterKey> {
+        self.state.guests.keys().find(|key| key.name == cluster)
+    }
+
     fn guest(&self, cluster: &str) -> Option<&Guest> {
-        let mut all = self.state.guests.iter();
-        all.find(|(key, _)| key.name == cluster)
-            .map(|(_, guest)| &**guest)
+        self.key(cluster).map(|key| &*self.state.guests[key])
     }
 }
 

@@ -1,7 +1,9 @@
 //! Hosted control planes: a management cluster with HyperShift, and the clusters that it hosts.
 
+mod addresses;
 mod admission;
 pub mod backup;
+mod boot_disks;
 mod components;
 mod context;
 mod control_plane;
@@ -16,9 +18,11 @@ mod objects;
 mod operator;
 mod pools;
 mod releases;
+mod roles;
 pub mod shape;
 mod state;
 mod stateful;
+mod storage;
 mod version;
 mod warm;
 
@@ -26,7 +30,7 @@ pub use handle::Hosted;
 pub use ledger::{DestroyedMachine, DestructionCause, HostedLedger, NodeRoll, RecordedRelease};
 pub use shape::{
     HostedClusterShape, HostedEvent, HostedMoment, HostedPlatform, HostedShape, NodePoolShape,
-    UpgradeType,
+    UpgradeType, VolumeReach,
 };
 pub use state::ClusterKey;
 

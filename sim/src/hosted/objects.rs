@@ -5,10 +5,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
-use super::admission;
 use super::context::{AGENT_NAMESPACE, FINALIZER, OPERATOR_NAMESPACE};
 use super::shape::{HostedClusterShape, HostedPlatform, NodePoolShape, UpgradeType};
 use super::state::{ClusterKey, HostedState};
+use super::{admission, storage};
 use crate::rng::Rng;
 use crate::store::resources::{
     AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS, SECRETS,
@@ -21,10 +21,12 @@ use crate::world::graph::{Release, name_of};
 pub(super) const OLDEST_SUPPORTED: u64 = 14;
 /// The Secret in a control plane's namespace that holds the administrator's kubeconfig.
 pub(super) const ADMIN_KUBECONFIG: &str = "admin-kubeconfig";
+const REGION: &str = "us-east-2";
 
 pub(super) fn install(state: &HostedState) -> Result<(), ApiError> {
-    for site in &state.sites {
-        operator(state, site.store())?;
+    for (index, site) in state.sites.iter().enumerate() {
+        operator(state, index)?;
+        storage::install(site.store(), state.shape.storage)?;
     }
     let store = state.sites[0].store();
     for cluster in &state.shape.clusters {
@@ -87,7 +89,8 @@ pub(super) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &s
     }
 }
 
-fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
+fn operator(state: &HostedState, site: usize) -> Result<(), ApiError> {
+    let store = state.sites[site].store();
     store.serve(every());
     store.set_admission(if state.shape.validates_pause {
         admission::newer
@@ -96,11 +99,15 @@ fn operator(state: &HostedState, store: &Store) -> Result<(), ApiError> {
     });
     ensure_namespace(store, OPERATOR_NAMESPACE)?;
     let image = "registry.example.com/multicluster-engine/hypershift-operator:latest";
-    store.create(
-        &DEPLOYMENTS,
-        deployment(OPERATOR_NAMESPACE, "operator", 2, image),
-    )?;
-    let versions: Vec<String> = (OLDEST_SUPPORTED..=state.newest_supported())
+    let mut operator = deployment(OPERATOR_NAMESPACE, "operator", 2, image);
+    if site == 0 && state.shape.clusters.iter().any(|cluster| cluster.private) {
+        operator["spec"]["template"]["spec"]["containers"][0]["env"] = json!([
+            { "name": "AWS_REGION", "value": REGION },
+            { "name": "AWS_SHARED_CREDENTIALS_FILE", "value": "/etc/provider/credentials" },
+        ]);
+    }
+    store.create(&DEPLOYMENTS, operator)?;
+    let versions: Vec<String> = (OLDEST_SUPPORTED..=state.operator_release(site))
         .rev()
         .map(name_of)
         .collect();
@@ -185,10 +192,15 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
         }
         HostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
         HostedPlatform::Aws => {
-            json!({ "type": "AWS", "aws": { "region": "us-east-2", "endpointAccess": "Public" } })
+            let access = if shape.private {
+                "PublicAndPrivate"
+            } else {
+                "Public"
+            };
+            json!({ "type": "AWS", "aws": { "region": REGION, "endpointAccess": access } })
         }
     };
-    let volume = json!({ "size": "8Gi", "storageClassName": "fast" });
+    let volume = json!({ "size": "8Gi", "storageClassName": storage::CLASS });
     let mut storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
     if let Some(url) = shape.etcd.restore_url() {
         storage["restoreSnapshotURL"] = json!([url]);
@@ -209,9 +221,12 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
         },
         "etcd": { "managementType": "Managed", "managed": { "storage": storage } },
         "secretEncryption": { "type": "aescbc", "aescbc": { "activeKey": active_key } },
-        "services": services(name, shape.platform),
+        "services": services(shape),
         "pullSecret": { "name": format!("{name}-pull-secret") },
     });
+    if shape.proxy {
+        spec["configuration"]["proxy"] = json!({ "httpsProxy": "http://proxy.example.com:3128" });
+    }
     let stable = format!("stable-{}", name_of(release.ordinal()));
     let channel = shape.channel.as_ref().unwrap_or(&stable);
     if !channel.is_empty() {
@@ -220,20 +235,22 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
     spec
 }
 
-fn services(cluster: &str, platform: HostedPlatform) -> Value {
+fn services(shape: &HostedClusterShape) -> Value {
     let published = |service: &str, host: &str, (kind, field): (&str, &str)| {
-        let hostname = format!("{host}.{cluster}.example.com");
+        let hostname = format!("{host}.{}.example.com", shape.name);
         let strategy = json!({ "type": kind, field: { "hostname": hostname } });
         json!({ "service": service, "servicePublishingStrategy": strategy })
     };
     let route = ("Route", "route");
-    let api = if platform == HostedPlatform::Aws {
-        route
+    let api = if shape.unnamed_api {
+        json!({ "service": "APIServer", "servicePublishingStrategy": { "type": "LoadBalancer" } })
+    } else if shape.platform == HostedPlatform::Aws {
+        published("APIServer", "api", route)
     } else {
-        ("LoadBalancer", "loadBalancer")
+        published("APIServer", "api", ("LoadBalancer", "loadBalancer"))
     };
     json!([
-        published("APIServer", "api", api),
+        api,
         published("OAuthServer", "oauth", route),
         published("Konnectivity", "konnectivity", route),
         published("Ignition", "ignition", route),

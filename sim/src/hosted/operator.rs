@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::components;
 use super::context::{
-    CLUSTER, FINALIZER, HostedContext, RESTART_DATE, content, is_deleting, no,
+    CLUSTER, FINALIZER, HostedContext, OPERATOR_NAMESPACE, RESTART_DATE, content, is_deleting, no,
     reconciliation_active, stamp, unannotate, yes,
 };
 use super::objects::ADMIN_KUBECONFIG;
@@ -14,7 +14,7 @@ use crate::clock::rfc3339;
 use crate::disruption::{Cause, Kind};
 use crate::store::ResourceType;
 use crate::store::resources::{
-    AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
+    AGENTCLUSTERS, AWSCLUSTERS, CAPI_CLUSTERS, DEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES,
     KUBEVIRTCLUSTERS, NAMESPACES, NODEPOOLS, SECRETS,
 };
 use crate::world::graph::{Release, name_of, ordinal, parse};
@@ -27,9 +27,11 @@ const FORCE_UPGRADE: &str = "hypershift.openshift.io/force-upgrade-to";
 const LIVE_MIGRATABLE: &str = "KubeVirtNodesLiveMigratable";
 const PREVIOUS_RESTART_DATE: &str = "hypershift.openshift.io/previous-restart-date";
 const RESTORED_FROM_BACKUP: &str = "hypershift.openshift.io/restored-from-backup";
+/// The first release of the operator that passes a pause on to Cluster API.
+const PAUSES_CAPI_SINCE: u64 = 18;
 
 /// Conditions that are copied from the HostedControlPlane as they are.
-const COPIED: [&str; 11] = [
+const COPIED: [&str; 10] = [
     "ClusterVersionProgressing",
     "ClusterVersionReleaseAccepted",
     "ClusterVersionRetrievedUpdates",
@@ -40,7 +42,6 @@ const COPIED: [&str; 11] = [
     "KubeAPIServerAvailable",
     "InfrastructureReady",
     "ValidHostedControlPlaneConfiguration",
-    "HostedClusterRestoredFromBackup",
 ];
 
 /// Fields that the HostedControlPlane's spec shares with the HostedCluster's.
@@ -76,12 +77,12 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         cx.modify(&HOSTEDCONTROLPLANES, &ns, &key.name, |plane| {
             plane["spec"]["pausedUntil"] = cluster["spec"]["pausedUntil"].clone();
         });
-        cx.modify(
-            &CAPI_CLUSTERS,
-            &ns,
-            text(&cluster, "/spec/infraID"),
-            |capi| capi["spec"]["paused"] = json!(true),
-        );
+        if cx.state.operator_release(cx.site) >= PAUSES_CAPI_SINCE {
+            let infra_id = text(&cluster, "/spec/infraID");
+            cx.modify(&CAPI_CLUSTERS, &ns, infra_id, |capi| {
+                capi["spec"]["paused"] = json!(true);
+            });
+        }
     } else if proceeds(&cluster) && ensure_namespace(cx, &ns) {
         apply_control_plane(cx, key, &cluster);
         apply_capi_cluster(cx, key, &cluster);
@@ -115,6 +116,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
     let has_kubeconfig = cx.get(&SECRETS, &key.namespace, &kubeconfig).is_some();
     let release = look_up(cx, seen, control_plane_image(seen));
     let migratable = live_migratable(cx, seen);
+    let supported = supported(cx, seen);
     let is_seen =
         |cluster: &Value| cluster["metadata"]["generation"] == seen["metadata"]["generation"];
     let written = cx.edit(&HOSTEDCLUSTERS, seen, |cluster| {
@@ -125,6 +127,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
             cluster["status"]["kubeconfig"] = json!({ "name": kubeconfig });
         }
         copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
+        stamp(cluster, "SupportedHostedCluster", &supported, cx.now);
         judge(cx, cluster, &release);
         if let Some(migratable) = &migratable {
             stamp(cluster, LIVE_MIGRATABLE, migratable, cx.now);
@@ -199,7 +202,7 @@ fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release,
             let refusal = unsupported(
                 release,
                 current.map(|current| &*current.version),
-                &name_of(cx.state.newest_supported()),
+                &name_of(cx.state.operator_release(cx.site)),
             );
             refusal.map_or_else(
                 || yes("Release image is valid"),
@@ -220,10 +223,6 @@ fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release,
     for (kind, value) in [
         ("ValidConfiguration", yes("Configuration passes validation")),
         (
-            "SupportedHostedCluster",
-            yes("HostedCluster is supported by operator configuration"),
-        ),
-        (
             "IgnitionEndpointAvailable",
             yes("Ignition server deployment is available"),
         ),
@@ -243,6 +242,31 @@ fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release,
     stamp(cluster, "Progressing", &progressing, cx.now);
 }
 
+/// A private endpoint on AWS needs an operator that has credentials for its region.
+fn supported(cx: &HostedContext<'_>, cluster: &Value) -> ConditionValue {
+    let aws = &cluster["spec"]["platform"]["aws"];
+    let fine = yes("HostedCluster is supported by operator configuration");
+    if matches!(text(aws, "/endpointAccess"), "" | "Public") {
+        return fine;
+    }
+    let operator = cx
+        .get(&DEPLOYMENTS, OPERATOR_NAMESPACE, "operator")
+        .unwrap_or_default();
+    let variable = |wanted: &str| {
+        let all = operator["spec"]["template"]["spec"]["containers"][0]["env"].as_array();
+        let found = all.into_iter().flatten().find(|one| one["name"] == wanted);
+        found.map_or("", |one| text(one, "/value"))
+    };
+    let mut needed = ["AWS_REGION", "AWS_SHARED_CREDENTIALS_FILE"].into_iter();
+    let region = variable("AWS_REGION");
+    let why = match needed.find(|one| variable(one).is_empty()) {
+        Some(one) => format!("{one} environment variable is not set for the operator"),
+        None if aws["region"] == region => return fine,
+        None => format!("operator only supports private clusters in region {region}"),
+    };
+    no("UnsupportedHostedCluster", why)
+}
+
 /// True only until the hosted version operator begins the wanted release.
 fn progressing(cluster: &Value, release: &Release) -> ConditionValue {
     if let Some(why) = held_back(cluster, release) {
@@ -251,7 +275,11 @@ fn progressing(cluster: &Value, release: &Release) -> ConditionValue {
             format!("ClusterVersionUpgradeable condition is false: {why}"),
         );
     }
-    for kind in ["ReconciliationActive", "ValidReleaseImage"] {
+    for kind in [
+        "SupportedHostedCluster",
+        "ReconciliationActive",
+        "ValidReleaseImage",
+    ] {
         if let Some(failed) = condition(cluster, kind).filter(|found| found["status"] == "False") {
             return no(
                 "Blocked",
@@ -291,7 +319,7 @@ fn held_back(cluster: &Value, release: &Release) -> Option<&'static str> {
         .then_some("cluster version is not upgradeable")
 }
 
-fn control_plane_image(cluster: &Value) -> &str {
+pub(super) fn control_plane_image(cluster: &Value) -> &str {
     let own = cluster["spec"]["controlPlaneRelease"]["image"].as_str();
     own.unwrap_or_else(|| text(cluster, "/spec/release/image"))
 }

@@ -17,8 +17,10 @@ pub struct HostedShape {
     /// A factor on the durations of operators and machines. Timeouts are not affected.
     pub pace: f64,
     /// The newest minor release that the operator supports: 18 for 4.18. By default two above the
-    /// management cluster's.
+    /// management cluster's. It is also the operator's own release.
     pub newest_supported: Option<u64>,
+    /// The same for the second management cluster, if it differs.
+    pub target_newest_supported: Option<u64>,
     /// The first minor release whose control-plane operator writes ControlPlaneComponents.
     pub components_since: u64,
     /// Whether the CRDs validate `pausedUntil`, as newer ones do.
@@ -27,7 +29,20 @@ pub struct HostedShape {
     pub spare_agents: usize,
     /// Whether the registry has only the releases that are installed at the start.
     pub stale_mirror: bool,
+    pub storage: VolumeReach,
     pub backup: BackupShape,
+}
+
+/// Which management nodes can attach a volume of the class that etcd and boot disks use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum VolumeReach {
+    /// All, so that a claim is bound at once.
+    Shared,
+    /// Those in the zone of its first consumer.
+    Zone,
+    /// That of its first consumer.
+    Node,
 }
 
 /// One hosted cluster.
@@ -53,6 +68,14 @@ pub struct HostedClusterShape {
     pub stale_certificate: bool,
     /// Whether a NodeHealthCheck watches its nodes. It remediates nothing.
     pub node_health_check: bool,
+    /// Whether its nodes reach the API through an HTTPS proxy.
+    pub proxy: bool,
+    /// Whether its API has a load balancer without a host name.
+    pub unnamed_api: bool,
+    /// On AWS, whether it is `PublicAndPrivate`. Only the first operator has credentials for that.
+    pub private: bool,
+    /// On KubeVirt, whether each machine has a pod and a boot disk on the management cluster.
+    pub boot_disks: bool,
     pub pools: Vec<NodePoolShape>,
     pub etcd: EtcdShape,
     pub events: Vec<HostedEvent>,
@@ -69,6 +92,10 @@ pub enum HostedPlatform {
 /// One node pool.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each says one thing about the pool, as its file does"
+)]
 pub struct NodePoolShape {
     pub name: String,
     pub nodes: usize,
@@ -83,6 +110,8 @@ pub struct NodePoolShape {
     pub degrades: bool,
     /// Whether its machines can be moved between management nodes, on KubeVirt.
     pub live_migratable: bool,
+    /// Whether its first nodes have a volume that is never detached.
+    pub stuck_volumes: bool,
 }
 
 /// How a pool's nodes get a new release.
@@ -157,10 +186,12 @@ impl Default for HostedShape {
             second_management: false,
             pace: 1.0,
             newest_supported: None,
+            target_newest_supported: None,
             components_since: 0,
             validates_pause: true,
             spare_agents: 2,
             stale_mirror: false,
+            storage: VolumeReach::Shared,
             backup: BackupShape::default(),
         }
     }
@@ -202,6 +233,10 @@ impl Default for HostedClusterShape {
             crowded_etcd: false,
             stale_certificate: false,
             node_health_check: false,
+            proxy: false,
+            unnamed_api: false,
+            private: false,
+            boot_disks: false,
             pools: vec![],
             etcd: EtcdShape::default(),
             events: vec![],
@@ -220,6 +255,7 @@ impl NodePoolShape {
             reboot_minutes: None,
             degrades: false,
             live_migratable: true,
+            stuck_volumes: false,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, Utc};
@@ -73,6 +73,8 @@ pub(crate) struct HostedState {
     pub(super) graph: Arc<Mutex<UpdateGraph>>,
     pub(super) woken: Notify,
     is_woken: AtomicBool,
+    /// The last byte of the next load balancer's address.
+    next_address: AtomicU8,
     /// By digest.
     releases: HashMap<String, Release>,
     ledger: Arc<Mutex<HostedLedger>>,
@@ -116,6 +118,7 @@ impl HostedState {
             graph: Arc::clone(graph),
             woken: Notify::new(),
             is_woken: AtomicBool::new(false),
+            next_address: AtomicU8::new(10),
             releases: releases.into_iter().map(by_digest).collect(),
             ledger,
             seen: Mutex::default(),
@@ -162,10 +165,17 @@ impl HostedState {
         cluster.version.as_ref().unwrap_or(&self.management.version)
     }
 
-    /// The ordinal of the newest minor release that the operator supports.
-    pub(super) fn newest_supported(&self) -> u64 {
+    /// The ordinal of the operator's release on a management cluster, which is also the newest that
+    /// it supports.
+    pub(super) fn operator_release(&self, site: usize) -> u64 {
         let usual = ordinal(&parse(&self.management.version)) + 2;
-        self.shape.newest_supported.unwrap_or(usual)
+        let own = self.shape.target_newest_supported.filter(|_| site > 0);
+        own.or(self.shape.newest_supported).unwrap_or(usual)
+    }
+
+    pub(super) fn new_address(&self) -> String {
+        let last = self.next_address.fetch_add(1, Ordering::Relaxed);
+        format!("198.51.100.{last}")
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, HostedLedger> {

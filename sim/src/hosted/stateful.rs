@@ -6,50 +6,19 @@ use serde_json::{Value, json};
 
 use super::context::{HostedContext, count, is_deleting, owned_by};
 use super::state::ClusterKey;
+use super::storage::CLAIM_PROTECTION;
 use crate::store::resources::{PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS};
 use crate::world::json::{condition_is, label, name, namespace, text};
 use crate::world::workloads::{REVISION_HASH, pod_of, template_hash};
 
-const CLAIM_PROTECTION: &str = "kubernetes.io/pvc-protection";
-
 pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     let ns = key.control_plane();
     let pods = cx.store.list_in(&PODS, &ns);
-    for claim in cx.store.list_in(&PERSISTENTVOLUMECLAIMS, &ns) {
-        if !is_deleting(&claim) {
-            bind(cx, &claim);
-        } else if !pods.iter().any(|pod| holds(pod, name(&claim))) {
-            cx.finalize(&PERSISTENTVOLUMECLAIMS, &claim, CLAIM_PROTECTION);
-        }
-    }
     for set in cx.store.list_in(&STATEFULSETS, &ns) {
         if set["spec"]["volumeClaimTemplates"].is_array() && !is_deleting(&set) {
             sync(cx, &set, &pods);
         }
     }
-}
-
-fn bind(cx: &HostedContext<'_>, claim: &Value) {
-    if claim["status"]["phase"] == "Bound" {
-        return;
-    }
-    cx.edit(&PERSISTENTVOLUMECLAIMS, claim, |claim| {
-        if text(claim, "/spec/volumeName").is_empty() {
-            claim["spec"]["volumeName"] = json!(format!("pvc-{}", text(claim, "/metadata/uid")));
-        }
-        claim["status"] = json!({
-            "phase": "Bound",
-            "accessModes": ["ReadWriteOnce"],
-            "capacity": claim["spec"]["resources"]["requests"],
-        });
-    });
-}
-
-/// Whether a pod keeps a claim from being removed.
-fn holds(pod: &Value, claim: &str) -> bool {
-    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
-    !text(pod, "/spec/nodeName").is_empty()
-        && volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }
 
 fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {

@@ -5,7 +5,9 @@ use std::sync::{Arc, PoisonError};
 
 use serde_json::{Value, json};
 
-use super::components::{CONFIG_OPERATOR, KUBE_APISERVER, VERSION_OPERATOR, is_rolled_out};
+use super::components::{
+    CONFIG_OPERATOR, KUBE_APISERVER, VERSION_OPERATOR, image_of, is_rolled_out,
+};
 use super::context::{HostedContext, content, no, spec_id, stamp, yes};
 use super::state::ClusterKey;
 use crate::clock::{minutes, rfc3339};
@@ -45,6 +47,9 @@ const RELAYED: [&str; 6] = [
     "Upgradeable",
     "Available",
 ];
+
+/// The first minor release that relays `RetrievedUpdates`.
+const RELAYS_RETRIEVAL_SINCE: u64 = 18;
 
 /// The context inside a hosted cluster, if this component of its control plane can work there.
 fn working<'a>(
@@ -362,6 +367,11 @@ pub(super) fn relay(cx: &HostedContext<'_>, key: &ClusterKey) {
     if version["status"]["desired"].is_null() {
         return;
     }
+    let release = cx.state.release(image_of(&plane));
+    let is_older = release.is_some_and(|release| release.ordinal() < RELAYS_RETRIEVAL_SINCE);
+    let relayed = RELAYED
+        .into_iter()
+        .filter(|kind| !(is_older && *kind == "RetrievedUpdates"));
     cx.edit(&HOSTEDCONTROLPLANES, &plane, |plane| {
         let mut status = json!({ "availableUpdates": null });
         for field in [
@@ -376,7 +386,7 @@ pub(super) fn relay(cx: &HostedContext<'_>, key: &ClusterKey) {
             }
         }
         plane["status"]["versionStatus"] = status;
-        for kind in RELAYED {
+        for kind in relayed {
             let mut value = match condition(&version, kind) {
                 Some(found) => content(found),
                 None if kind == "Upgradeable" => ConditionValue::yes(),

@@ -28,12 +28,18 @@ pub(super) fn start_management_pods(state: &HostedState) -> Result<bool, ApiErro
     Ok(started)
 }
 
-/// Rolls out a namespace's new Deployments and spreads its pending pods over the workers.
-pub(super) fn start_pods(store: &Store, ns: &str, crowds_etcd: bool) -> Result<bool, ApiError> {
-    let mut workers = store.list(&NODES);
-    workers.retain(|node| {
+/// The nodes that take any pod.
+pub(super) fn workers(store: &Store) -> Vec<Arc<Value>> {
+    let mut all = store.list(&NODES);
+    all.retain(|node| {
         node["spec"]["taints"].is_null() && label(node, "kubernetes.io/os") == Some("linux")
     });
+    all
+}
+
+/// Rolls out a namespace's new Deployments and spreads its pending pods over the workers.
+pub(super) fn start_pods(store: &Store, ns: &str, crowds_etcd: bool) -> Result<bool, ApiError> {
+    let workers = workers(store);
     if workers.is_empty() {
         return Ok(false);
     }

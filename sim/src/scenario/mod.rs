@@ -34,7 +34,7 @@ pub enum ScenarioError {
     /// The file could not be read.
     #[error(
         "read the scenario {}: check the path, or name a built-in scenario ({}) or a hazard (F1 \
-         to F61, F71 to F101)",
+         to F61, F71 to F111)",
         path.display(),
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]

@@ -6,6 +6,8 @@ use super::json::{expression_holds, name, text};
 
 /// The label that identifies Windows nodes.
 pub(crate) const OS: &str = "kubernetes.io/os";
+pub(crate) const HOSTNAME: &str = "kubernetes.io/hostname";
+pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Whether a node matches the selector of a pod's `spec` and at least one term of its required
 /// affinity.
@@ -17,10 +19,15 @@ pub(crate) fn selects_node(spec: &Value, node: &Value) -> bool {
         selector
             .iter()
             .all(|(key, value)| labels.get(key) == Some(value))
-    }) && (required.is_null()
+    }) && affinity_holds(required, node)
+}
+
+/// Whether a node matches the required affinity of a pod or a volume, if there is one.
+pub(crate) fn affinity_holds(required: &Value, node: &Value) -> bool {
+    required.is_null()
         || items(&required["nodeSelectorTerms"])
             .iter()
-            .any(|term| term_holds(term, node)))
+            .any(|term| term_holds(term, node))
 }
 
 /// An empty term matches no node.

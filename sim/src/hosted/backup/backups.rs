@@ -17,8 +17,10 @@ use crate::clock::rfc3339;
 use crate::controllers::machines::duration;
 use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
 use crate::hosted::etcd::{EtcdClusters, VolumeImage};
+use crate::hosted::storage::{is_bound, mounts};
 use crate::store::resources::{
-    BACKUPSTORAGELOCATIONS, DATAUPLOADS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PODS, VELERO_BACKUPS,
+    BACKUPSTORAGELOCATIONS, DATAUPLOADS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES,
+    PODS, VELERO_BACKUPS,
 };
 use crate::world::json::{label, name, namespace, text};
 
@@ -147,7 +149,8 @@ impl VeleroBackups {
         Some(running)
     }
 
-    /// Takes a CSI snapshot of each bound claim, and starts its upload if the Backup moves data.
+    /// Takes a snapshot of each claim on a CSI volume, and starts its upload if the Backup moves
+    /// data. Other claims are skipped without an error.
     fn snapshot_volumes(&self, cx: &HostedContext<'_>, running: &mut RunningBackup) {
         let spec = &running.backup["spec"];
         if spec["snapshotVolumes"] == false || spec["defaultVolumesToFsBackup"] == true {
@@ -155,7 +158,14 @@ impl VeleroBackups {
         }
         for item in &running.archive.items {
             let claim = &item.object;
-            if *item.resource != PERSISTENTVOLUMECLAIMS || claim["status"]["phase"] != "Bound" {
+            if *item.resource != PERSISTENTVOLUMECLAIMS {
+                continue;
+            }
+            let volume = cx
+                .get(&PERSISTENTVOLUMES, "", text(claim, "/spec/volumeName"))
+                .filter(|_| is_bound(claim) && claim["spec"]["storageClassName"].is_string());
+            running.errors += usize::from(volume.is_none());
+            if volume.is_none_or(|volume| volume["spec"]["csi"].is_null()) {
                 continue;
             }
             let image = self
@@ -173,6 +183,7 @@ impl VeleroBackups {
             let volume = ArchivedVolume {
                 image,
                 bytes,
+                source: text(claim, "/metadata/uid").to_owned(),
                 place,
             };
             let key = (namespace(claim).to_owned(), name(claim).to_owned());
@@ -346,11 +357,6 @@ fn collect(cx: &HostedContext<'_>, spec: &Value) -> Vec<ArchivedItem> {
         add(&NAMESPACES, ns);
     }
     items
-}
-
-fn mounts(pod: &Value, claim: &str) -> bool {
-    let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
-    volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }
 
 fn data_upload(cx: &HostedContext<'_>, backup: &Value, claim: &Value, bytes: u64) -> Value {

@@ -21,6 +21,8 @@ pub(super) struct ArchivedVolume {
     /// `None` for a claim that is not etcd's, whose data is not simulated.
     pub(super) image: Option<VolumeImage>,
     pub(super) bytes: u64,
+    /// The uid of the claim that it was copied from.
+    pub(super) source: String,
     pub(super) place: VolumePlace,
 }
 

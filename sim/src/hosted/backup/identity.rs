@@ -5,16 +5,24 @@ use serde_json::Value;
 
 use super::finalizers::{has_finalizer, hold};
 use super::records::RecoveryRecords;
+use super::shape::BackupFault;
 use crate::hosted::context::{
     HostedChanges, HostedContext, HostedController, is_deleting, is_paused,
 };
 use crate::hosted::state::ClusterKey;
 use crate::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES};
-use crate::world::json::{ConditionValue, condition_is, set_condition, text};
+use crate::world::json::{ConditionValue, condition, condition_is, set_condition, text};
 
 /// Says that the documents were written. Deleting a HostedCluster that has it deletes them.
 pub(super) const OIDC_FINALIZER: &str = "hypershift.io/aws-oidc-discovery";
 const CONDITION: &str = "ValidAWSIdentityProvider";
+const PUBLISHED: &str = "ValidOIDCConfiguration";
+
+/// Whether a HostedCluster says that its controllers can't log in to AWS.
+pub(crate) fn lacks_identity(cluster: &Value) -> bool {
+    condition_is(cluster, PUBLISHED, "False")
+        || condition(cluster, CONDITION).is_some_and(|found| found["status"] != "True")
+}
 
 pub(super) struct AwsIdentity(pub(super) RecoveryRecords);
 
@@ -35,6 +43,18 @@ impl HostedController for AwsIdentity {
             if cx.warm || (is_reconciled && !has_finalizer(&cluster, OIDC_FINALIZER)) {
                 facts.oidc_documents.insert(infra_id.clone());
                 hold(cx, &HOSTEDCLUSTERS, &cluster, OIDC_FINALIZER);
+            }
+            let is_lost = cx.state.shape.backup.has(BackupFault::OidcDocumentsLost);
+            if is_lost && !cx.warm && cx.once(format!("oidc documents {key}")) {
+                facts.oidc_documents.remove(&infra_id);
+            }
+            // The operator does not look into the bucket again.
+            if is_reconciled && condition(&cluster, PUBLISHED).is_none() {
+                let valid =
+                    ConditionValue::new("True", "AsExpected", "OIDC configuration is valid");
+                cx.edit(&HOSTEDCLUSTERS, &cluster, |one| {
+                    set_condition(one, PUBLISHED, &valid, cx.now)
+                });
             }
             report(cx, &key, &cluster, facts.oidc_documents.contains(&infra_id));
             facts.oidc_users.insert((key, cx.site), infra_id);
@@ -57,4 +77,6 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value, has_documen
     let set = |object: &mut Value| set_condition(object, CONDITION, &value, cx.now);
     cx.modify(&HOSTEDCONTROLPLANES, &ns, &key.name, set);
     cx.modify(&HOSTEDCLUSTERS, &key.namespace, &key.name, set);
+    // The provider of machines may be waiting to log in.
+    cx.state.wake();
 }

@@ -4,17 +4,22 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::bucket::{ArchivedItem, BackupArchive, VolumePlace};
+use super::bucket::{ArchivedItem, ArchivedVolume, BackupArchive, VolumePlace};
 use super::filter::ItemFilter;
 use super::modifiers::RestoreModifiers;
-use super::oadp::{BACKUP_NAME, RESTORE_NAME, label_value, transfer_metadata, transfer_started};
+use super::oadp::{
+    BACKUP_NAME, RESTORE_NAME, ignores_delayed_binding, label_value, transfer_metadata,
+    transfer_started,
+};
 use super::plugin::RESTORED;
 use super::records::RecoveryRecords;
 use super::shape::HypershiftPlugin;
 use crate::api::check_object;
-use crate::hosted::context::HostedContext;
+use crate::hosted::context::{HostedContext, unannotate};
 use crate::hosted::etcd::EtcdClusters;
 use crate::hosted::state::ClusterKey;
+use crate::hosted::storage::{self, SELECTED_NODE};
+use crate::hosted::warm::workers;
 use crate::store::ResourceType;
 use crate::store::resources::{
     DATADOWNLOADS, HOSTEDCLUSTERS, JOBS, NAMESPACES, NODEPOOLS, PERSISTENTVOLUMECLAIMS, PODS,
@@ -38,7 +43,17 @@ pub(super) struct RestoreTally {
     pub(super) items: usize,
     pub(super) warnings: usize,
     pub(super) errors: usize,
-    pub(super) downloads: Vec<Arc<Value>>,
+    /// Those that have not ended.
+    pub(super) downloads: Vec<VolumeDownload>,
+    pub(super) completed_downloads: usize,
+    pub(super) failed_downloads: usize,
+}
+
+pub(super) struct VolumeDownload {
+    /// The DataDownload as it was created.
+    pub(super) object: Arc<Value>,
+    /// The uid of the claim that the data came from.
+    pub(super) source: String,
 }
 
 pub(super) struct ItemRestorer<'a> {
@@ -135,24 +150,44 @@ impl ItemRestorer<'_> {
         let key = (namespace(&claim).to_owned(), name(&claim).to_owned());
         let wanted = self.restore["spec"]["restorePVs"] != false;
         let volume = self.archive.volumes.get(&key).filter(|_| wanted);
-        if let Some(volume) = volume {
-            if volume.place == VolumePlace::Bucket {
-                let download = self.data_download(&claim, volume.bytes);
-                let download = self.cx.create(&DATADOWNLOADS, download);
-                tally.downloads.extend(download);
-            } else if volume.place != VolumePlace::Snapshot(site) {
-                return false;
-            }
+        let places = [VolumePlace::Bucket, VolumePlace::Snapshot(site)];
+        if volume.is_some_and(|volume| !places.contains(&volume.place)) {
+            return false;
         }
         put(&mut claim["spec"], "volumeName", Value::Null);
-        claim["status"] = json!({
-            "phase": "Bound",
-            "accessModes": claim["spec"]["accessModes"],
-            "capacity": claim["spec"]["resources"]["requests"],
-        });
-        let image = volume.and_then(|volume| volume.image.as_ref());
-        self.cx.create(&PERSISTENTVOLUMECLAIMS, claim).is_some()
-            && image.is_none_or(|image| self.etcd.fill_volume(site, &key.0, &key.1, image).is_ok())
+        unannotate(&mut claim, SELECTED_NODE);
+        let Some(claim) = self.cx.create(&PERSISTENTVOLUMECLAIMS, claim) else {
+            return false;
+        };
+        let Some(volume) = volume else {
+            return true;
+        };
+        if volume.place == VolumePlace::Bucket {
+            self.start_download(&claim, volume, tally);
+        } else {
+            storage::note_copy(self.cx, &claim, &volume.source);
+        }
+        let image = volume.image.as_ref();
+        image.is_none_or(|image| self.etcd.fill_volume(site, &key.0, &key.1, image).is_ok())
+    }
+
+    fn start_download(&self, claim: &Value, volume: &ArchivedVolume, tally: &mut RestoreTally) {
+        let cx = self.cx;
+        let mut download = self.data_download(claim, volume.bytes);
+        if storage::waits_for_consumer(cx, claim) {
+            if ignores_delayed_binding(cx) {
+                // The mover's pods are spread over the nodes, and each volume follows its pod.
+                let nodes = workers(cx.store);
+                let node = nodes.iter().cycle().nth(tally.downloads.len());
+                storage::bind(cx, claim, node.map_or("", |node| name(node)));
+            } else {
+                download["status"]["phase"] = json!("Accepted");
+            }
+        }
+        let source = volume.source.clone();
+        let created = cx.create(&DATADOWNLOADS, download);
+        let started = created.map(|object| VolumeDownload { object, source });
+        tally.downloads.extend(started);
     }
 
     fn data_download(&self, claim: &Value, bytes: u64) -> Value {

@@ -21,4 +21,5 @@ mod sync;
 mod teardown;
 
 pub use handle::HostedBackups;
+pub(super) use identity::lacks_identity;
 pub use shape::{BackupFault, BackupShape, HypershiftPlugin};

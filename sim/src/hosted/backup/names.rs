@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::records::RecoveryRecords;
 use crate::api::ApiService;
+use crate::hosted::addresses::strategy;
 use crate::hosted::context::{HostedChanges, HostedContext, HostedController, is_paused};
 use crate::hosted::guest::Guest;
 use crate::hosted::state::ClusterKey;
@@ -162,13 +163,6 @@ impl HostedController for ApiNames {
         }
         None
     }
-}
-
-/// How a HostedCluster or HostedControlPlane publishes a service.
-fn strategy<'a>(object: &'a Value, service: &str) -> &'a Value {
-    let mut services = object["spec"]["services"].as_array().into_iter().flatten();
-    let found = services.find(|one| one["service"] == service);
-    found.map_or(&Value::Null, |one| &one["servicePublishingStrategy"])
 }
 
 fn has_name(strategy: &Value) -> bool {

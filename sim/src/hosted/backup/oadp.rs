@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::shape::{BackupFault, BackupShape, HypershiftPlugin};
 use crate::clock::rfc3339;
 use crate::hosted::context::HostedContext;
+use crate::hosted::storage::{CLASS, DRIVER};
 use crate::store::resources::{
-    BACKUPSTORAGELOCATIONS, DATAPROTECTIONAPPLICATIONS, NAMESPACES, STORAGECLASSES, VELERO_BACKUPS,
+    BACKUPSTORAGELOCATIONS, DATAPROTECTIONAPPLICATIONS, NAMESPACES, VELERO_BACKUPS,
     VOLUMESNAPSHOTCLASSES,
 };
 use crate::store::{ApiError, ResourceType, Store};
@@ -50,22 +51,19 @@ pub(super) fn install(store: &Store, shape: &BackupShape) -> Result<(), ApiError
     }
     let namespace = json!({ "metadata": { "name": OADP }, "status": { "phase": "Active" } });
     store.create(&NAMESPACES, namespace)?;
-    install_storage(store)?;
+    install_snapshot_class(store)?;
     store.create(&DATAPROTECTIONAPPLICATIONS, application)?;
     let metadata = json!({ "name": "default", "namespace": OADP });
     let location = json!({ "metadata": metadata, "spec": location, "status": status });
     store.create(&BACKUPSTORAGELOCATIONS, location).map(drop)
 }
 
-/// The class of etcd's volumes, and the snapshot class that Velero picks for its driver.
-fn install_storage(store: &Store) -> Result<(), ApiError> {
-    let driver = "csi.example.com";
-    let class = json!({ "metadata": { "name": "fast" }, "provisioner": driver });
-    store.create(&STORAGECLASSES, class)?;
+/// The snapshot class that Velero picks for the CSI driver.
+fn install_snapshot_class(store: &Store) -> Result<(), ApiError> {
     let labels = json!({ "velero.io/csi-volumesnapshot-class": "true" });
     let snapshots = json!({
-        "metadata": { "name": "fast", "labels": labels },
-        "driver": driver,
+        "metadata": { "name": CLASS, "labels": labels },
+        "driver": DRIVER,
         "deletionPolicy": "Retain",
     });
     store.create(&VOLUMESNAPSHOTCLASSES, snapshots).map(drop)
@@ -80,6 +78,14 @@ pub(super) fn location_error(cx: &HostedContext<'_>, location: &str) -> Option<S
         }
         Some(_) => None,
     }
+}
+
+/// Whether the node agent restores a volume without waiting for a pod that uses it.
+pub(super) fn ignores_delayed_binding(cx: &HostedContext<'_>) -> bool {
+    let all = cx.store.list_in(&DATAPROTECTIONAPPLICATIONS, OADP);
+    all.iter().any(|one| {
+        one["spec"]["configuration"]["nodeAgent"]["restorePVC"]["ignoreDelayBinding"] == true
+    })
 }
 
 /// Whether Velero has not started on a Backup or Restore.

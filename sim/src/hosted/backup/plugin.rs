@@ -9,14 +9,11 @@ use super::filter::strings;
 use super::shape::HypershiftPlugin;
 use crate::clock::rfc3339;
 use crate::hosted::context::HostedContext;
-use crate::store::resources::{
-    CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS, PERSISTENTVOLUMECLAIMS,
-};
-use crate::world::json::{annotate, label, name, namespace, put};
+use crate::store::resources::{CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS};
+use crate::world::json::{annotate, name, namespace, put};
 
 /// Marks a HostedCluster that came from a backup, until it has recovered.
 pub(super) const RESTORED: &str = "hypershift.openshift.io/restored-from-backup";
-pub(super) const BOOT_IMAGE: &str = "hypershift.openshift.io/is-kubevirt-rhcos";
 const PAUSED_BY: &str = "oadp.openshift.io/paused-by";
 const PAUSED_AT: &str = "oadp.openshift.io/paused-at";
 
@@ -34,9 +31,7 @@ pub(super) fn back_up(
     if !namespaces.iter().any(has_control_plane) {
         return std::mem::take(items).len();
     }
-    items.retain(|item| {
-        *item.resource != PERSISTENTVOLUMECLAIMS || label(&item.object, BOOT_IMAGE).is_none()
-    });
+    // For a boot disk the plugin returns no item, which Velero takes as "unchanged".
     for item in items {
         if *item.resource == HOSTEDCLUSTERS {
             annotate(Arc::make_mut(&mut item.object), RESTORED, "");

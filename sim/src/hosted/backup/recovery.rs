@@ -1,21 +1,26 @@
 //! The condition `HostedClusterRestoredFromBackup`: true once monitoring is back in the cluster.
+//! Monitoring loses its volumes on the way.
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use super::plugin::RESTORED;
+use crate::hosted::components::{CONFIG_OPERATOR, image_of};
 use crate::hosted::context::{
-    HostedChanges, HostedContext, HostedController, is_paused, unannotate,
+    HostedChanges, HostedContext, HostedController, content, is_paused, stamp, unannotate,
 };
 use crate::hosted::state::ClusterKey;
-use crate::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODES};
+use crate::store::resources::{HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODES, PERSISTENTVOLUMECLAIMS};
 use crate::world::json::{
-    ConditionValue, condition_is, has_annotation, node_ready, set_condition, text,
+    ConditionValue, condition, has_annotation, name, node_ready, set_condition, text,
 };
 
 const CONDITION: &str = "HostedClusterRestoredFromBackup";
 /// How often the config operator looks at monitoring.
 const RETRY_SECONDS: f64 = 120.0;
+/// The first minor release whose operators know the annotation.
+const RECOVERS_SINCE: u64 = 20;
+const MONITORING: &str = "openshift-monitoring";
 
 pub(super) struct RestoredClusters;
 
@@ -32,24 +37,38 @@ impl HostedController for RestoredClusters {
             else {
                 continue;
             };
-            if has_annotation(&plane, RESTORED) {
+            let release = cx.state.release(image_of(&plane));
+            let recovers = release.is_some_and(|release| release.ordinal() >= RECOVERS_SINCE);
+            if recovers && has_annotation(&plane, RESTORED) {
                 check_monitoring(cx, &key, &plane);
             }
-            let is_reconciled = || cx.operator_runs() && !is_paused(&cluster, cx.now);
             if has_annotation(&cluster, RESTORED)
-                && condition_is(&plane, CONDITION, "True")
-                && is_reconciled()
+                && cx.state.operator_release(cx.site) >= RECOVERS_SINCE
+                && cx.operator_runs()
+                && !is_paused(&cluster, cx.now)
             {
-                cx.edit(&HOSTEDCLUSTERS, &cluster, |one| unannotate(one, RESTORED));
+                copy_condition(cx, &cluster, &plane);
             }
         }
         None
     }
 }
 
-/// The config operator's part. Prometheus needs a ready node.
+/// The hypershift operator's part. It removes the annotation once the condition is true.
+fn copy_condition(cx: &HostedContext<'_>, cluster: &Value, plane: &Value) {
+    let unknown = || ConditionValue::new("Unknown", "RecoveryFinished", "");
+    let value = condition(plane, CONDITION).map_or_else(unknown, content);
+    cx.edit(&HOSTEDCLUSTERS, cluster, |cluster| {
+        stamp(cluster, CONDITION, &value, cx.now);
+        if value.status == "True" {
+            unannotate(cluster, RESTORED);
+        }
+    });
+}
+
+/// The config operator's part. Prometheus needs a ready node, and is never back at the first look.
 fn check_monitoring(cx: &HostedContext<'_>, key: &ClusterKey, plane: &Value) {
-    let runs = cx.runs(&key.control_plane(), "hosted-cluster-config-operator");
+    let runs = cx.runs(&key.control_plane(), CONFIG_OPERATOR);
     let Some(guest) = cx.state.guest(key) else {
         return;
     };
@@ -59,6 +78,12 @@ fn check_monitoring(cx: &HostedContext<'_>, key: &ClusterKey, plane: &Value) {
     let nodes = guest.api.store().list(&NODES);
     let has_node = guest.is_up() && nodes.iter().any(|node| node_ready(node));
     let attempt = format!("recovery {}", text(plane, "/metadata/uid"));
+    if cx.once(format!("{attempt} began")) {
+        let inside = cx.inside(&guest);
+        for claim in inside.store.list_in(&PERSISTENTVOLUMECLAIMS, MONITORING) {
+            inside.delete(&PERSISTENTVOLUMECLAIMS, MONITORING, name(&claim));
+        }
+    }
     let (status, message) = if has_node && cx.elapsed(attempt, RETRY_SECONDS) {
         ("True", "Hosted cluster recovery finished")
     } else {

@@ -11,15 +11,20 @@ use super::items::{ItemRestorer, RestoreTally};
 use super::modifiers::RestoreModifiers;
 use super::oadp::{OADP, default_to, is_new, location_error, report, transfer_completed};
 use super::records::RecoveryRecords;
-use crate::clock::rfc3339;
+use crate::clock::{minutes, rfc3339};
 use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
 use crate::hosted::etcd::EtcdClusters;
-use crate::store::resources::{DATADOWNLOADS, VELERO_BACKUPS, VELERO_RESTORES};
-use crate::world::json::{name, text};
+use crate::hosted::storage;
+use crate::store::resources::{
+    DATADOWNLOADS, PERSISTENTVOLUMECLAIMS, VELERO_BACKUPS, VELERO_RESTORES,
+};
+use crate::world::json::{name, text, time};
 
 const ITEMS_SECONDS: f64 = 30.0;
 const DOWNLOAD_SECONDS: f64 = 120.0;
 const FINALIZE_SECONDS: f64 = 10.0;
+/// How long a download waits for a consumer of its claim.
+const PREPARE_MINUTES: f64 = 30.0;
 const NEVER_RESTORED: [&str; 9] = [
     "nodes",
     "events",
@@ -173,13 +178,40 @@ impl VeleroRestores {
     }
 }
 
+/// Completes the downloads whose claims have a volume, and fails those that waited too long.
 fn end_downloads(cx: &HostedContext<'_>, running: &mut RunningRestore) -> Value {
-    let downloads = std::mem::take(&mut running.tally.downloads);
-    for download in &downloads {
-        let status = transfer_completed(cx, download);
-        report(cx, &DATADOWNLOADS, name(download), &status);
+    let tally = &mut running.tally;
+    for download in std::mem::take(&mut tally.downloads) {
+        let object = &download.object;
+        let target = &object["spec"]["targetVolume"];
+        let ns = text(target, "/namespace");
+        let claim = text(target, "/pvc");
+        let began = time(object, "/metadata/creationTimestamp").unwrap_or(cx.now);
+        let bound = cx
+            .get(&PERSISTENTVOLUMECLAIMS, ns, claim)
+            .filter(|claim| storage::is_bound(claim));
+        let status = if let Some(claim) = bound {
+            storage::note_copy(cx, &claim, &download.source);
+            tally.completed_downloads += 1;
+            transfer_completed(cx, object)
+        } else if cx.now >= began + minutes(PREPARE_MINUTES) {
+            tally.failed_downloads += 1;
+            tally.errors += 1;
+            let message = format!(
+                "error to expose snapshot: error to wait target PVC consumed, {ns}/{claim}: \
+                 error to wait for PVC: context deadline exceeded"
+            );
+            json!({ "phase": "Failed", "message": message, "completionTimestamp": rfc3339(cx.now) })
+        } else {
+            tally.downloads.push(download);
+            continue;
+        };
+        report(cx, &DATADOWNLOADS, name(object), &status);
     }
-    json!({ "restoreItemOperationsCompleted": downloads.len() })
+    json!({
+        "restoreItemOperationsCompleted": tally.completed_downloads,
+        "restoreItemOperationsFailed": tally.failed_downloads,
+    })
 }
 
 fn validate(cx: &HostedContext<'_>, spec: &Value) -> Vec<String> {

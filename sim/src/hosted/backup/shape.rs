@@ -58,4 +58,6 @@ pub enum BackupFault {
     ScheduledBackup,
     /// A GitOps tool un-pauses the source once its copy appears on the target.
     SourceResumes,
+    /// The OIDC documents of the clusters on AWS are gone from the start.
+    OidcDocumentsLost,
 }

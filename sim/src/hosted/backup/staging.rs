@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::backups::{EXCLUDE, NIGHTLY, VeleroBackups};
 use super::bucket::Bucket;
 use super::oadp::OADP;
-use super::plugin::BOOT_IMAGE;
 use super::shape::BackupFault;
 use crate::hosted::context::{HostedChanges, HostedContext, HostedController};
 use crate::hosted::state::ClusterKey;
+use crate::hosted::storage::BOOT_IMAGE;
 use crate::store::resources::{
     CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, PERSISTENTVOLUMECLAIMS, VELERO_BACKUPS,
 };

@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::finalizers::{delete_where, has_finalizer, hold, is_owned_by, release};
-use super::identity::OIDC_FINALIZER;
+use super::identity::{OIDC_FINALIZER, lacks_identity};
 use super::records::RecoveryRecords;
 use crate::api::empty_namespace;
 use crate::hosted::context::{
@@ -28,6 +28,8 @@ use crate::world::json::{annotation, has_annotation, name, namespace, text};
 const COMPONENT_FINALIZER: &str = "hypershift.openshift.io/component-finalizer";
 const CLUSTER_FINALIZER: &str = "cluster.cluster.x-k8s.io";
 const KEEP_NAMESPACE: &str = "hypershift.openshift.io/skip-delete-hosted-controlplane-namespace";
+/// The first release of the operator that ends a pause in order to delete.
+const UNPAUSES_SINCE: u64 = 22;
 const CAPI_DEPLOYMENTS: [&str; 2] = ["cluster-api", "capi-provider"];
 const MACHINERY: [&ResourceType; 3] = [&CAPI_MACHINEDEPLOYMENTS, &CAPI_MACHINESETS, &CAPI_MACHINES];
 const PLATFORM_CLUSTERS: [(&ResourceType, &str); 3] = [
@@ -68,12 +70,16 @@ impl ClusterTeardown {
         let ns = key.control_plane();
         let infra_id = text(cluster, "/spec/infraID");
         let capi = cx.get(&CAPI_CLUSTERS, &ns, infra_id);
-        if capi.is_some_and(|capi| capi["spec"]["paused"] == true) {
+        let unpauses = cx.state.operator_release(cx.site) >= UNPAUSES_SINCE;
+        if unpauses && capi.is_some_and(|capi| capi["spec"]["paused"] == true) {
             cx.modify(&CAPI_CLUSTERS, &ns, infra_id, |capi| {
                 capi["spec"]["paused"] = json!(false);
             });
         }
         delete_pools(cx, cluster);
+        if lacks_identity(cluster) {
+            abandon_instances(cx, &ns);
+        }
         if delete_where(cx, &CAPI_CLUSTERS, &ns, |capi| name(capi) == infra_id) {
             return;
         }
@@ -110,11 +116,11 @@ impl ClusterTeardown {
 impl HostedController for ClusterTeardown {
     fn concerns(&self, changes: &HostedChanges) -> bool {
         let platforms = PLATFORM_CLUSTERS.iter().map(|(r, _)| *r);
-        let mut watched = OWNERS
-            .into_iter()
-            .chain(MACHINERY)
-            .chain(platforms)
-            .chain([&DEPLOYMENTS, &NAMESPACES]);
+        let mut watched = OWNERS.into_iter().chain(MACHINERY).chain(platforms).chain([
+            &AWSMACHINES,
+            &DEPLOYMENTS,
+            &NAMESPACES,
+        ]);
         let is_relevant = |change: &Arc<StoreChange>| {
             change.kind == ChangeKind::Deleted && change.resource == STATEFULSETS
         };
@@ -165,6 +171,17 @@ fn delete_pools(cx: &HostedContext<'_>, cluster: &Value) {
     delete_where(cx, &NODEPOOLS, namespace(cluster), |pool| {
         text(pool, "/spec/clusterName") == name(cluster)
     });
+}
+
+/// Lets the AWSMachines go that the provider can't finalize. Their instances keep running.
+fn abandon_instances(cx: &HostedContext<'_>, ns: &str) {
+    for machine in cx.store.list_in(&AWSMACHINES, ns) {
+        if is_deleting(&machine) {
+            cx.edit(&AWSMACHINES, &machine, |machine| {
+                machine["metadata"]["finalizers"] = json!([]);
+            });
+        }
+    }
 }
 
 /// Keeps a finalizer on each object and removes it on deletion, while its controller runs.

@@ -28,6 +28,8 @@ pub(super) const UPGRADE_GOES_ON: &str = "hypershift.openshift.io/nodePoolUpgrad
 pub(super) const UPGRADE_FAILED: &str = "hypershift.openshift.io/nodePoolUpgradeInProgressFalse";
 pub(super) const CLUSTER_NAME: &str = "cluster.x-k8s.io/cluster-name";
 pub(super) const SET_NAME: &str = "cluster.x-k8s.io/set-name";
+/// The limits of a deletion. A change reaches existing machines without a rollout.
+pub(super) const TIMEOUTS: [&str; 2] = ["nodeDrainTimeout", "nodeVolumeDetachTimeout"];
 
 /// What a pool's nodes shall run, in the terms by which changes are detected.
 pub(super) struct WantedNodes {

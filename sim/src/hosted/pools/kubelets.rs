@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::common::NODE_POOL;
+use crate::hosted::addresses::bare_address;
 use crate::hosted::context::HostedContext;
 use crate::hosted::guest::Instance;
 use crate::hosted::state::ClusterKey;
@@ -31,8 +32,10 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         }
     }
     let stranded = guest.lock().stranded;
+    let address = bare_address(cx, key);
     for (id, instance) in &instances {
         let is_ready = !stranded
+            && instance.api_address == address
             && instance.back_at.is_none()
             && !guest.lock().silent.contains(&instance.node);
         match instance.shown_ready {
@@ -115,6 +118,12 @@ fn node(
         },
     });
     put(&mut node["spec"], "taints", pool["spec"]["taints"].clone());
+    let shape = cx.state.cluster_shape(&key.name);
+    let mut pools = shape.into_iter().flat_map(|shape| &shape.pools);
+    if cx.warm && pools.any(|pool| pool.name == instance.pool && pool.stuck_volumes) {
+        let volume = format!("kubernetes.io/csi/csi.example.com^{}", instance.machine);
+        node["status"]["volumesAttached"] = json!([{ "name": volume, "devicePath": "" }]);
+    }
     install(&mut node, &instance.release);
     kubelet_conditions(&mut node, cx.now);
     node

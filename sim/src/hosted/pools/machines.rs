@@ -17,6 +17,7 @@ use crate::world::json::{
 
 /// Annotations with this prefix hold a deletion after the drain.
 const PRE_TERMINATE_HOOK: &str = "pre-terminate.delete.hook.machine.cluster.x-k8s.io";
+const SKIP_VOLUMES: &str = "machine.cluster.x-k8s.io/exclude-wait-for-node-volume-detach";
 
 pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     let ns = key.control_plane();
@@ -42,7 +43,9 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
             cx.edit(&CAPI_MACHINES, &machine, |machine| {
                 machine["status"]["phase"] = json!("Deleting");
             });
-        } else if (is_deleting(&cluster) || is_drained(cx, inside.as_ref(), &machine))
+        } else if (is_deleting(&cluster)
+            || (is_drained(cx, inside.as_ref(), &machine)
+                && is_detached(cx, inside.as_ref(), &machine)))
             && !waits_for_hook(cx, &machine)
         {
             if counterpart.is_some() {
@@ -143,10 +146,46 @@ fn is_drained(cx: &HostedContext<'_>, inside: Option<&HostedContext<'_>>, machin
         ),
     };
     cx.edit(&CAPI_MACHINES, machine, |machine| {
-        machine["status"]["deletion"] = json!({ "nodeDrainStartTime": rfc3339(began) });
+        machine["status"]["deletion"]["nodeDrainStartTime"] = json!(rfc3339(began));
         set_condition(machine, "DrainingSucceeded", &drained, cx.now);
     });
     drained.status == "True"
+}
+
+/// Waits until a drained node has no volume, unless it is unreachable or the timeout has passed.
+fn is_detached(
+    cx: &HostedContext<'_>,
+    inside: Option<&HostedContext<'_>>,
+    machine: &Value,
+) -> bool {
+    const BEGAN: &str = "waitForNodeVolumeDetachStartTime";
+    let node = text(machine, "/status/nodeRef/name");
+    let began = time(machine, &format!("/status/deletion/{BEGAN}")).unwrap_or(cx.now);
+    let timeout = duration(text(machine, "/spec/nodeVolumeDetachTimeout"));
+    if node.is_empty()
+        || has_annotation(machine, SKIP_VOLUMES)
+        || condition_is(machine, "VolumeDetachSucceeded", "True")
+        || (!timeout.is_zero() && cx.reached(began + timeout))
+    {
+        return true;
+    }
+    let waits = inside.is_none_or(|inside| {
+        let node = inside.get(&NODES, "", node).unwrap_or_default();
+        !node["status"]["volumesAttached"][0].is_null() && !condition_is(&node, "Ready", "Unknown")
+    });
+    let detached = if waits {
+        no(
+            "WaitingForVolumeDetach",
+            "Waiting for node volumes to be detached",
+        )
+    } else {
+        ConditionValue::yes()
+    };
+    cx.edit(&CAPI_MACHINES, machine, |machine| {
+        machine["status"]["deletion"][BEGAN] = json!(rfc3339(began));
+        set_condition(machine, "VolumeDetachSucceeded", &detached, cx.now);
+    });
+    !waits
 }
 
 fn waits_for_hook(cx: &HostedContext<'_>, machine: &Value) -> bool {

@@ -1,5 +1,6 @@
 //! Node pools: from the NodePool through Cluster API and its providers to the hosted nodes.
 
+mod api_proxy;
 mod common;
 mod conditions;
 mod drain;

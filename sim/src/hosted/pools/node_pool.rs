@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::api_proxy;
 use super::common::{
     CLUSTER_NAME, CURRENT_CONFIG, CURRENT_CONFIG_VERSION, MACHINE_TEMPLATE, MAX_UNAVAILABLE,
-    NODE_POOL, RELEASE_VERSION, TARGET_CONFIG_VERSION, WantedNodes, delete_machine, of_pool,
-    scaled,
+    NODE_POOL, RELEASE_VERSION, TARGET_CONFIG_VERSION, TIMEOUTS, WantedNodes, delete_machine,
+    of_pool, scaled,
 };
 use super::conditions::{self, PoolConditions};
 use crate::hosted::context::{
@@ -157,6 +158,7 @@ impl NodePoolRound<'_> {
             cluster["configuration"]["image"],
             pool["config"],
             pool["tuningConfig"],
+            api_proxy::config(self.cx, self.cluster, version),
         ]));
         WantedNodes {
             version: version.to_owned(),
@@ -187,6 +189,7 @@ impl NodePoolRound<'_> {
             });
             return None;
         }
+        api_proxy::config(cx, self.cluster, &target.version)?;
         cx.ensure(r, &self.ns, name(pool), || self.fields());
         let group = cx.modify(r, &self.ns, name(pool), |group| {
             self.shape_group(group, target);
@@ -289,7 +292,7 @@ impl NodePoolRound<'_> {
                 },
             },
         });
-        for timeout in ["nodeDrainTimeout", "nodeVolumeDetachTimeout"] {
+        for timeout in TIMEOUTS {
             put(&mut template["spec"], timeout, spec[timeout].clone());
         }
         if !self.is_in_place() {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::common::{active_cluster, other_cause, pool_of};
+use crate::hosted::addresses::bare_address;
+use crate::hosted::backup::lacks_identity;
 use crate::hosted::context::{
     AGENT_NAMESPACE, CAPI_PAUSED, HostedContext, is_deleting, no, spec_id,
 };
@@ -12,7 +14,7 @@ use crate::hosted::guest::{Guest, Instance};
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
 use crate::store::resources::{
-    AGENTMACHINES, AGENTS, AWSMACHINES, CAPI_MACHINES, KUBEVIRTMACHINES,
+    AGENTMACHINES, AGENTS, AWSMACHINES, CAPI_MACHINES, HOSTEDCLUSTERS, KUBEVIRTMACHINES,
 };
 use crate::world::json::{
     ConditionValue, annotation, condition_is, label, name, namespace, put, selects, set_condition,
@@ -70,8 +72,11 @@ fn cloud_machine(
     let guest = &cx.state.guests[key];
     let known = text(counterpart, "/spec/providerID");
     if is_deleting(counterpart) {
-        guest.destroy(known, other_cause(cx, key));
-        cx.finalize(r, counterpart, finalizer);
+        let cluster = cx.get(&HOSTEDCLUSTERS, &key.namespace, &key.name);
+        if !cluster.is_some_and(|cluster| lacks_identity(&cluster)) {
+            guest.destroy(known, other_cause(cx, key));
+            cx.finalize(r, counterpart, finalizer);
+        }
         return;
     }
     let number = guest.lock().started;
@@ -89,7 +94,7 @@ fn cloud_machine(
     };
     // A virtual machine that is gone is made again; an instance is not.
     let starts = known.is_empty() || (*r == KUBEVIRTMACHINES && guest.instance(&id).is_none());
-    if starts && !start(cx, guest, counterpart, (&id, &node), seconds) {
+    if starts && !start(cx, key, counterpart, (&id, &node), seconds) {
         return;
     }
     report(cx, guest, (r, finalizer), counterpart, &id);
@@ -98,7 +103,7 @@ fn cloud_machine(
 /// Starts a machine with the release of its Machine; returns false if that is gone.
 fn start(
     cx: &HostedContext<'_>,
-    guest: &Guest,
+    key: &ClusterKey,
     counterpart: &Value,
     (id, node): (&str, &str),
     seconds: f64,
@@ -114,13 +119,14 @@ fn start(
         pool: pool_of(&machine).1.to_owned(),
         node: node.to_owned(),
         release: release.clone(),
+        api_address: bare_address(cx, key),
         joins_at: cx.after(cx.paced(seconds)),
         shown_ready: None,
         back_at: None,
         is_fresh: !cx.warm,
         cause: None,
     };
-    let mut inner = guest.lock();
+    let mut inner = cx.state.guests[key].lock();
     inner.started += 1;
     inner.instances.insert(id.to_owned(), instance);
     true
@@ -243,7 +249,7 @@ fn reserve(
     let id = provider_id(agent);
     if !start(
         cx,
-        &cx.state.guests[key],
+        key,
         counterpart,
         (&id, text(agent, "/spec/hostname")),
         INSTALL_SECONDS,

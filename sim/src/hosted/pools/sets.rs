@@ -5,7 +5,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::common::{
-    NODE_POOL, SET_NAME, active_cluster, delete_machine, infrastructure_of, pool_of, scaled,
+    NODE_POOL, SET_NAME, TIMEOUTS, active_cluster, delete_machine, infrastructure_of, pool_of,
+    scaled,
 };
 use crate::hosted::context::{
     CAPI_PAUSED, HostedContext, count, is_deleting, no, owned_by, short_hash,
@@ -136,11 +137,7 @@ fn roll(cx: &HostedContext<'_>, deployment: &Value) {
     for size in old.iter().chain([&new]) {
         cx.edit(&CAPI_MACHINESETS, &size.set, |set| {
             set["spec"]["replicas"] = json!(size.wanted);
-            put(
-                &mut set["spec"]["template"]["spec"],
-                "nodeDrainTimeout",
-                template["nodeDrainTimeout"].clone(),
-            );
+            copy_timeouts(template, &mut set["spec"]["template"]["spec"]);
             let is_outdated = name(set) != current;
             put(
                 &mut set["metadata"]["annotations"],
@@ -231,19 +228,28 @@ fn report(
     set_condition(group, "Ready", &ready, cx.now);
 }
 
+fn copy_timeouts(from: &Value, to: &mut Value) {
+    for timeout in TIMEOUTS {
+        put(to, timeout, from[timeout].clone());
+    }
+}
+
 /// Creates and deletes machines. One that is being deleted is replaced only when it is gone.
 fn fill(cx: &HostedContext<'_>, guest: &Guest, set: &Value) {
     let mut machines = machines_of(cx, set);
     let wanted = count(set, "/spec/replicas");
     let is_outdated = has_annotation(set, NO_NEW_MACHINES);
-    let timeout = &set["spec"]["template"]["spec"]["nodeDrainTimeout"];
+    let template = &set["spec"]["template"]["spec"];
     for machine in &machines {
         if condition_is(machine, "OwnerRemediated", "False") {
             delete_machine(cx, guest, machine, DestructionCause::HealthCheck);
         }
-        if machine["spec"]["nodeDrainTimeout"] != *timeout {
+        if TIMEOUTS
+            .iter()
+            .any(|at| machine["spec"][at] != template[at])
+        {
             cx.edit(&CAPI_MACHINES, machine, |machine| {
-                put(&mut machine["spec"], "nodeDrainTimeout", timeout.clone());
+                copy_timeouts(template, &mut machine["spec"]);
             });
         }
         if is_outdated {

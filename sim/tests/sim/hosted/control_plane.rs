@@ -5,7 +5,8 @@ use windlass_sim::Sim;
 use windlass_sim::check::HostedBaseline;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::store::resources::{
-    CAPI_CLUSTERS, CLUSTEROPERATORS, CONTROLPLANECOMPONENTS, HOSTEDCONTROLPLANES, PODS,
+    CAPI_CLUSTERS, CLUSTEROPERATORS, CLUSTERVERSIONS, CONTROLPLANECOMPONENTS, HOSTEDCONTROLPLANES,
+    PODS,
 };
 use windlass_sim::{ClusterShape, hazards};
 
@@ -307,4 +308,36 @@ async fn nothing_moves_without_the_operator_or_the_release() {
         state(&cluster(&unmirrored, "shop"), "ValidReleaseImage"),
         "False SecretNotFound"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn f108_a_restart_does_not_cure_a_degraded_operator() {
+    let sim = staged(108, "shop");
+    let date = json!({ "hypershift.openshift.io/restart-date": "2026-03-02T06:00:00Z" });
+    let body = json!({ "metadata": { "annotations": date } });
+    patch(&sim, &format!("{CLUSTERS}/{SHOP}"), body).await;
+    pass(&sim, 60).await;
+    assert_eq!(hosted(&sim).ledger().restarts.len(), 1);
+    let states = ["Available", "Degraded", "ClusterVersionSucceeding"];
+    assert_eq!(
+        states.map(|kind| state(&cluster(&sim, "shop"), kind)),
+        [
+            "True AsExpected",
+            "False AsExpected",
+            "False ClusterOperatorDegraded"
+        ]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_from_4_18_the_retrieval_of_updates_shows_outside() {
+    for (version, outside) in [("4.17.21", Value::Null), ("4.18.21", json!("True"))] {
+        let shape = ClusterShape::management(HostedShape::only("lab"));
+        let sim = start(shape.with_version(version), vec![]);
+        let own = inside(&sim, "lab").list(&CLUSTERVERSIONS);
+        assert_eq!(condition(&own[0], "RetrievedUpdates")["status"], "True");
+        let lab = cluster(&sim, "lab");
+        let relayed = condition(&lab, "ClusterVersionRetrievedUpdates");
+        assert_eq!(relayed["status"], outside, "{version}");
+    }
 }

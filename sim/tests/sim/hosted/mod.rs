@@ -5,5 +5,7 @@ mod backup;
 mod control_plane;
 mod etcd;
 mod management;
+mod node_config;
 mod pools;
+mod storage;
 mod support;

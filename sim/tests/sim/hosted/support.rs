@@ -8,7 +8,7 @@ use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 use windlass_sim::hosted::{Hosted, HostedShape};
 use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS};
+use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS, PERSISTENTVOLUMECLAIMS};
 use windlass_sim::{ClusterShape, Sim, Store, hazards};
 
 use crate::world_support::{patch, start};
@@ -56,6 +56,16 @@ pub fn cluster(sim: &Sim, name: &str) -> Arc<Value> {
 
 pub fn pool(sim: &Sim, name: &str) -> Arc<Value> {
     object(sim, &NODEPOOLS, "clusters", name)
+}
+
+pub fn add_claim(store: &Store, ns: &str, name: &str, class: &str) {
+    let claim = json!({
+        "metadata": { "name": name, "namespace": ns },
+        "spec": { "storageClassName": class, "resources": { "requests": { "storage": "8Gi" } } },
+    });
+    store
+        .create(&PERSISTENTVOLUMECLAIMS, claim)
+        .expect("a claim");
 }
 
 /// A condition; null if there is none.

@@ -18,6 +18,7 @@ use crate::world_support::{patch, send};
 
 pub const OADP: &str = "openshift-adp";
 pub const SHOP: &str = "clusters-shop";
+pub const LAB: &str = "clusters-lab";
 pub const WEB: &str = "clusters-web";
 pub const KEEP_NAMESPACE: &str =
     "hypershift.openshift.io/skip-delete-hosted-controlplane-namespace";
@@ -28,6 +29,12 @@ pub fn backed_up(cluster: &str, faults: &[BackupFault]) -> Sim {
     shape.backup.nightly = true;
     shape.backup.faults = faults.to_vec();
     managing(shape)
+}
+
+/// The spec of a Restore after which the pools make new machines.
+pub fn without_machines(backup: &str) -> Value {
+    let machines = ["machines.cluster.x-k8s.io", "awsmachines"];
+    json!({ "backupName": backup, "excludedResources": machines })
 }
 
 pub fn backups(sim: &Sim) -> &HostedBackups {
@@ -174,10 +181,10 @@ impl<'a> SiteAdmin<'a> {
         pass(self.sim, 1).await;
     }
 
-    pub async fn until_recovered(&self, cluster: &str) {
-        let holds = |kind| condition(&self.cluster(cluster), kind)["status"] == "True";
-        until(self.sim, "the cluster has recovered", || {
-            holds("Available") && holds("HostedClusterRestoredFromBackup")
+    pub async fn until_available(&self, cluster: &str) {
+        until(self.sim, "the cluster answers", || {
+            condition(&self.cluster(cluster), "Available")["status"] == "True"
+                && hosted(self.sim).is_up(cluster)
         })
         .await;
     }

@@ -5,3 +5,4 @@ mod backups;
 mod deletion;
 mod moves;
 mod restores;
+mod volumes;

@@ -12,8 +12,8 @@ use windlass_sim::store::resources::{
 use super::admin::{OADP, SHOP, SiteAdmin, WEB, backups, readiness};
 use crate::hosted::support::{hosted, managing, pass, staged, state, until};
 
-/// Fences the source, and starts the cluster on the target from a backup.
-async fn start_on_target(sim: &Sim, cluster: &str) {
+/// Fences the source, and makes a paused copy on the target from a backup.
+async fn copy_to_target(sim: &Sim, cluster: &str) {
     let source = SiteAdmin::source(sim);
     let target = SiteAdmin::target(sim);
     source.fence(&format!("clusters-{cluster}")).await;
@@ -25,6 +25,11 @@ async fn start_on_target(sim: &Sim, cluster: &str) {
         .restore("move", json!({ "backupName": "move" }))
         .await;
     assert_eq!(status["phase"], "Completed");
+}
+
+async fn start_on_target(sim: &Sim, cluster: &str) {
+    copy_to_target(sim, cluster).await;
+    let target = SiteAdmin::target(sim);
     target.pause(false).await;
     let serves = || state(&target.cluster(cluster), "KubeAPIServerAvailable").starts_with("True");
     until(sim, "the target serves", serves).await;
@@ -38,7 +43,7 @@ async fn move_web(sim: &Sim) {
     assert!(!hosted(sim).is_up("web"));
     assert!(readiness(sim, "web").iter().all(|ready| ready == "Unknown"));
     SiteAdmin::source(sim).delete_all(&ROUTES, WEB).await;
-    SiteAdmin::target(sim).until_recovered("web").await;
+    SiteAdmin::target(sim).until_available("web").await;
     assert_eq!(backups(sim).leads_to("web"), 1);
 }
 
@@ -73,7 +78,8 @@ async fn f91_a_moved_cluster_keeps_its_hosts_only_if_they_are_preserved() {
         etcd.cluster("shop").put("/last", "write").expect("a write");
         start_on_target(&sim, "shop").await;
         assert_eq!(readiness(&sim, "shop"), vec!["Unknown"; hosts]);
-        SiteAdmin::target(&sim).until_recovered("shop").await;
+        SiteAdmin::target(&sim).until_available("shop").await;
+        pass(&sim, 1).await;
         assert_eq!(backups(&sim).leads_to("shop"), 1);
         let keys = etcd.cluster_on(1, "shop").keys("etcd-1").expect("keys");
         assert_eq!(keys["/last"], "write");
@@ -169,4 +175,38 @@ async fn the_target_gets_the_other_clusters_of_the_namespace_and_no_local_snapsh
         violations.iter().any(|one| one == created),
         "{violations:?}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn f107_the_target_refuses_a_private_cluster_until_its_operator_has_credentials() {
+    let sim = staged(107, "web");
+    let source = SiteAdmin::source(&sim);
+    let target = SiteAdmin::target(&sim);
+    let verdict = |site: &SiteAdmin<'_>| state(&site.cluster("web"), "SupportedHostedCluster");
+    assert_eq!(verdict(&source), "True AsExpected");
+    copy_to_target(&sim, "web").await;
+    assert_eq!(verdict(&target), "False UnsupportedHostedCluster");
+    target.pause(false).await;
+    pass(&sim, 30).await;
+    let operator = target.get(&DEPLOYMENTS, WEB, "control-plane-operator");
+    assert_eq!(operator.expect("a Deployment")["spec"]["replicas"], 0);
+
+    let equipped = source.get(&DEPLOYMENTS, "hypershift", "operator");
+    let body = json!({ "spec": equipped.expect("an operator")["spec"] });
+    target.patch_all(&DEPLOYMENTS, "hypershift", body).await;
+    let serves = || state(&target.cluster("web"), "KubeAPIServerAvailable").starts_with("True");
+    until(&sim, "the target serves", serves).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_operator_refuses_the_release_of_a_paused_copy() {
+    let sim = managing(HostedShape {
+        second_management: true,
+        target_newest_supported: Some(15),
+        ..HostedShape::only("web")
+    });
+    copy_to_target(&sim, "web").await;
+    let copy = SiteAdmin::target(&sim).cluster("web");
+    assert_eq!(state(&copy, "ValidReleaseImage"), "False InvalidImage");
+    assert_eq!(state(&copy, "ValidConfiguration"), "True AsExpected");
 }

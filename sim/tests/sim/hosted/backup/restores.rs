@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use windlass_sim::hosted::backup::BackupFault;
 use windlass_sim::store::resources::{
     AGENTMACHINES, CLUSTERDEPLOYMENTS, CONFIGMAPS, DATADOWNLOADS, HOSTEDCLUSTERS, NODEPOOLS, PODS,
+    SERVICES,
 };
 
 use super::admin::{OADP, SHOP, SiteAdmin, backed_up, backups, readiness};
@@ -11,6 +12,16 @@ use crate::hosted::support::{condition, hosted, only, pass, pool, set, staged, s
 
 fn updating(backup: &str) -> Value {
     json!({ "backupName": backup, "existingResourcePolicy": "update" })
+}
+
+/// Deletes `shop`, and leaves its hosts running.
+async fn delete_around_hosts(admin: &SiteAdmin<'_>) {
+    let preserve = json!({ "spec": { "preserveOnDelete": true } });
+    admin.patch_all(&CLUSTERDEPLOYMENTS, SHOP, preserve).await;
+    admin.pause_agents(&json!("true")).await;
+    admin.delete_all(&HOSTEDCLUSTERS, "clusters").await;
+    admin.delete_all(&AGENTMACHINES, SHOP).await;
+    admin.until_gone(&HOSTEDCLUSTERS, "clusters").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -23,19 +34,14 @@ async fn a_restored_cluster_has_the_keys_of_its_backup_and_its_old_hosts() {
     etcd.put("/before", "kept").expect("a write");
     admin.back_up("now", "shop").await;
     etcd.put("/after", "lost").expect("a write");
-    let preserve = json!({ "spec": { "preserveOnDelete": true } });
-    admin.patch_all(&CLUSTERDEPLOYMENTS, SHOP, preserve).await;
-    admin.pause(true).await;
-    admin.delete_all(&HOSTEDCLUSTERS, "clusters").await;
-    admin.delete_all(&AGENTMACHINES, SHOP).await;
-    admin.until_gone(&HOSTEDCLUSTERS, "clusters").await;
+    delete_around_hosts(&admin).await;
 
     assert_eq!(
         admin.restore("back", updating("now")).await["phase"],
         "Completed"
     );
     assert_eq!(admin.list(&DATADOWNLOADS, OADP).len(), 3);
-    admin.until_recovered("shop").await;
+    admin.until_available("shop").await;
     pass(&sim, 10).await;
     for member in ["etcd-0", "etcd-1", "etcd-2"] {
         let keys = etcd.keys(member).expect("keys");
@@ -48,11 +54,8 @@ async fn a_restored_cluster_has_the_keys_of_its_backup_and_its_old_hosts() {
     assert_ne!(new["metadata"]["uid"], old["metadata"]["uid"]);
     assert_eq!(new["metadata"]["labels"]["velero.io/restore-name"], "back");
     let mark = &new["metadata"]["annotations"]["hypershift.openshift.io/restored-from-backup"];
-    assert_eq!(*mark, Value::Null);
-    assert_eq!(
-        state(&new, "HostedClusterRestoredFromBackup"),
-        "True RecoveryFinished"
-    );
+    assert_eq!(*mark, "");
+    assert_eq!(state(&new, "HostedClusterRestoredFromBackup"), "");
     assert_eq!(hosted(&sim).instances("shop"), hosts);
     assert_eq!(readiness(&sim, "shop"), vec!["True"; hosts.len()]);
     assert_eq!(
@@ -79,7 +82,7 @@ async fn on_aws_the_nodes_are_new_and_the_oidc_documents_are_gone() {
     .await;
     assert_eq!(backups(&sim).violations().len(), 1);
     backups(&sim).repair_oidc("web");
-    admin.until_recovered("web").await;
+    admin.until_available("web").await;
     pass(&sim, 10).await;
     assert_eq!(identity(), "True AsExpected");
     let new = hosted(&sim).instances("web");
@@ -202,8 +205,33 @@ async fn a_cluster_on_kubevirt_comes_back_with_new_nodes() {
     let mut spec = updating("nightly");
     spec["excludedResources"] = json!(["machines.cluster.x-k8s.io"]);
     assert_eq!(admin.restore("back", spec).await["phase"], "Completed");
-    admin.until_recovered("lab").await;
+    admin.until_available("lab").await;
     pass(&sim, 10).await;
     assert_eq!(hosted(&sim).lost_machines().len(), nodes);
     assert_eq!(readiness(&sim, "lab"), vec!["True"; nodes]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn f110_hosts_do_not_rejoin_at_a_new_address() {
+    for is_pinned in [false, true] {
+        let sim = staged(110, "shop");
+        let admin = SiteAdmin::source(&sim);
+        let address = || admin.cluster("shop")["status"]["controlPlaneEndpoint"]["host"].clone();
+        let old = address();
+        if is_pinned {
+            let pin = json!({ "spec": { "loadBalancerIP": old } });
+            admin.patch(&SERVICES, SHOP, "kube-apiserver", pin).await;
+        }
+        admin.back_up("now", "shop").await;
+        delete_around_hosts(&admin).await;
+        admin.restore("back", updating("now")).await;
+        admin.until_available("shop").await;
+        pass(&sim, 10).await;
+        let service = admin.get(&SERVICES, SHOP, "kube-apiserver");
+        let ingress = &service.expect("a Service")["status"]["loadBalancer"]["ingress"];
+        assert_eq!(ingress[0]["ip"], address());
+        assert_eq!(address() == old, is_pinned);
+        let ready = if is_pinned { "True" } else { "Unknown" };
+        assert_eq!(readiness(&sim, "shop"), [ready; 3]);
+    }
 }

@@ -1,0 +1,47 @@
+//! The static pod through which a node reaches its API. It is part of the pool's configuration.
+
+use serde_json::{Value, json};
+
+use crate::hosted::addresses::is_unnamed;
+use crate::hosted::context::HostedContext;
+use crate::hosted::operator::control_plane_image;
+use crate::hosted::releases::look_up;
+use crate::world::json::{annotation, has_annotation, name, text};
+
+const OPERATOR_IMAGE: &str = "hypershift.openshift.io/control-plane-operator-image";
+/// The address at which pods reach the API on their own node.
+const ADVERTISED: &str = "172.20.0.1";
+
+/// The pod's image and the API's host, for a pool of this version; `None` while one is unknown.
+pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> Option<Value> {
+    let host = if is_unnamed(cluster) {
+        let known = cluster["status"]["controlPlaneEndpoint"]["host"].as_str();
+        known.filter(|host| !host.is_empty())?.to_owned()
+    } else {
+        format!("api.{}.example.com", name(cluster))
+    };
+    let image = if !is_behind_proxy(&cluster["spec"], &host) {
+        format!("haproxy-router {version}")
+    } else if has_annotation(cluster, OPERATOR_IMAGE) {
+        annotation(cluster, OPERATOR_IMAGE).to_owned()
+    } else {
+        // The spec counts, whether or not the operator has accepted it.
+        let release = look_up(cx, cluster, control_plane_image(cluster)).ok()?;
+        format!("hypershift {}", release.version)
+    };
+    Some(json!([image, host]))
+}
+
+fn is_behind_proxy(spec: &Value, host: &str) -> bool {
+    let direct = [
+        host,
+        ADVERTISED,
+        "kubernetes",
+        text(spec, "/networking/serviceNetwork/0/cidr"),
+        text(spec, "/networking/clusterNetwork/0/cidr"),
+    ];
+    let exceptions = text(spec, "/configuration/proxy/noProxy");
+    !text(spec, "/configuration/proxy/httpsProxy").is_empty()
+        && matches!(text(spec, "/platform/aws/endpointAccess"), "" | "Public")
+        && !direct.iter().any(|one| exceptions.contains(one))
+}

@@ -1,7 +1,7 @@
 //! Tests that span several crates.
 //!
-//! Two binaries stay apart: `bytes` replaces the allocator, and `real_raft` mostly waits, so it
-//! runs alongside.
+//! Some binaries stay apart: `bytes` replaces the allocator, `real_api` needs a Kubernetes control
+//! plane, and `real_raft` mostly waits, so it runs alongside.
 #![cfg(test)]
 #![expect(
     clippy::wildcard_enum_match_arm,

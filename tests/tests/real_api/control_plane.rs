@@ -1,0 +1,260 @@
+//! etcd, kube-apiserver, the controller manager and the scheduler, on loopback.
+
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail, ensure};
+use http::Method;
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use serde_json::{Value, json};
+use windlass_sim::SimClock;
+use windlass_sim::serve::{CLOCK_EXTENSION, random_id};
+use windlass_tests::TIMEOUT;
+use windlass_tests::etcd::EtcdMembers;
+use windlass_tests::served::Daemon;
+
+use crate::audit::{self, STAND_IN, WINDLASS};
+use crate::kubelet;
+
+const PROGRAMS: [&str; 3] = [
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+];
+
+/// The login of the tests, the controller manager and the scheduler.
+pub const ADMIN: &str = "admin";
+
+/// Another program can take a port between our look and the server's start.
+const STARTS: usize = 5;
+
+const SERVER_OPTIONS: [&str; 16] = [
+    "--bind-address=127.0.0.1",
+    "--advertise-address=127.0.0.1",
+    "--endpoint-reconciler-type=none",
+    "--tls-cert-file=server.crt",
+    "--tls-private-key-file=server.key",
+    "--token-auth-file=tokens.csv",
+    "--authorization-mode=RBAC",
+    "--audit-policy-file=audit-policy.json",
+    "--audit-log-path=audit.jsonl",
+    "--service-account-key-file=server.crt",
+    "--service-account-signing-key-file=server.key",
+    "--service-account-issuer=https://127.0.0.1",
+    "--service-cluster-ip-range=172.30.0.0/16",
+    "--allow-privileged",
+    // These wait for controllers or objects that the cluster lacks.
+    "--disable-admission-plugins=\
+     ServiceAccount,Priority,TaintNodesByCondition,StorageObjectInUseProtection",
+    // The stand-in's kubelet speaks no SPDY.
+    "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
+];
+
+/// Dropping it kills its processes.
+pub struct ControlPlane {
+    daemons: Vec<Daemon>,
+    _etcd: EtcdMembers,
+    dir: PathBuf,
+    port: u16,
+    secret: String,
+}
+
+impl ControlPlane {
+    /// Starts etcd and the API server. `None`, with a message, if they are not installed and not
+    /// required.
+    pub async fn start(dir: &Path) -> Result<Option<Self>> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let is_missing = |name: &&str| !std::env::split_paths(&path).any(|d| d.join(name).exists());
+        if let Some(name) = PROGRAMS.into_iter().chain(["etcd"]).find(is_missing) {
+            let is_required = std::env::var_os("WINDLASS_REAL_API").is_some();
+            ensure!(!is_required, "{name} is not on the PATH");
+            eprintln!("skipped: {name} is not on the PATH");
+            return Ok(None);
+        }
+        let Some(etcd) = EtcdMembers::start(1) else {
+            return Ok(None);
+        };
+        let servers = format!("--etcd-servers=http://{}", etcd.addresses()[0]);
+        let mut plane = Self {
+            daemons: Vec::new(),
+            _etcd: etcd,
+            dir: dir.to_owned(),
+            port: 0,
+            secret: random_id()?.to_string(),
+        };
+        plane.write_files()?;
+        for _ in 0..STARTS {
+            if plane.start_server(&servers).await? {
+                return Ok(Some(plane));
+            }
+        }
+        bail!("kube-apiserver found its port in use {STARTS} times")
+    }
+
+    fn write_files(&self) -> Result<()> {
+        let made = rcgen::generate_simple_self_signed([Ipv4Addr::LOCALHOST.to_string()])?;
+        let secret = &self.secret;
+        let login = |(user, group)| format!("{user}-{secret},{user},{user},{group}\n");
+        let logins = [
+            (ADMIN, "system:masters"),
+            (STAND_IN, "system:masters"),
+            (WINDLASS, "maintainers"),
+        ];
+        for (name, text) in [
+            ("server.crt", made.cert.pem()),
+            ("server.key", made.signing_key.serialize_pem()),
+            ("tokens.csv", logins.map(login).concat()),
+            ("audit-policy.json", audit::policy().to_string()),
+        ] {
+            std::fs::write(self.dir.join(name), text)?;
+        }
+        Ok(())
+    }
+
+    /// Returns false if the port was taken.
+    async fn start_server(&mut self, etcd: &str) -> Result<bool> {
+        self.port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
+            .local_addr()?
+            .port();
+        let port = format!("--secure-port={}", self.port);
+        let addresses = format!(
+            "--kubelet-preferred-address-types={}",
+            kubelet::ADDRESS_TYPE
+        );
+        let options = [&SERVER_OPTIONS[..], &[etcd, &port, &addresses]].concat();
+        let mut server = self.spawn(PROGRAMS[0], &options);
+        let api = self.api(ADMIN).await?;
+        let started = Instant::now();
+        while let Err(error) = api.get("/readyz").await {
+            let has_ended = server.has_ended();
+            if has_ended && server.log().contains("address already in use") {
+                return Ok(false);
+            }
+            ensure!(
+                !has_ended && started.elapsed() < TIMEOUT,
+                "kube-apiserver does not get ready: {error}\n{}",
+                server.log()
+            );
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        self.daemons.push(server);
+        Ok(true)
+    }
+
+    /// Starts the scheduler, and the controllers of budgets, namespaces and replica sets.
+    pub fn start_controllers(&mut self) -> Result<()> {
+        let login = format!("--kubeconfig={}", self.kubeconfig(ADMIN, None)?.display());
+        let common = [&login, "--secure-port=0", "--leader-elect=false"];
+        let manager = [
+            "--controllers=disruption,namespace,replicaset",
+            "--kube-api-qps=500",
+        ];
+        let manager = self.spawn(PROGRAMS[1], &[&common[..], &manager].concat());
+        let scheduler = self.spawn(PROGRAMS[2], &common);
+        self.daemons.extend([manager, scheduler]);
+        Ok(())
+    }
+
+    fn spawn(&self, program: &str, options: &[&str]) -> Daemon {
+        let mut command = Command::new(program);
+        // Fewer garbage collections save processor time.
+        command.env("GOGC", "300");
+        command.current_dir(&self.dir).args(options);
+        Daemon::spawn(command, &self.dir.join(program))
+    }
+
+    pub fn audit_log(&self) -> PathBuf {
+        self.dir.join("audit.jsonl")
+    }
+
+    /// Writes a user's kubeconfig. With a clock, windlass keeps the pace of the simulated operators.
+    pub fn kubeconfig(&self, user: &str, clock: Option<&SimClock>) -> Result<PathBuf> {
+        let extension = clock.map(|clock| {
+            json!({"name": CLOCK_EXTENSION, "extension": {
+                "began_micros": chrono::Utc::now().timestamp_micros(),
+                "showed_micros": clock.now().timestamp_micros(),
+                "speed": clock.speed(),
+            }})
+        });
+        let config = json!({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": "real",
+            "contexts": [{"name": "real", "context": {"cluster": "real", "user": user}}],
+            "users": [{"name": user, "user": {"token": format!("{user}-{}", self.secret)}}],
+            "clusters": [{"name": "real", "cluster": {
+                "server": format!("https://127.0.0.1:{}", self.port),
+                "certificate-authority": self.dir.join("server.crt"),
+                "extensions": Vec::from_iter(extension),
+            }}],
+        });
+        let path = self.dir.join(format!("{user}.kubeconfig"));
+        std::fs::write(&path, config.to_string())?;
+        Ok(path)
+    }
+
+    pub async fn api(&self, user: &str) -> Result<Api> {
+        let file = Kubeconfig::read_from(self.kubeconfig(user, None)?)?;
+        let options = KubeConfigOptions::default();
+        let mut config = kube::Config::from_custom_kubeconfig(file, &options).await?;
+        // A refused eviction must return at once.
+        config.default_retry = false;
+        config.proxy_url = None;
+        Ok(Api(config.try_into()?))
+    }
+}
+
+pub struct Api(kube::Client);
+
+impl Api {
+    pub async fn get(&self, path: &str) -> kube::Result<Value> {
+        self.send(Method::GET, path, &Value::Null).await
+    }
+
+    /// A patch is a merge patch. A response that is not JSON becomes a string.
+    pub async fn send(&self, method: Method, path: &str, body: &Value) -> kube::Result<Value> {
+        let format = if method == Method::PATCH {
+            "application/merge-patch+json"
+        } else {
+            "application/json"
+        };
+        let body = Some(body).filter(|body| !body.is_null());
+        let request = http::Request::builder()
+            .method(method)
+            .uri(path)
+            .header("content-type", format)
+            .body(body.map(Value::to_string).unwrap_or_default().into_bytes());
+        let request = request.map_err(kube::Error::HttpError)?;
+        let text = self.0.request_text(request).await?;
+        Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
+    }
+
+    /// Creates an object of a kind with a regular plural.
+    pub async fn create(&self, object: &Value) -> kube::Result<Value> {
+        let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or("");
+        let plural = format!("{}s", text("/kind").to_lowercase()).replace("cys", "cies");
+        let path = collection(text("/apiVersion"), text("/metadata/namespace"), &plural);
+        self.send(Method::POST, &path, object).await
+    }
+}
+
+/// The path of a resource, in a namespace unless that is empty.
+pub fn collection(api_version: &str, namespace: &str, plural: &str) -> String {
+    let root = if api_version == "v1" { "api" } else { "apis" };
+    if namespace.is_empty() {
+        format!("/{root}/{api_version}/{plural}")
+    } else {
+        format!("/{root}/{api_version}/namespaces/{namespace}/{plural}")
+    }
+}
+
+/// The HTTP status of a refusal.
+pub fn code(error: &kube::Error) -> Option<u16> {
+    if let kube::Error::Api(status) = error {
+        Some(status.code)
+    } else {
+        None
+    }
+}

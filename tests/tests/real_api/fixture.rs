@@ -1,0 +1,273 @@
+//! A real control plane under simulated operators, and the command on it.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::sync::Mutex;
+use windlass_engine::Event;
+use windlass_engine::journal::JournalReader;
+use windlass_sim::shape::Timing;
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
+use windlass_tests::served::Daemon;
+use windlass_tests::{TIMEOUT, serve, windlass};
+
+use crate::audit::{AuditEvent, AuditTail, STAND_IN, WINDLASS};
+use crate::bridge::Bridge;
+use crate::control_plane::{ADMIN, Api, ControlPlane, code};
+use crate::kubelet;
+
+/// Simulated seconds per second. The real controllers keep real time, so at a much higher speed
+/// they would seem stuck.
+const SPEED: f64 = 120.0;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Three control-plane nodes and two workers that update in minutes.
+pub fn small_cluster() -> ClusterShape {
+    let shape = ClusterShape {
+        workloads_per_node: 0,
+        timing: Timing {
+            operators_minutes: 5.0,
+            write_minutes: 0.3,
+            reboot_minutes: 1.0,
+            ..Timing::default()
+        },
+        ..ClusterShape::default()
+    };
+    shape.with_nodes("3+2").expect("a shape")
+}
+
+/// Needs a runtime with one thread, so that the bridge never sees half of a controller's step.
+pub struct RealCluster {
+    pub admin: Api,
+    pub sim: Sim,
+    bridge: Arc<Mutex<Bridge>>,
+    audit: RefCell<(AuditTail, Vec<AuditEvent>)>,
+    kubeconfig: PathBuf,
+    plane: ControlPlane,
+    /// The update service, and the APIs of hosted clusters.
+    _server: SimServer,
+    scratch: TempDir,
+}
+
+impl RealCluster {
+    /// A cluster on which windlass has the roles that `windlass rbac` prints for these words.
+    /// `None` if the test is skipped.
+    pub async fn start(shape: ClusterShape, rbac: &str) -> Result<Option<Self>> {
+        windlass();
+        let mut scratch = tempfile::tempdir()?;
+        let Some(plane) = ControlPlane::start(scratch.path()).await? else {
+            return Ok(None);
+        };
+        scratch.disable_cleanup(true);
+        eprintln!("logs and journal: {}", scratch.path().display());
+        let clock = SimClock::new(chrono::Utc::now(), SPEED);
+        let sim = Sim::start(shape, Scenario::default(), clock)?;
+        let server = serve(&sim, &scratch.path().join("sim")).await;
+        let token = std::fs::read_to_string(scratch.path().join("sim/token"))?;
+        kubelet::serve(&sim, &token).await?;
+        let tail = || AuditTail::open(&plane.audit_log());
+        let bridge = Bridge::new(plane.api(STAND_IN).await?, sim.store().clone(), tail()?).await?;
+        let mut cluster = Self {
+            admin: plane.api(ADMIN).await?,
+            bridge: Arc::new(Mutex::new(bridge)),
+            audit: RefCell::new((tail()?, Vec::new())),
+            kubeconfig: plane.kubeconfig(WINDLASS, Some(sim.clock()))?,
+            sim,
+            plane,
+            _server: server,
+            scratch,
+        };
+        cluster.populate().await?;
+        cluster.grant(rbac).await?;
+        cluster.start_controllers().await?;
+        Ok(Some(cluster))
+    }
+
+    async fn populate(&self) -> Result<()> {
+        self.catch_up().await?;
+        let bridge = Arc::clone(&self.bridge);
+        tokio::spawn(async move {
+            loop {
+                bridge.lock().await.round().await;
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        });
+        Ok(())
+    }
+
+    /// Waits until the server has all that the simulator has now.
+    pub async fn catch_up(&self) -> Result<()> {
+        self.until("the bridge", async || {
+            Ok(!self.bridge.lock().await.round().await)
+        })
+        .await
+    }
+
+    async fn grant(&self, rbac: &str) -> Result<()> {
+        let words = format!("rbac {rbac} --mirror cluster --to-user {WINDLASS}");
+        let printed = self.windlass(&words).await?;
+        ensure!(printed.code == Some(0), "{}", printed.stderr);
+        for object in serde_saphyr::from_multiple::<Value>(&printed.stdout)? {
+            let created = self.admin.create(&object).await;
+            created.with_context(|| format!("cannot create {object}"))?;
+        }
+        Ok(())
+    }
+
+    async fn start_controllers(&mut self) -> Result<()> {
+        self.plane.start_controllers()?;
+        self.until("the status of all PDBs", async || {
+            let budgets = self
+                .admin
+                .get("/apis/policy/v1/poddisruptionbudgets")
+                .await?;
+            let mut budgets = budgets["items"].as_array().into_iter().flatten();
+            Ok(budgets.all(|budget| budget["status"]["conditions"].is_array()))
+        })
+        .await
+    }
+
+    /// Waits for a condition.
+    pub async fn until(
+        &self,
+        what: &str,
+        mut check: impl AsyncFnMut() -> Result<bool>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        while !check().await? {
+            if started.elapsed() > TIMEOUT {
+                bail!("waited too long for {what}\n{}", self.report().await);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn report(&self) -> String {
+        let log = std::fs::read_to_string(self.scratch.path().join("worker.err"));
+        let bridge = self.bridge.lock().await;
+        format!(
+            "{}\nthe bridge retries: {:#?}\nthe server finds invalid: {:#?}",
+            log.unwrap_or_default(),
+            bridge.retrying,
+            bridge.invalid
+        )
+    }
+
+    pub async fn exists(&self, path: &str) -> Result<bool> {
+        match self.admin.get(path).await {
+            Err(error) if code(&error) == Some(404) => Ok(false),
+            found => Ok(found.map(|_| true)?),
+        }
+    }
+
+    pub fn audited(&self, wanted: impl Fn(&AuditEvent) -> bool) -> Vec<AuditEvent> {
+        let (tail, events) = &mut *self.audit.borrow_mut();
+        events.extend(tail.read());
+        events.iter().filter(|one| wanted(one)).cloned().collect()
+    }
+
+    fn command(&self, words: &str) -> Command {
+        let mut command = Command::new(windlass());
+        command.arg("--kubeconfig").arg(&self.kubeconfig);
+        command.arg("--journal").arg(self.journal());
+        command.args(words.split(' '));
+        command
+    }
+
+    fn journal(&self) -> PathBuf {
+        self.scratch.path().join("journal")
+    }
+
+    /// Runs the command to its end.
+    pub async fn windlass(&self, words: &str) -> Result<Printed> {
+        let mut command = tokio::process::Command::from(self.command(words));
+        let output = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await??;
+        Ok(Printed {
+            code: output.status.code(),
+            stdout: String::from_utf8(output.stdout)?,
+            stderr: String::from_utf8(output.stderr)?,
+        })
+    }
+
+    /// Dropping the worker sends it SIGKILL.
+    pub fn worker(&self, words: &str) -> Daemon {
+        Daemon::spawn(self.command(words), &self.scratch.path().join("worker"))
+    }
+
+    /// Completes a run. Each new write costs the worker its life, usually before the journal has
+    /// the outcome. Returns the number of kills.
+    pub async fn run_with_kills(&self, start: &str) -> Result<usize> {
+        let writes = || {
+            let writes = self.audited(AuditEvent::is_maintenance);
+            writes
+                .iter()
+                .map(AuditEvent::request)
+                .collect::<BTreeSet<_>>()
+        };
+        let mut words = start;
+        let mut kills = 0;
+        loop {
+            let before = writes();
+            let mut worker = self.worker(words);
+            let is_over = async || Ok(worker.has_ended() || writes() != before);
+            self.until("the next write", is_over).await?;
+            let has_ended = worker.has_ended();
+            drop(worker);
+            if self.is_completed()? {
+                return Ok(kills);
+            }
+            ensure!(!has_ended, "the worker gave up\n{}", self.report().await);
+            words = "resume --yes";
+            kills += 1;
+        }
+    }
+
+    fn is_completed(&self) -> Result<bool> {
+        let Ok(journal) = JournalReader::open(&self.journal()) else {
+            return Ok(false);
+        };
+        let records: Vec<_> = journal.records().collect::<Result<_, _>>()?;
+        let mut events = records.iter().map(|record| &record.event);
+        Ok(events.any(|event| matches!(event, Event::RunCompleted { .. })))
+    }
+
+    /// Checks what holds for every test, and removes the logs.
+    pub async fn finish(mut self) -> Result<()> {
+        let writes = self.audited(AuditEvent::is_maintenance);
+        let mut seen = BTreeSet::new();
+        // A request for a reboot may be repeated, because it names the boot that it ends.
+        let changes = writes.iter().filter(|w| w.object_ref.subresource != "exec");
+        let requests = changes.map(AuditEvent::request);
+        let repeated: Vec<_> = requests.filter(|one| !seen.insert(one.clone())).collect();
+        // Only the role `-secrets` is optional in these runs.
+        let denied = self.audited(|event| {
+            let object = &event.object_ref;
+            let is_optional = event.verb == "get" && object.resource == "secrets";
+            event.code() == 403 && !is_optional && event.is_by(WINDLASS)
+        });
+        let denied: BTreeSet<_> = denied.iter().map(AuditEvent::request).collect();
+        let invalid = self.bridge.lock().await.invalid.clone();
+        ensure!(
+            repeated.is_empty() && denied.is_empty() && invalid.is_empty(),
+            "repeated: {repeated:#?}\ndenied: {denied:#?}\ninvalid: {invalid:#?}"
+        );
+        self.scratch.disable_cleanup(false);
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub struct Printed {
+    pub code: Option<i32>,
+    pub stdout: String,
+    pub stderr: String,
+}

@@ -1,0 +1,14 @@
+//! The real command on a real Kubernetes control plane, with only the roles that it prints.
+//!
+//! The simulator plays the operators and kubelets. windlass never talks to its API server, except
+//! as the API of a hosted cluster.
+#![cfg(test)]
+
+mod audit;
+mod bridge;
+mod control_plane;
+mod fixture;
+mod kubelet;
+mod objects;
+mod refusals;
+mod runs;

@@ -1,0 +1,116 @@
+//! What the real server refuses, and how windlass reports it.
+
+use anyhow::{Context as _, Result};
+use http::Method;
+use serde_json::{Value, json};
+use windlass_sim::ClusterShape;
+
+use crate::audit::AuditEvent;
+use crate::fixture::{RealCluster, small_cluster};
+
+#[tokio::test]
+async fn a_budget_that_holds_an_eviction_is_named() -> Result<()> {
+    // The third application, `cart`, has four pods and no PDB.
+    let shape = ClusterShape {
+        workloads_per_node: 6,
+        ..small_cluster()
+    };
+    let Some(cluster) = RealCluster::start(shape, "cluster-update").await? else {
+        return Ok(());
+    };
+    let budget = json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"namespace": "shop-0", "name": "never"},
+        "spec": {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "cart"}}},
+    });
+    cluster.admin.create(&budget).await?;
+    let path = "/apis/policy/v1/namespaces/shop-0/poddisruptionbudgets/never";
+    let is_counted = async || Ok(cluster.admin.get(path).await?["status"]["expectedPods"] == 4);
+    cluster.until("the PDB's status", is_counted).await?;
+    let checked = cluster
+        .windlass("preflight cluster-update --to 4.16.25")
+        .await?;
+    let is_blocked = checked.code == Some(1) && checked.stdout.contains("shop-0/never");
+    assert!(is_blocked, "{checked:?}");
+
+    let start = "start cluster-update --to 4.16.25 --yes --accept-check budgets --reason test";
+    let worker = cluster.worker(start);
+    let evictions = |code| {
+        cluster.audited(|event| {
+            let is_guarded = event.object_ref.name.starts_with("cart-");
+            is_guarded && event.object_ref.subresource == "eviction" && event.code() == code
+        })
+    };
+    let is_refused = async || Ok(!evictions(429).is_empty());
+    cluster.until("a refused eviction", is_refused).await?;
+    let refused = evictions(429).pop().context("there is one")?;
+    let is_named = async || {
+        let text = cluster.windlass("explain").await?.stdout;
+        Ok(text.contains("shop-0/never") && text.contains(&refused.object_ref.name))
+    };
+    cluster.until("the PDB in `explain`", is_named).await?;
+    assert!(evictions(201).is_empty());
+
+    cluster
+        .admin
+        .send(Method::DELETE, path, &Value::Null)
+        .await?;
+    let is_granted = async || Ok(!evictions(201).is_empty());
+    cluster.until("an eviction", is_granted).await?;
+    drop(worker);
+    cluster.finish().await
+}
+
+#[tokio::test]
+async fn an_admission_policy_refuses_a_write_in_the_plan() -> Result<()> {
+    const MESSAGE: &str = "pools are never paused here";
+    let Some(cluster) = RealCluster::start(small_cluster(), "eus-update").await? else {
+        return Ok(());
+    };
+    let plan = "plan eus-update --to 4.18";
+    let planned = cluster.windlass(plan).await?;
+    assert_eq!(planned.code, Some(0), "{planned:?}");
+
+    let object = |kind: &str, spec: Value| {
+        json!({
+            "apiVersion": "admissionregistration.k8s.io/v1",
+            "kind": kind,
+            "metadata": {"name": "no-pauses"},
+            "spec": spec,
+        })
+    };
+    let policy = json!({
+        "matchConstraints": {"resourceRules": [{
+            "apiGroups": ["machineconfiguration.openshift.io"],
+            "apiVersions": ["v1"],
+            "resources": ["machineconfigpools"],
+            "operations": ["UPDATE"],
+        }]},
+        "validations": [{"expression": "!object.spec.?paused.orValue(false)", "message": MESSAGE}],
+    });
+    let binding = json!({"policyName": "no-pauses", "validationActions": ["Deny"]});
+    let api = &cluster.admin;
+    api.create(&object("ValidatingAdmissionPolicy", policy))
+        .await?;
+    api.create(&object("ValidatingAdmissionPolicyBinding", binding))
+        .await?;
+    let pool = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker?dryRun=All";
+    let pause = json!({"spec": {"paused": true}});
+    let is_enforced = async || {
+        let answer = api.send(Method::PATCH, pool, &pause).await;
+        Ok(answer.is_err_and(|error| error.to_string().contains(MESSAGE)))
+    };
+    cluster.until("the policy", is_enforced).await?;
+
+    let planned = cluster.windlass(plan).await?;
+    let text = format!("{}{}", planned.stdout, planned.stderr);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(planned.code, Some(1), "{text}");
+    assert!(
+        text.contains("the server refuses to pause") && text.contains(MESSAGE),
+        "{text}"
+    );
+    assert!(cluster.audited(AuditEvent::is_maintenance).is_empty());
+    cluster.finish().await
+}

@@ -90,10 +90,10 @@ pub(crate) async fn output(
         .map_err(|error| CallFailure::NotSent(error.to_string()))?;
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
-    let finished = tokio::time::timeout(limit, async {
+    let finished = within(limit, async {
         tokio::join!(read(stdout), read(stderr), child.wait())
     });
-    let (stdout, stderr, status) = finished.await.map_err(|_| CallFailure::TimedOut(limit))?;
+    let (stdout, stderr, status) = finished.await.ok_or(CallFailure::TimedOut(limit))?;
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
     let code = status
         .code()
@@ -103,6 +103,18 @@ pub(crate) async fn output(
         stderr,
         code,
     })
+}
+
+/// Waits for another process, up to a limit in real time. A simulated clock stands still during the
+/// wait: it would otherwise leap past every limit before the process has started.
+pub async fn within<T>(limit: Duration, process: impl Future<Output = T>) -> Option<T> {
+    let (_waiting, ended) = std::sync::mpsc::channel::<()>();
+    let timer = tokio::task::spawn_blocking(move || ended.recv_timeout(limit));
+    tokio::select! {
+        biased;
+        outcome = process => Some(outcome),
+        _ = timer => None,
+    }
 }
 
 /// Drains the stream so a verbose program does not block, and keeps the start.
@@ -178,6 +190,14 @@ mod tests {
         assert_eq!(find_in("oc", folder.path().as_os_str()), Some(file));
         assert_eq!(find_in("ccoctl", folder.path().as_os_str()), None);
         assert_eq!(find_in("oc", OsStr::new("relative:")), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn simulated_time_does_not_outrun_a_program() {
+        let slow = ["0.2".to_owned()];
+        assert_eq!(run(Path::new("sleep"), &slow).await, Ok(()));
+        let never = std::future::pending::<()>();
+        assert_eq!(within(Duration::from_millis(1), never).await, None);
     }
 
     #[tokio::test]

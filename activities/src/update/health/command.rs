@@ -4,6 +4,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 use windlass_cluster::Cluster;
+use windlass_cluster::command::within;
 use windlass_engine::RunId;
 
 use super::environment::ProbeEnvironment;
@@ -45,19 +46,21 @@ pub(super) async fn look(
             .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)),
     );
     let limit = Duration::from_secs(probe.timeout_seconds.into());
-    let ended = tokio::time::timeout(limit, child.wait()).await;
+    let ended = within(limit, child.wait()).await;
     drop(group);
     match ended {
-        Err(_) => ProbeFinding::unhealthy(
+        None => ProbeFinding::unhealthy(
             who,
             format!(
                 "did not end within {} s and was killed",
                 probe.timeout_seconds
             ),
         ),
-        Ok(Err(error)) => ProbeFinding::unhealthy(who, format!("could not be waited for: {error}")),
-        Ok(Ok(status)) if status.success() => ProbeFinding::healthy(who, "succeeded"),
-        Ok(Ok(status)) => ProbeFinding::unhealthy(
+        Some(Err(error)) => {
+            ProbeFinding::unhealthy(who, format!("could not be waited for: {error}"))
+        }
+        Some(Ok(status)) if status.success() => ProbeFinding::healthy(who, "succeeded"),
+        Some(Ok(status)) => ProbeFinding::unhealthy(
             who,
             format!("ended with {status} (run it by hand to see why)"),
         ),

@@ -90,7 +90,14 @@ async fn transcribe(admin: &EtcdAdmin, lines: &[&str]) -> String {
         let errors = errors
             .lines()
             .filter(|e| e.starts_with("Error") || e.starts_with("Failed"));
-        let errors: Vec<&str> = errors.collect();
+        // The client and the server have the same deadline, and either may notice it first.
+        let plain = |error: &str| match error.rsplit_once(" desc = ") {
+            Some((_, late @ "context deadline exceeded")) if error.starts_with("Error: rpc") => {
+                format!("Error: {late}")
+            }
+            Some(_) | None => error.to_owned(),
+        };
+        let errors: Vec<String> = errors.map(plain).collect();
         writeln!(
             transcript,
             "{line}: {} {errors:?} {}",

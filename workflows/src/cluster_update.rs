@@ -75,7 +75,7 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
     let the_rest = async {
         let release = update.update_control_plane(1, &hop, approved).await?;
         for pool in &pools {
-            update.approve_and_unpause_pool(pool).await?;
+            update.approve_and_unpause_pool(pool, &waves).await?;
             update.soak_if_canary(&pool.name, &waves).await?;
         }
         canary::dissolve(&run, &waves).await?;

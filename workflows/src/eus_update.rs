@@ -75,7 +75,7 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
         }
         // The other nodes drain and reboot once, pool by pool, each pool in a window.
         for pool in &pools {
-            update.approve_and_unpause_pool(pool).await?;
+            update.approve_and_unpause_pool(pool, &waves).await?;
             update.soak_if_canary(&pool.name, &waves).await?;
         }
         canary::dissolve(&run, &waves).await?;

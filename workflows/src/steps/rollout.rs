@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
-use windlass_activities::update::canary::FindLeftWaves;
+use windlass_activities::update::canary::{AwaitWaveRendered, FindLeftWaves, Wave};
 use windlass_activities::update::max_unavailable::SetMaxUnavailable;
 use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
 use windlass_activities::update::round::{FindRollout, PoolProgress};
@@ -22,8 +22,12 @@ use crate::run::Disruption;
 
 impl Update<'_> {
     /// Approval, window and health check; then the pool is unpaused, and its nodes reboot.
-    pub(crate) async fn approve_and_unpause_pool(&self, pool: &PoolState) -> WorkflowResult<()> {
-        Rollout::approve(self, pool, &pool.target)
+    pub(crate) async fn approve_and_unpause_pool(
+        &self,
+        pool: &PoolState,
+        waves: &[Wave],
+    ) -> WorkflowResult<()> {
+        Rollout::approve(self, pool, &pool.target, waves)
             .await?
             .run()
             .await
@@ -53,7 +57,7 @@ impl Update<'_> {
                 canary::take_over(run, &waves).await?;
             }
             for (index, pool) in pools.iter().enumerate() {
-                let rollout = Rollout::approve(self, pool, &pool.rolled_out).await?;
+                let rollout = Rollout::approve(self, pool, &pool.rolled_out, &waves).await?;
                 // Nothing changes until the first pool has its approval and its window.
                 if index == 0 {
                     if !self.terms.rounds {
@@ -90,12 +94,14 @@ impl<'a> Rollout<'a> {
         update: &'a Update<'a>,
         pool: &'a PoolState,
         was: &'a RenderedConfig,
+        waves: &[Wave],
     ) -> WorkflowResult<Self> {
         let Update { run, terms, .. } = *update;
         run.status(format!("pool {}", pool.name));
         let gate = Arc::new(PoolGate {
             update,
             pool,
+            wave: waves.iter().find(|wave| wave.pool == pool.name).cloned(),
             approved: Mutex::default(),
         });
         let name = format!("pool-{}", pool.name);
@@ -112,9 +118,13 @@ impl<'a> Rollout<'a> {
                 let name = name.clone();
                 async move {
                     gate.ask_again_if_drains_hang().await?;
+                    gate.compare_wave().await?;
                     update.check_health(&name, false).await
                 }
             });
+        if terms.windows.is_some() {
+            gate.compare_wave().await?;
+        }
         let mut approved = None;
         if terms.rounds {
             let needs = terms.round_needs(pool.nodes, &[]);
@@ -198,6 +208,8 @@ impl<'a> Rollout<'a> {
 struct PoolGate<'a> {
     update: &'a Update<'a>,
     pool: &'a PoolState,
+    /// The canary wave that the pool exists for.
+    wave: Option<Wave>,
     /// The drains that hung when it was last approved; `None` before that.
     approved: Mutex<Option<String>>,
 }
@@ -211,6 +223,16 @@ impl PoolGate<'_> {
         let drains = run.step(self.check()).await?;
         news.extend(drains.beyond(&self.update.shown));
         self.ask_about(&drains.blocked, &news).await
+    }
+
+    /// A wave that boots into other settings than its source pool proves nothing, and reboots again.
+    async fn compare_wave(&self) -> WorkflowResult<()> {
+        let run = self.update.run;
+        if let Some(wave) = (self.wave.clone()).filter(|_| run.patched_onward("waves-compared")) {
+            let gate = format!("config-of-{}", wave.name);
+            run.step(AwaitWaveRendered { wave }).or_ask(gate).await?;
+        }
+        Ok(())
     }
 
     /// Days may pass between the approval and the window.

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
-use windlass_activities::update::canary::Wave;
+use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::deadline::PausedPool;
 use windlass_activities::update::health::ProbeHealth;
@@ -184,11 +184,14 @@ impl Update<'_> {
         pool: &PoolName,
         waves: &[Wave],
     ) -> WorkflowResult<()> {
-        match (&self.terms.canary, waves.iter().find(|it| it.pool == *pool)) {
-            (Some(spec), Some(wave)) => {
-                canary::verify(self.run, wave, spec, self.terms.windows.as_ref()).await
-            }
-            (Some(_) | None, _) => Ok(()),
+        let Self { run, terms, .. } = *self;
+        let Some(wave) = waves.iter().find(|it| it.pool == *pool) else {
+            return Ok(());
+        };
+        let usual = || (run.patched_onward("left-waves-soak")).then(CanarySpec::of_left_waves);
+        match terms.canary.clone().or_else(usual) {
+            Some(spec) => canary::verify(run, wave, &spec, terms.windows.as_ref()).await,
+            None => Ok(()),
         }
     }
 
@@ -229,7 +232,10 @@ impl Update<'_> {
         let last = FinalVerification {
             release: through.last().unwrap_or(self.from).clone(),
         };
-        let verified = self.run.step(last).or_ask("final-verification").await?;
+        let mut verified = self.run.step(last).or_ask("final-verification").await?;
+        if !waves.is_empty() && self.run.patched("unused-configs-named") {
+            (verified.evidence).extend(waves.iter().map(Wave::unused_configs));
+        }
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
         Ok(UpdateReport {

@@ -129,10 +129,23 @@ pub(super) fn check_same(
     if suffix(ours, pool.name()) == suffix(theirs, source.name()) {
         return Ok(format!("{ours} has the same contents as {theirs}"));
     }
+    let selector = Wave::config_selector(source.name());
+    let remedy = if pool.spec.machine_config_selector.as_ref() == Some(&selector) {
+        "look for a MachineConfig, KubeletConfig or ContainerRuntimeConfig that selects only one \
+         of the two pools"
+            .to_owned()
+    } else {
+        let roles = json!({"matchExpressions": selector.match_expressions});
+        let patch = json!({"spec": {"machineConfigSelector": roles}});
+        format!(
+            "let it select only the other's role, which reboots its nodes unless it is paused: oc \
+             patch mcp {} --type merge -p '{patch}'",
+            pool.name()
+        )
+    };
     Err(format!(
         "pool {} renders {ours} and pool {} renders {theirs}: the contents differ, so every node \
-         that moves would reboot; look for a MachineConfig, KubeletConfig or \
-         ContainerRuntimeConfig that selects only one of the two pools",
+         that moves would reboot; {remedy}",
         pool.name(),
         source.name()
     ))

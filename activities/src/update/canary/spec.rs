@@ -102,6 +102,19 @@ fn advice(cause: &str) -> &'static str {
     }
 }
 
+impl CanarySpec {
+    /// For the waves of an earlier run, if this one has no options for them.
+    pub fn of_left_waves() -> Self {
+        Self {
+            pool: source_pool(),
+            waves: Vec::new(),
+            soak_minutes: usual_soak(),
+            probes: HealthProbes::default(),
+            on_failure: OnFailure::default(),
+        }
+    }
+}
+
 fn source_pool() -> PoolName {
     PoolName::new(SOURCE)
 }

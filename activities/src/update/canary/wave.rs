@@ -85,12 +85,20 @@ impl Wave {
         )
     }
 
-    /// Selects the machine configs for the wave's pool: all that its nodes have now.
-    fn config_selector(&self) -> LabelSelector {
-        let values = vec![
-            self.source.as_str().to_owned(),
-            self.pool.as_str().to_owned(),
-        ];
+    /// The operator writes default kubelet settings for the role of every pool when it restarts.
+    /// They outlast the pool, and only the right to delete every machine config could remove them.
+    pub fn unused_configs(&self) -> String {
+        let pool = &self.pool;
+        format!(
+            "the operator may have generated 97- and 98-{pool}-generated-kubelet, which no pool \
+             uses; to remove them: oc delete machineconfig -l {ROLE}={pool}"
+        )
+    }
+
+    /// Selects only the machine configs of the source pool. Those that the operator generates for
+    /// the wave's own role would override its kubelet settings.
+    pub(super) fn config_selector(source: &str) -> LabelSelector {
+        let values = vec![source.to_owned()];
         let role = Requirement {
             key: ROLE.to_owned(),
             operator: "In".to_owned(),
@@ -116,7 +124,7 @@ impl Wave {
                 .map_or(json!(limit), |count| json!(count))
         });
         let mut spec = json!({
-            "machineConfigSelector": {"matchExpressions": self.config_selector().match_expressions},
+            "machineConfigSelector": {"matchExpressions": Self::config_selector(self.source.as_str()).match_expressions},
             "nodeSelector": {"matchLabels": self.node_selector().match_labels},
             "paused": false,
         });
@@ -235,7 +243,16 @@ fn check_own(pool: &MachineConfigPool, wave: &Wave, owner: &str) -> Result<(), S
             ));
         }
     }
-    let same = pool.spec.machine_config_selector.as_ref() == Some(&wave.config_selector())
+    // Earlier builds selected the pool's own role too.
+    let mut selector = pool
+        .spec
+        .machine_config_selector
+        .clone()
+        .unwrap_or_default();
+    for role in &mut selector.match_expressions {
+        role.values.retain(|value| value != name);
+    }
+    let same = selector == Wave::config_selector(wave.source.as_str())
         && pool.spec.node_selector.as_ref() == Some(&wave.node_selector());
     if same {
         Ok(())

@@ -117,7 +117,10 @@ pub(crate) const READ_GATES: &[Permission] = &[
     within("openshift-config", "get", "", "configmaps").named("admin-acks"),
 ];
 
-/// For the shared watches, and for inspecting stuck drains and machines being deleted.
+pub(crate) const LIST_SIGNING_REQUESTS: Permission =
+    on("list", "certificates.k8s.io", "certificatesigningrequests");
+
+/// For the shared watches, and for the objects that explain a delay.
 pub(crate) const WAIT: &[Permission] = &[
     READ_VERSION,
     on("list", CONFIG, "clusterversions"),
@@ -131,6 +134,7 @@ pub(crate) const WAIT: &[Permission] = &[
     on("list", "", "pods"),
     on("list", "policy", "poddisruptionbudgets"),
     within(MACHINES, "list", MACHINE, "machines"),
+    LIST_SIGNING_REQUESTS,
 ];
 
 /// The update service may be behind the cluster's proxy, with a certificate that only the cluster

@@ -248,6 +248,11 @@ impl Cluster {
         self.watches().subscribe(false)
     }
 
+    /// Reads everything that is watched again: connections may have died without a sign.
+    pub fn relist(&self) {
+        self.watches().relist(&self.transport);
+    }
+
     fn watches(&self) -> &WatchCache {
         let start = || WatchCache::start(self.transport.clone(), self.id.clone());
         self.cache.get_or_init(start)

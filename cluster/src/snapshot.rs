@@ -110,6 +110,11 @@ impl Watches {
             .min_by_key(|t| t.since)
     }
 
+    /// When anything was last heard from the cluster.
+    pub fn heard_at(&self) -> Option<Timestamp> {
+        self.all().into_iter().filter_map(|watch| watch.as_of).max()
+    }
+
     /// The overall API state. One failing watch makes the snapshot untrusted.
     pub fn api(&self) -> ApiState {
         if let Some(trouble) = self.first(WatchProblemKind::Permission) {

@@ -111,6 +111,16 @@ impl WatchCache {
             is_wait,
         }
     }
+
+    /// Leaves the snapshot incomplete until every watch has listed again.
+    pub(crate) fn relist(&self, transport: &ApiTransport) {
+        self.board.send_modify(|snapshot| {
+            for watch in snapshot.watches.all_mut() {
+                watch.as_of = None;
+            }
+        });
+        transport.replace_client(None);
+    }
 }
 
 async fn watch_on_demand(
@@ -270,6 +280,7 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
         let mut listed = BTreeMap::new();
         loop {
             tokio::select! {
+                biased;
                 changed = clients.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,

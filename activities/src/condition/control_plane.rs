@@ -1,26 +1,14 @@
 //! State of a control-plane update: applied, rejected, superseded or in progress.
 
-use std::time::Duration;
-
 use windlass_cluster::views::{
-    ClusterOperator, ClusterVersion, Condition, Conditions as _, HistoryState, Status, View as _,
+    ClusterOperator, ClusterVersion, Conditions as _, HistoryState, Status, View as _,
 };
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
-use super::refusal::{RejectionOutlook, ReleaseRejection, refusal};
+use super::acceptance::not_accepted;
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::update::release::Release;
-
-/// A rejection that lasts this long applies to this request; before that it may be stale.
-const REFUSAL_LIMIT: Duration = Duration::from_secs(60);
-
-/// A request with no reaction after this long was not picked up.
-const UNHEARD_LIMIT: Duration = Duration::from_secs(5 * 60);
-/// Allows three attempts to fetch a release, at up to four minutes each.
-const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// An etcd backup takes minutes; after an hour it needs investigating.
-const PREPARATION_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// Whether the control plane is fully at a release: the cluster version, all the release's
 /// operators, and the pools included in the update. Other pools are ignored, and `Completed` alone
@@ -29,9 +17,7 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     let Some(version) = snapshot.version() else {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
     };
-    if let Some(verdict) =
-        not_ours(version, release).or_else(|| not_accepted(version, release, snapshot))
-    {
+    if let Some(verdict) = not_ours(version, release).or_else(|| not_accepted(version, release)) {
         return verdict;
     }
     let mut reasons = progress_of(version, release);
@@ -124,108 +110,6 @@ fn wish(release: &Release) -> String {
     } else {
         release.image.clone()
     }
-}
-
-fn not_accepted(
-    version: &ClusterVersion,
-    release: &Release,
-    snapshot: &Snapshot,
-) -> Option<Verdict> {
-    const SUBJECT: &str = "the update";
-    if !version.is_observed() {
-        return Some(Verdict::not_yet(Reason::waiting(
-            SUBJECT,
-            "has not been observed by the cluster-version operator yet",
-        )));
-    }
-    if version.status.desired.image == release.image {
-        return None;
-    }
-    let accepted = version.condition("ReleaseAccepted");
-    let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) else {
-        let what = accepted.map_or("", |accepted| accepted.message.as_str());
-        return Some(Verdict::not_yet(Reason::waiting(
-            SUBJECT,
-            format!("is being checked: {what}"),
-        )));
-    };
-    let lasted = refused
-        .since()
-        .map(|since| snapshot.now.since(since))
-        .unwrap_or_default();
-    let ReleaseRejection { outlook, cause } = refusal(refused);
-    let (what, concern) = match outlook {
-        RejectionOutlook::Passes => (format!("is not accepted yet: {cause}"), Concern::Waiting),
-        RejectionOutlook::Retried => (
-            format!("is not accepted yet, the cluster is retrying: {cause}"),
-            Concern::Broken,
-        ),
-        RejectionOutlook::Final if lasted < REFUSAL_LIMIT => {
-            (format!("is refused so far: {cause}"), Concern::Broken)
-        }
-        RejectionOutlook::Final => return Some(permanently_refused(refused, release)),
-    };
-    Some(Verdict::not_yet(
-        Reason::waiting(SUBJECT, what)
-            .since(refused.since())
-            .graded(concern),
-    ))
-}
-
-fn permanently_refused(refused: &Condition, release: &Release) -> Verdict {
-    let release = release.title();
-    let reason = &refused.reason;
-    let cause = refusal(refused).cause;
-    let message = format!(
-        "the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then \
-         retry"
-    );
-    Verdict::Failed {
-        code: "update-refused",
-        message,
-    }
-}
-
-/// How long the cluster may take to accept a requested release, and the verdict on timeout.
-pub fn acceptance_limit(
-    version: &ClusterVersion,
-    release: &Release,
-    now: Timestamp,
-) -> (Duration, Verdict) {
-    let accepted = version
-        .condition("ReleaseAccepted")
-        .filter(|_| version.is_observed());
-    if let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) {
-        let limit = match refusal(refused).outlook {
-            RejectionOutlook::Passes => PREPARATION_LIMIT,
-            RejectionOutlook::Retried | RejectionOutlook::Final => RETRY_LIMIT,
-        };
-        return (limit, permanently_refused(refused, release));
-    }
-    // While the cluster retries the fetch, the previous attempt's reason is cleared.
-    let fetching = accepted
-        .filter(|accepted| accepted.status == Status::Unknown)
-        .and_then(Condition::since);
-    let is_at_it = fetching.is_some_and(|since| now.since(since) < UNHEARD_LIMIT);
-    let limit = if is_at_it {
-        PREPARATION_LIMIT
-    } else {
-        UNHEARD_LIMIT
-    };
-    let message = format!(
-        "the cluster did not start the update to {} within {} min and is still at {}; check `oc \
-         -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
-        release.title(),
-        limit.as_secs() / 60,
-        version.status.desired.version
-    );
-    (
-        limit,
-        Verdict::Failed {
-            code: "update-refused",
-            message,
-        },
-    )
 }
 
 fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
@@ -345,7 +229,7 @@ mod tests {
     fn every_part_of_the_predicate_counts() {
         check(
             |snapshot| version(snapshot, |version| version.metadata.generation = Some(100)),
-            "the update has not been observed by the cluster-version operator yet",
+            "4.17.9 applied: 4 operators and pool master are up to date",
         );
         check(
             |snapshot| {
@@ -509,46 +393,6 @@ mod tests {
              2026-03-01 10:00:00Z); the update is under way: Working towards 4.17.9: 139 of 900 \
              done (since 2026-03-01 11:00:00Z); 1 of 4 operators is not at 4.17.9 yet: dns",
         );
-    }
-
-    #[test]
-    fn rejection_counts_after_a_minute_unless_transient() {
-        let refused = |seconds_ago: i64, reason: &'static str, message: &'static str| {
-            move |snapshot: &mut Snapshot| {
-                not_picked_up(snapshot);
-                report_progress(snapshot, "ReleaseAccepted", Status::False, reason, message);
-                let since =
-                    Timestamp::from_micros(snapshot.now.as_micros() - seconds_ago * 1_000_000);
-                version(snapshot, |version| {
-                    let last = version.status.conditions.last_mut().unwrap();
-                    last.last_transition_time = Some(since.to_datetime());
-                });
-            }
-        };
-        let reason = "VerifyPayloadVersion";
-        let wrong = "it is 4.17.8";
-        check(
-            refused(59, reason, wrong),
-            "!! the update is refused so far: it is 4.17.8 (since 2026-03-01 11:59:01Z)",
-        );
-        check(
-            refused(61, reason, wrong),
-            "the cluster refuses the update to 4.17.9 (VerifyPayloadVersion): it is 4.17.8; fix \
-             the cause, then retry",
-        );
-        check(
-            refused(600, "RetrievePayload", "deadline exceeded"),
-            "!! the update is not accepted yet, the cluster is retrying: deadline exceeded (since \
-             2026-03-01 11:50:00Z)",
-        );
-        let backup = "Precondition \"EtcdRecentBackup\" failed because of \
-             \"UpgradeBackupInProgress\": backup is running";
-        check(
-            refused(600, "PreconditionChecks", backup),
-            "the update is not accepted yet: the cluster is taking an etcd backup first: backup \
-             is running (since 2026-03-01 11:50:00Z)",
-        );
-        check(not_picked_up, "the update is being checked: ");
     }
 
     #[test]

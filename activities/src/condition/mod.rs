@@ -4,11 +4,13 @@
 //! generation are compared first. Sources: the ClusterVersion, ClusterOperator and
 //! MachineConfigPool APIs, and the thresholds of `oc adm upgrade status`.
 
+mod acceptance;
 mod control_plane;
 mod diagnostics;
 mod evictions;
 mod nodes;
 mod operators;
+mod pods;
 mod pools;
 mod refusal;
 mod report;
@@ -16,15 +18,18 @@ mod rounds;
 mod updates;
 mod verdict;
 
-pub use control_plane::{acceptance_limit, control_plane_done};
+pub(crate) use acceptance::UpdateAcceptance;
+pub use control_plane::control_plane_done;
 pub use diagnostics::{Diagnostics, merged};
 pub use evictions::{BlockedEvictions, Evictions, evictions, held_together, namespaces_left};
 pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
+pub(crate) use operators::objections;
 pub use operators::{operator_troubles, operators_healthy};
+pub(crate) use pods::{pod_trouble, pod_troubles};
 pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
 pub use report::{
-    Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport, rollouts,
+    Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };
 pub(crate) use rounds::{Round, moves};
 pub use updates::{offers_minor, updates_retrieved};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_cluster::{NodeName, Snapshot};
 
@@ -39,7 +40,27 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     }
     not_ready(node).or_else(|| configuring(node)).or_else(|| {
         let cordoned = Reason::waiting(subject(node), "is cordoned").since(node.cordoned_at());
-        node.spec.unschedulable.then_some(cordoned)
+        let foreign = held_by_cordon(node, "nothing starts until every node is schedulable");
+        foreign.or_else(|| node.spec.unschedulable.then_some(cordoned))
+    })
+}
+
+/// How every report of a foreign cordon starts.
+pub(super) const CORDONED: &str = "is cordoned, and not by the update";
+
+/// Cordoned although the operator is neither draining it nor about to uncordon it.
+pub(super) fn has_foreign_cordon(node: &Node) -> bool {
+    node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_pending_drain_request()
+}
+
+/// A foreign cordon as the reason why a wait can't end.
+pub(super) fn held_by_cordon(node: &Node, effect: &str) -> Option<Reason> {
+    has_foreign_cordon(node).then(|| {
+        let name = quote(node.name());
+        Reason::waiting(subject(node), format!("{CORDONED}: {effect}"))
+            .since(node.cordoned_at())
+            .remedy(format!("find out why, then: oc adm uncordon {name}"))
+            .graded(Concern::Broken)
     })
 }
 

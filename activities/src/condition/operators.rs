@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_cluster::Snapshot;
-use windlass_cluster::views::{ClusterOperator, Conditions as _, Status, View as _};
+use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
 use windlass_engine::Timestamp;
 
 use super::{Concern, Reason, Verdict};
@@ -36,6 +36,32 @@ pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
             operators.count()
         )
     })
+}
+
+/// What stands against a new minor release. The ClusterVersion sums the operators up only every two
+/// minutes, and accepts a request by that sum, so each operator is asked too.
+pub(crate) fn objections(snapshot: &Snapshot) -> Vec<Reason> {
+    const SUM: &str = "the cluster version";
+    let objection = |subject: String, said: Option<&Condition>| {
+        let said = said.filter(|it| it.status == Status::False)?;
+        if said.reason == "UpdateInProgress" {
+            let what =
+                "has not registered the end of the last update yet, which takes up to two minutes";
+            return Some(Reason::waiting(subject, what));
+        }
+        let (reason, why) = (&said.reason, said.explanation());
+        let what = format!("blocks a new minor release ({reason}): {why}");
+        let reason = Reason::waiting(subject, what).since(said.since());
+        Some(reason.graded(Concern::Broken))
+    };
+    let operators = snapshot.operators.values().filter_map(|operator| {
+        let subject = format!("operator {}", operator.name());
+        objection(subject, operator.condition("Upgradeable"))
+    });
+    let sum = snapshot
+        .version()
+        .and_then(|it| it.condition("Upgradeable"));
+    (operators.chain(objection(SUM.to_owned(), sum))).collect()
 }
 
 /// An operator's health problems, graded by duration.

@@ -6,8 +6,8 @@
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
 
-use super::nodes::{configuring, not_ready};
-use super::{Concern, Reason, Verdict};
+use super::nodes::{configuring, held_by_cordon, not_ready};
+use super::{Concern, Reason, Verdict, moves};
 
 /// Whether every node of a pool has the target config and is back up.
 ///
@@ -44,6 +44,7 @@ pub fn pool_rolled_out(
             .filter_map(|node| not_ready(node).or_else(|| configuring(node))),
     );
     reasons.extend(waiting_for_their_turn(&nodes, target(pool)));
+    reasons.extend(standstill(pool, &nodes));
     reasons.extend(super::drains_blocked(snapshot).into_iter().filter(|blocked| {
         nodes.iter().any(|node| matches!(&blocked.concern, Concern::BlockedDrain(name) if name.as_str() == node.name()))
     }));
@@ -74,9 +75,10 @@ pub fn pool_paused(snapshot: &Snapshot, name: &PoolName) -> Verdict {
 
 /// Failures reported by a pool or its nodes.
 pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
-    let told = ["RenderDegraded", "NodeDegraded", "Degraded"]
-        .into_iter()
-        .find_map(|kind| pool.holds(kind));
+    // `Degraded` only sums up `RenderDegraded`, `NodeDegraded` and the like, without a reason.
+    let conditions = pool.conditions().iter();
+    let told = (conditions.filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True))
+        .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
     let reason = told.map(|condition| {
         Reason::waiting(
             subject(pool),
@@ -86,6 +88,42 @@ pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
         .graded(Concern::Broken)
     });
     reason.into_iter().collect()
+}
+
+/// The nodes that keep a pool from going on, although its update has not touched them: they use up
+/// `maxUnavailable`, or are all that is left.
+pub(super) fn standstill(pool: &MachineConfigPool, nodes: &[&Node]) -> Vec<Reason> {
+    let unavailable = usize::try_from(pool.status.unavailable_machine_count).unwrap_or_default();
+    if unavailable <= nodes.iter().filter(|node| moves(node)).count() {
+        return Vec::new();
+    }
+    let effect = format!("pool {} can't go on", pool.name());
+    let (mut holding, mut has_work) = (Vec::new(), false);
+    for node in nodes {
+        let unfit = || {
+            let unready = node
+                .condition("Ready")
+                .filter(|it| it.status != Status::True);
+            let pressed = || {
+                ["DiskPressure", "NetworkUnavailable"]
+                    .into_iter()
+                    .find_map(|it| node.holds(it))
+            };
+            let said = unready.or_else(pressed)?;
+            let (kind, status, why) = (&said.kind, said.status, said.explanation());
+            let what = format!("has {kind}={status:?} ({why}): {effect}");
+            let reason = Reason::waiting(super::nodes::subject(node), what);
+            Some(reason.since(said.since()).graded(Concern::Slow))
+        };
+        match held_by_cordon(node, &effect).or_else(unfit) {
+            Some(reason) if !moves(node) => holding.push(reason),
+            Some(_) | None => has_work |= moves(node) || node.current_config() != target(pool),
+        }
+    }
+    if has_work && holding.len() < pool.at_once(nodes.len()) {
+        holding.clear();
+    }
+    holding
 }
 
 fn not_started(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option<Reason> {
@@ -374,5 +412,42 @@ mod tests {
         check("master", &["master-0", "master-1", "master-2"]);
         check("worker", &["worker-0"]);
         check("infra", &["worker-1"]);
+    }
+
+    /// upstream: unavailable-nodes-use-up-slots
+    #[test]
+    fn nodes_that_stop_a_pool_without_being_updated_are_the_cause() {
+        use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+        use windlass_cluster::testing::fixtures::{condition, healthy, node, pool};
+
+        let check = |slots: i32, target: &str, edit: fn(&mut Node), expect: &[&str]| {
+            let mut snapshot = healthy();
+            node(&mut snapshot, "worker-0", edit);
+            pool(&mut snapshot, "worker", |pool| {
+                pool.spec.max_unavailable = Some(IntOrString::Int(slots));
+                pool.spec.configuration.name = target.to_owned();
+                pool.status.unavailable_machine_count = 1;
+            });
+            let verdict = pool_rolled_out(&snapshot, &"worker".into(), None);
+            let grave = verdict
+                .reasons()
+                .iter()
+                .filter(|it| it.concern < Concern::Odd);
+            let told =
+                grave.map(|it| format!("{} {}", it.what, it.remedy.as_deref().unwrap_or("-")));
+            assert_eq!(told.collect::<Vec<_>>(), expect);
+        };
+        let cordon = |node: &mut Node| node.spec.unschedulable = true;
+        let held = "is cordoned, and not by the update: pool worker can't go on find out why, \
+                    then: oc adm uncordon worker-0";
+        check(1, "rendered-worker-r1", cordon, &[held]);
+        check(2, "rendered-worker-r1", cordon, &[]);
+        check(2, "rendered-worker-r0", cordon, &[held]);
+        let full = |node: &mut Node| {
+            let pressure = condition("DiskPressure", Status::True, "the disk is full");
+            node.status.conditions.insert(0, pressure);
+        };
+        let pressed = "has DiskPressure=True (the disk is full): pool worker can't go on -";
+        check(1, "rendered-worker-r1", full, &[pressed]);
     }
 }

@@ -22,6 +22,10 @@ pub enum RejectionOutlook {
     Final,
 }
 
+/// The condition is the same for both causes.
+const UNVERIFIED: &str = "either the release has no signature, or the signature store does not \
+     answer; `oc -n openshift-cluster-version get events` tells which";
+
 /// Interprets the `ReleaseAccepted` condition of a rejected release.
 pub fn refusal(accepted: &Condition) -> ReleaseRejection {
     let whole = |outlook| ReleaseRejection {
@@ -33,18 +37,13 @@ pub fn refusal(accepted: &Condition) -> ReleaseRejection {
             .unwrap_or_else(|| whole(RejectionOutlook::Retried)),
         // The release is broken, or does not have the requested version.
         "LoadPayload" | "VerifyPayloadVersion" => whole(RejectionOutlook::Final),
-        "RetrievePayload" if is_unsigned(&accepted.message) => whole(RejectionOutlook::Final),
-        // An unreachable registry or signature store, and any reason that later releases add.
+        "RetrievePayload" if accepted.message.contains("cannot be verified") => ReleaseRejection {
+            outlook: RejectionOutlook::Retried,
+            cause: format!("{} ({UNVERIFIED})", accepted.message),
+        },
+        // An unreachable registry, and any reason that later releases add.
         _ => whole(RejectionOutlook::Retried),
     }
-}
-
-/// Every store responded and none has a matching signature, as opposed to an unreachable store.
-fn is_unsigned(message: &str) -> bool {
-    message.contains("cannot be verified")
-        && !["deadline", "timeout", "connect", "dial tcp"]
-            .iter()
-            .any(|s| message.contains(s))
 }
 
 /// A precondition that is not met.
@@ -204,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn other_rejections_are_retried_unless_verification_failed() {
+    fn other_rejections_are_retried_unless_the_release_is_wrong() {
         check(
             "PreconditionChecks",
             "something new",
@@ -220,8 +219,8 @@ mod tests {
         check(
             "RetrievePayload",
             unsigned,
-            RejectionOutlook::Final,
-            unsigned,
+            RejectionOutlook::Retried,
+            &format!("{unsigned} ({UNVERIFIED})"),
         );
         check(
             "VerifyPayloadVersion",

@@ -95,7 +95,16 @@ pub enum NodePhase {
 /// Prefix of the evidence lines that explain a delay.
 pub const HELD_UP: &str = "held up for ";
 
+/// What a wait says until its view of the cluster is complete.
+pub const READING: &str = "reading the state of the cluster";
+
 impl WaitReport {
+    /// Why the wait has no present view of the cluster, if it has none.
+    pub fn blindness(&self) -> Option<&str> {
+        let mut texts = self.findings.iter().map(|finding| finding.text.as_str());
+        texts.find(|text| *text == READING || text.starts_with("the API server does not answer"))
+    }
+
     /// `reasons` must already be sorted.
     pub fn of(reasons: &[Reason]) -> Self {
         let findings = reasons.iter().take(FINDINGS).map(Finding::of).collect();
@@ -133,6 +142,7 @@ fn usual_look(subject: &str) -> Option<String> {
         ("node", name) => format!("oc describe node {}", quote(name)),
         ("pool", name) => format!("oc describe mcp {}", quote(name)),
         ("operator", name) => format!("oc describe co {}", quote(name)),
+        ("signing", _) => "oc get csr".to_owned(),
         ("machine", name) => format!(
             "oc -n openshift-machine-api get machine {} -o wide",
             quote(name)

@@ -6,7 +6,7 @@ use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 
 use super::nodes::{configuring, not_ready, not_settled, subject};
 use super::operators::operator_faults;
-use super::pools::{unfinished, waiting_for_their_turn};
+use super::pools::{standstill, unfinished, waiting_for_their_turn};
 use super::{Concern, Reason, drains_blocked, pool_troubles};
 
 /// A pool's nodes, by how far they are.
@@ -52,6 +52,7 @@ impl<'a> Round<'a> {
         (unfinished(self.pool).into_iter())
             .chain(self.under_way.iter().map(of_node))
             .chain(self.blocked_drains())
+            .chain(standstill(self.pool, &self.nodes))
             .chain(waiting_for_their_turn(&self.nodes, target))
             .collect()
     }

@@ -42,19 +42,13 @@ pub fn updates_retrieved(
             message,
         };
     }
-    if !version.is_observed() {
-        return Verdict::not_yet(Reason::waiting(
-            SUBJECT,
-            "has not been refreshed for the new channel yet",
-        ));
-    }
     if let Some(verdict) = not_retrieved(version) {
         return verdict;
     }
     if !version.has_retrieved_updates() {
         return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been retrieved yet"));
     }
-    if let Some(release) = update_from_other_channel(version, channel) {
+    if let Some(release) = version.update_of_other_channel() {
         return Verdict::not_yet(Reason::waiting(
             SUBJECT,
             format!("is still another channel's: it has {}", release.version),
@@ -82,22 +76,6 @@ pub fn updates_retrieved(
             ),
         },
     }
-}
-
-fn update_from_other_channel<'a>(
-    version: &'a ClusterVersion,
-    channel: &Channel,
-) -> Option<&'a PublishedRelease> {
-    let foreign = |release: &&PublishedRelease| {
-        !release.channels.is_empty()
-            && !release.channels.iter().any(|name| name == channel.as_str())
-    };
-    let conditional = version
-        .status
-        .conditional_updates
-        .iter()
-        .map(|update| &update.release);
-    version.plain_updates().chain(conditional).find(foreign)
 }
 
 /// Holds back a hop whose release is not chosen yet: after an update, the list is still the
@@ -168,7 +146,8 @@ fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
     if retrieved.status != Status::False {
         return None;
     }
-    if FINAL.contains(&retrieved.reason.as_str()) {
+    // For a moment, the reason may be that of the previous channel.
+    if FINAL.contains(&retrieved.reason.as_str()) && version.is_observed() {
         let message = format!(
             "the updates of {} cannot be retrieved ({}): {}; choose another channel or wait until \
              the release is in it",
@@ -234,7 +213,7 @@ mod tests {
         );
         check(
             &|version| version.metadata.generation = Some(100),
-            "the list of updates has not been refreshed for the new channel yet",
+            "eus-4.18 offers 4.17.9",
         );
         let retrieved = |status: Status| {
             move |version: &mut ClusterVersion| {

@@ -7,6 +7,7 @@ use windlass_cluster::views::{Conditions as _, HistoryState, Status};
 use super::{Check, CheckFindings, Facts, Preflight};
 use crate::condition::operator_troubles;
 use crate::update::admin_ack::open_gates;
+use crate::update::pending::open_request;
 use crate::update::release::Minor;
 
 /// Windows, deadlines and certificates depend on both clocks; more skew needs attention.
@@ -77,11 +78,6 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
 pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     let version = &facts.version;
     let mut found = CheckFindings::default();
-    if !version.is_observed() {
-        found
-            .blocking
-            .push("the cluster-version operator has not processed the last change yet".to_owned());
-    }
     match version.status.history.first() {
         Some(head) if head.state == HistoryState::Completed => {
             found.fine.push(format!("{} is installed", head.version));
@@ -114,6 +110,8 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
         } else {
             found.warn([text]);
         }
+    } else {
+        found.block(open_request(version));
     }
     found.judge(
         "version",

@@ -27,6 +27,7 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
     LIST_OS_CONFIGS,
     LIST_HOSTED,
+    crate::rbac::LIST_SIGNING_REQUESTS,
     on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", CONFIG, "networks").named("cluster"),
     on("get", CONFIG, "proxies").named("cluster"),

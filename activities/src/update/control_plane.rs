@@ -1,7 +1,5 @@
 //! Requests a control-plane update once, pinned by digest, and waits for it to complete.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry};
@@ -13,11 +11,11 @@ use windlass_engine::{
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
-use crate::condition::{Verdict, acceptance_limit, control_plane_done};
+use crate::condition::{UpdateAcceptance, control_plane_done};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::Release;
-use crate::wait::{WaitOptions, wait_for};
+use crate::wait::{STALL, WaitOptions, wait_for};
 
 /// Reads the desired update and latest history entry, the baseline for recognizing a later request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -135,7 +133,7 @@ impl Activity for RequestUpdate {
     type Output = UpdateRequested;
 
     fn summary(&self) -> String {
-        let asked = if self.release.is_named() {
+        if self.release.is_named() {
             format!(
                 "ask the cluster to update to {} ({})",
                 self.release.version,
@@ -143,10 +141,6 @@ impl Activity for RequestUpdate {
             )
         } else {
             format!("ask the cluster to update to image {}", self.release.image)
-        };
-        match self.accepted_risks.as_slice() {
-            [] => asked,
-            risks => format!("{asked}, with accepted risks {}", risks.join(", ")),
         }
     }
 
@@ -180,8 +174,9 @@ impl Activity for RequestUpdate {
                     .await
                     .map_err(retry_on_conflict)?;
                 format!(
-                    "spec.desiredUpdate names it since generation {}",
-                    UpdateState::of(&asked).generation
+                    "spec.desiredUpdate names it since generation {}{}",
+                    UpdateState::of(&asked).generation,
+                    self.risks_taken(&version)
                 )
             }
         };
@@ -231,6 +226,18 @@ enum UpdateRequestState {
 }
 
 impl RequestUpdate {
+    /// Of the risks that were accepted for the whole run, those of this release.
+    fn risks_taken(&self, version: &ClusterVersion) -> String {
+        let updates = version.status.conditional_updates.iter();
+        let risks = (updates.filter(|update| update.release.image == self.release.image))
+            .flat_map(|update| &update.risks)
+            .filter(|risk| self.accepted_risks.contains(&risk.name));
+        match risks.map(|it| it.name.as_str()).collect::<Vec<_>>()[..] {
+            [] => String::new(),
+            ref names => format!(", with accepted risks {}", names.join(", ")),
+        }
+    }
+
     fn standing(&self, version: &ClusterVersion) -> UpdateRequestState {
         let image = &self.release.image;
         let now = UpdateState::of(version);
@@ -358,13 +365,10 @@ impl Activity for AwaitControlPlane {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ControlPlaneUpdated, ActivityError> {
-        let mut take_up = UpdateAcceptance {
-            since: None,
-            at_least: STALL.mul_f64(cx.world().clock_speed()),
-        };
+        let mut take_up = UpdateAcceptance::new(STALL.mul_f64(cx.world().clock_speed()));
         let judge = |snapshot: &Snapshot| {
             take_up
-                .late(snapshot, &self.release, cx.now())
+                .late(snapshot, &self.release)
                 .unwrap_or_else(|| control_plane_done(snapshot, &self.release))
         };
         let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
@@ -409,34 +413,6 @@ impl ClusterActivity for AwaitControlPlane {
     /// parks.
     fn limits(&self) -> ActivityOptions {
         waits(minutes(4 * 60))
-    }
-}
-
-/// A simulated cluster on a busy machine may stand still for this long, in real time.
-pub(super) const STALL: Duration = Duration::from_secs(5);
-
-/// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp
-/// requests.
-#[derive(Default)]
-struct UpdateAcceptance {
-    since: Option<Timestamp>,
-    at_least: Duration,
-}
-
-impl UpdateAcceptance {
-    fn late(&mut self, snapshot: &Snapshot, release: &Release, now: Timestamp) -> Option<Verdict> {
-        let version = snapshot.version()?;
-        let asked = version
-            .spec
-            .desired_update
-            .as_ref()
-            .is_some_and(|asked| asked.image == release.image);
-        if !asked || version.status.desired.image == release.image {
-            self.since = None;
-            return None;
-        }
-        let (limit, verdict) = acceptance_limit(version, release, snapshot.now);
-        (now.since(*self.since.get_or_insert(now)) >= limit.max(self.at_least)).then_some(verdict)
     }
 }
 

@@ -44,27 +44,32 @@ impl ClusterActivity for FindPendingReboots {
 /// Describes an update that is under way, or that the cluster may start at any time.
 pub(crate) fn pending_update(version: &ClusterVersion) -> Option<String> {
     let desired = &version.status.desired;
-    let asked = version.spec.desired_update.as_ref().filter(|asked| {
-        match (asked.image.as_str(), asked.version.as_str()) {
-            ("", "") => false,
-            ("", number) => number != desired.version,
-            (image, _) => image != desired.image,
-        }
-    });
     let head = version.status.history.first();
     let accepted = version.condition("ReleaseAccepted");
     if head.is_some_and(|head| head.state != HistoryState::Completed) {
         let to = &desired.version;
         Some(format!("the control plane goes on updating to {to}"))
-    } else if let Some(asked) = asked {
-        let to = format!("{} {}", asked.version, asked.image);
-        Some(format!("an update to {} is requested", to.trim()))
+    } else if let Some(request) = open_request(version) {
+        Some(request)
     } else {
         // A request that is withdrawn while its release is being fetched may still be accepted.
         accepted
             .is_some_and(|accepted| accepted.status != Status::True)
             .then(|| "the cluster has not settled on its release (ReleaseAccepted)".to_owned())
     }
+}
+
+/// Describes a request for another release than the one that the cluster has accepted.
+pub(crate) fn open_request(version: &ClusterVersion) -> Option<String> {
+    let desired = &version.status.desired;
+    let asked = version.spec.desired_update.as_ref()?;
+    let is_open = match (asked.image.as_str(), asked.version.as_str()) {
+        ("", "") => false,
+        ("", number) => number != desired.version,
+        (image, _) => image != desired.image,
+    };
+    let to = format!("{} {}", asked.version, asked.image);
+    is_open.then(|| format!("an update to {} is requested", to.trim()))
 }
 
 fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String> {

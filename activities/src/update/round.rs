@@ -13,7 +13,6 @@ use windlass_engine::{
     RetryPolicy, Timestamp,
 };
 
-use super::control_plane::STALL;
 use super::pool::{PATCH_POOL, RENDER_LIMIT, paused_line, rollout_limit, set_paused};
 use super::verify::version_troubles;
 use crate::card::{
@@ -22,7 +21,7 @@ use crate::card::{
 use crate::condition::{Reason, Round, Verdict, moves};
 use crate::rbac::{Permission, WAIT};
 use crate::text::requests::patch_line;
-use crate::wait::{WaitOptions, wait_for};
+use crate::wait::{STALL, WaitOptions, wait_for};
 
 /// How far a pool's rollout is.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -425,7 +424,7 @@ impl AwaitRound {
             RoundGoal::Room if round.has_room() => {
                 troubles = round.troubles();
                 let version = snapshot.version().into_iter();
-                troubles.extend(version.flat_map(|version| version_troubles(version, false)));
+                troubles.extend(version.flat_map(version_troubles));
                 troubles.is_empty() && round.blocked_drains().is_empty()
             }
             RoundGoal::Room => false,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Condition, Conditions as _, Status, View as _};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, View as _};
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -11,7 +11,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, HEALTH_LIMIT, PlanState, Planning, Spread, card, waits,
 };
 use crate::condition::{
-    Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy,
+    Concern, Reason, Verdict, control_plane_done, nodes_healthy, objections, operators_healthy,
     pool_rolled_out, pool_troubles,
 };
 use crate::hosted::tenants::{LIST_HOSTED, await_hosted_etcds};
@@ -30,6 +30,9 @@ pub(crate) const SETTLED: WaitOptions = WaitOptions {
     alone: false,
     outage_reported_elsewhere: false,
 };
+
+/// An objection outlasts the acknowledgement, or other answer, that the previous step has written.
+const OBJECTIONS_LAG: Duration = Duration::from_secs(150);
 
 /// Waits until the cluster is healthy several times in a row.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -72,7 +75,19 @@ impl Activity for CheckHealth {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
-        let seen = wait_for(&cx, SETTLED, |snapshot| healthy(snapshot, self.before_hop)).await?;
+        let began = cx.now();
+        let judge = |snapshot: &Snapshot| {
+            let mut verdict = healthy(snapshot, self.before_hop);
+            if let Verdict::NotYet { reasons } = &mut verdict
+                && cx.now().since(began) < OBJECTIONS_LAG
+            {
+                let objections = objections(snapshot);
+                let lagging = reasons.iter_mut().filter(|it| objections.contains(it));
+                lagging.for_each(|reason| reason.concern = Concern::Waiting);
+            }
+            verdict
+        };
+        let seen = wait_for(&cx, SETTLED, judge).await?;
         if !self.ignore_hosted {
             await_hosted_etcds(&cx).await?;
         }
@@ -116,8 +131,11 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
         }
     }
     match snapshot.version() {
-        Some(version) => reasons.extend(version_troubles(version, before_hop)),
+        Some(version) => reasons.extend(version_troubles(version)),
         None => reasons.push(Reason::waiting("the cluster", "shows no ClusterVersion")),
+    }
+    if before_hop {
+        reasons.extend(objections(snapshot));
     }
     Verdict::from_reasons(reasons, || {
         let operators = snapshot.operators.len();
@@ -126,7 +144,7 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     })
 }
 
-pub(super) fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
+pub(super) fn version_troubles(version: &ClusterVersion) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for kind in ["Failing", "Progressing"] {
         if let Some(condition) = version.holds(kind) {
@@ -134,32 +152,7 @@ pub(super) fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Ve
             reasons.push(Reason::waiting("the cluster version", what).since(condition.since()));
         }
     }
-    let objection = version
-        .condition("Upgradeable")
-        .filter(|upgradeable| before_hop && upgradeable.status == Status::False);
-    if let Some(objection) = objection {
-        reasons.push(refusal(objection));
-    }
     reasons
-}
-
-/// Why the cluster blocks a new minor release. The reason is stale for two minutes after an update.
-fn refusal(objection: &Condition) -> Reason {
-    const SUBJECT: &str = "the cluster version";
-    if objection.reason == "UpdateInProgress" {
-        return Reason::waiting(
-            SUBJECT,
-            "has not registered the end of the last update yet, which takes up to two minutes",
-        );
-    }
-    let what = format!(
-        "blocks a new minor release ({}): {}",
-        objection.reason,
-        objection.explanation()
-    );
-    Reason::waiting(SUBJECT, what)
-        .since(objection.since())
-        .graded(Concern::Broken)
 }
 
 /// Proves that the update is done: the release, every pool and node, and nothing of ours left
@@ -290,7 +283,10 @@ async fn leftovers(cluster: &Cluster) -> Result<Vec<String>, ActivityError> {
 
 #[cfg(test)]
 mod tests {
-    use windlass_cluster::testing::fixtures::{condition, healthy as cluster, node, pool, version};
+    use windlass_cluster::testing::fixtures::{
+        condition, healthy as cluster, node, operator, pool, version,
+    };
+    use windlass_cluster::views::Status;
 
     use super::*;
     use crate::testing::{release, updated_to};
@@ -336,6 +332,21 @@ mod tests {
             "!! the cluster version blocks a new minor release (): acknowledge first (since \
              2026-03-01 10:00:00Z)",
         );
+    }
+
+    /// upstream: upgradeable-sum-is-old
+    #[test]
+    fn an_operator_that_objects_holds_a_hop_before_the_cluster_version_says_so() {
+        let mut snapshot = cluster();
+        operator(&mut snapshot, "dns", |dns| {
+            let objection = condition("Upgradeable", Status::False, "not now");
+            dns.status.conditions.retain(|it| it.kind != "Upgradeable");
+            dns.status.conditions.push(objection);
+        });
+        let said = healthy(&snapshot, true).to_string();
+        let expect = "!! operator dns blocks a new minor release (): not now";
+        assert!(said.starts_with(expect), "{said}");
+        assert!(healthy(&snapshot, false).is_met());
     }
 
     /// upstream: upgradeable-during-update

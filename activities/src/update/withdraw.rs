@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{ClusterVersion, Conditions as _, Pod, Status};
+use windlass_cluster::views::{ClusterVersion, Pod};
 use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::control_plane::STALL;
 use super::pending::pending_update;
 use super::release::Release;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, on};
 use crate::text::requests::patch_line;
+use crate::wait::STALL;
 
 /// How long to wait for the cluster's verdict on the request, and then for that on the withdrawal.
 const PATIENCE: Duration = minutes(5);
@@ -59,9 +59,12 @@ impl Activity for WithdrawUpdate {
         let cluster = cx.world();
         let patience = PATIENCE.max(STALL.mul_f64(cluster.clock_speed()));
         let mut since = cx.now();
+        let mut was_refused = false;
         loop {
             let version: ClusterVersion = cluster.must_get(None, "version").await?;
             let is_overdue = cx.now().since(since) >= patience;
+            let is_refused = version.refusal_of(&self.release.image).is_some();
+            was_refused |= is_refused;
             let asked = version.spec.desired_update.as_ref();
             if version.status.desired.image == self.release.image {
                 return Ok(UpdateWithdrawal::TooLate);
@@ -69,11 +72,14 @@ impl Activity for WithdrawUpdate {
                 // If it is not settled in time, the reverts that follow see that themselves.
                 let is_replaced =
                     asked.is_some_and(|it| !(it.image.is_empty() && it.version.is_empty()));
-                if is_overdue || is_replaced || pending_update(&version).is_none() {
+                // Without a refusal that has ended, the cluster may be fetching the release yet.
+                let is_settled =
+                    pending_update(&version).is_none() && (was_refused || version.is_observed());
+                if is_overdue || is_replaced || is_settled {
                     return Ok(UpdateWithdrawal::Withdrawn);
                 }
                 cx.progress("waiting for the cluster to confirm that it stays at its release");
-            } else if is_overdue || (self.is_refused(&version) && !is_fetching(cluster).await?) {
+            } else if is_overdue || (is_refused && !is_fetching(cluster).await?) {
                 cluster
                     .patch::<ClusterVersion>(None, "version", &removal(&version))
                     .await
@@ -85,14 +91,6 @@ impl Activity for WithdrawUpdate {
             }
             cx.sleep(POLL).await;
         }
-    }
-}
-
-impl WithdrawUpdate {
-    fn is_refused(&self, version: &ClusterVersion) -> bool {
-        version.condition("ReleaseAccepted").is_some_and(|it| {
-            it.status == Status::False && it.message.contains(&self.release.image)
-        })
     }
 }
 

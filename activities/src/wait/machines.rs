@@ -1,4 +1,4 @@
-//! While a node is down, detects machines being deleted although their nodes are only rebooting.
+//! While a node is down, detects that its machine is being deleted, or that its instance is off.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use windlass_cluster::views::{Conditions as _, Machine, Node, Status, View as _}
 use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
-use crate::condition::{Concern, Reason};
+use crate::condition::{Concern, Reason, not_ready};
 
 const NAMESPACE: &str = "openshift-machine-api";
 /// Names the machine of a node.
@@ -44,8 +44,9 @@ impl MachineTracker {
             .collect();
         match read(cluster, &suspects).await {
             Ok(mut machines) => {
+                let off = switched_off(&machines, snapshot);
                 machines.retain(|machine| machine.metadata.deletion_timestamp.is_some());
-                self.found = deleted(&machines, snapshot);
+                self.found = [deleted(&machines, snapshot), off].concat();
                 self.deleted = machines
                     .iter()
                     .map(|machine| machine.name().to_owned())
@@ -109,6 +110,34 @@ async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>,
         );
     }
     Ok(machines)
+}
+
+/// A reboot leaves an instance running. These are the providers' words for one that is not.
+const OFF: [&str; 7] = [
+    "stopped",
+    "terminated",
+    "deallocated",
+    "shutoff",
+    "poweredoff",
+    "error",
+    "unknown",
+];
+
+fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
+    let told = |node: &Node| {
+        let since = not_ready(node)?.since;
+        let machine = (machines.iter()).find(|it| Some(it.name()) == machine_of(node))?;
+        let state = machine.annotation("machine.openshift.io/instance-state")?;
+        let what = format!(
+            "has an instance in state {state}, so node {} can't come back; start it at the provider",
+            node.name()
+        );
+        let reason = Reason::waiting(format!("machine {}", machine.name()), what).since(since);
+        (OFF.contains(&state.to_lowercase().as_str())
+            && machine.metadata.deletion_timestamp.is_none())
+        .then(|| reason.graded(Concern::Slow))
+    };
+    away(snapshot).into_iter().filter_map(told).collect()
 }
 
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
@@ -197,6 +226,20 @@ mod tests {
             )
             .await;
         assert_eq!(server.requests().len(), asked + 1);
+    }
+
+    /// upstream: machine-instance-state
+    #[test]
+    fn an_instance_that_is_off_explains_its_node() {
+        let told = |state: &str| {
+            let mut machine = machine("m-0", false);
+            let key = "machine.openshift.io/instance-state".to_owned();
+            machine.metadata.annotations = Some([(key, state.to_owned())].into());
+            switched_off(&[machine], &away()).pop().map(|it| it.what)
+        };
+        assert_eq!(told("running"), None);
+        let off = "has an instance in state poweredOff, so node worker-0 can't come back";
+        assert!(told("poweredOff").unwrap().starts_with(off));
     }
 
     #[tokio::test(start_paused = true)]

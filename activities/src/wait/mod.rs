@@ -3,6 +3,7 @@
 
 mod drains;
 mod machines;
+mod neighbours;
 pub(crate) mod reporter;
 
 use std::time::Duration;
@@ -11,12 +12,18 @@ use futures::future::BoxFuture;
 use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use crate::condition::{Concern, Reason, Verdict};
+use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
 use reporter::Reporter;
 
 /// Reevaluation interval when nothing changes: time thresholds pass without events.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
+
+/// After so long without a look, as when the machine has slept, the view is read again.
+const STALE: Duration = Duration::from_secs(3 * 60);
+
+/// A simulated cluster on a busy machine may stand still for this long, in real time.
+pub(crate) const STALL: Duration = Duration::from_secs(5);
 
 /// Minimum reevaluation interval when nothing changes.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
@@ -92,9 +99,18 @@ async fn wait_loop(
     let mut snapshots = cx.world().snapshots();
     let mut samples = Samples::default();
     let mut reporter = Reporter::new(cx);
+    let stale = STALE.max(STALL.mul_f64(cx.world().clock_speed()));
+    let mut looked_at = snapshots.borrow().watches.heard_at();
     loop {
+        let now = cx.world().time();
+        if looked_at
+            .replace(now)
+            .is_some_and(|at| now.since(at) > stale)
+        {
+            cx.world().relist();
+        }
         let mut snapshot = snapshots.borrow_and_update().clone();
-        snapshot.now = cx.world().time();
+        snapshot.now = now;
         let mut pause = SAFETY_CHECK;
         let current = cx.world().is_current(&snapshot);
         if current && snapshot.api() == ApiState::Reachable {
@@ -111,7 +127,7 @@ async fn wait_loop(
             }
             SnapshotReadiness::Reading => {
                 samples = Samples::default();
-                reporter.report_progress("reading the state of the cluster".to_owned());
+                reporter.report_progress(READING.to_owned());
             }
             SnapshotReadiness::No(reason) => {
                 samples = Samples::default();

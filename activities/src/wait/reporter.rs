@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use windlass_cluster::views::Conditions as _;
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{ActivityContext, Timestamp};
 
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
+use super::neighbours::NeighbourTracker;
 use crate::condition::{
-    Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts,
+    Concern, Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts,
     summarize_reasons,
 };
 use crate::recorder::record_holds;
@@ -23,6 +25,7 @@ pub(crate) struct Reporter<'a> {
     diagnostics: Diagnostics,
     drains: DrainTracker,
     machines: MachineTracker,
+    neighbours: NeighbourTracker,
     began: Timestamp,
     /// Problems seen so far, by subject.
     troubles: BTreeMap<String, WaitProblem>,
@@ -47,6 +50,7 @@ impl<'a> Reporter<'a> {
             diagnostics: Diagnostics::default(),
             drains: DrainTracker::default(),
             machines: MachineTracker::default(),
+            neighbours: NeighbourTracker::default(),
             began: cx.now(),
             troubles: BTreeMap::new(),
         }
@@ -145,7 +149,11 @@ impl<'a> Reporter<'a> {
                 .await,
         );
         noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
-        let each = merged(verdict.reasons(), noticed);
+        let causes = self.neighbours.look(self.cx.world(), snapshot).await;
+        // A cause goes before what it makes late.
+        noticed.splice(..0, causes.iter().cloned());
+        let mut each = merged(verdict.reasons(), noticed);
+        calm_pools(&mut each, snapshot);
         record_holds(&each, snapshot.now);
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
@@ -165,4 +173,16 @@ impl<'a> Reporter<'a> {
         .flatten()
         .min()
     }
+}
+
+/// In a hop, pools are degraded for some seconds after their controller has restarted.
+fn calm_pools(reasons: &mut [Reason], snapshot: &Snapshot) {
+    let is_hop = (snapshot.version()).is_some_and(|version| version.holds("Progressing").is_some());
+    let is_recent = |since: Timestamp| snapshot.now.since(since) < Duration::from_secs(60);
+    for reason in reasons.iter_mut() {
+        if is_hop && reason.subject.starts_with("pool ") && reason.since.is_some_and(is_recent) {
+            reason.concern = Concern::Waiting;
+        }
+    }
+    reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
 }

@@ -60,7 +60,6 @@ fn recover_unseen(server: &FakeApiServer) {
     });
 }
 
-const READING: &str = "reading the state of the cluster";
 const DEGRADED: &str = "!! operator dns is degraded: all is well (since 2026-03-01 10:00:00Z)";
 const HEALTHY: Result<&str, &str> = Ok("4 operators available, not progressing, not degraded");
 
@@ -370,4 +369,21 @@ async fn waits_out_403s_from_a_starting_server() {
     let (met, command, ()) = tokio::join!(wait, command, restart);
     assert_eq!(met.unwrap().evidence, "pool worker is paused");
     assert_eq!(command.id(), cluster.id());
+}
+
+/// The watches outlast a wait. Their connections die in silence while the machine sleeps.
+#[tokio::test(start_paused = true)]
+async fn a_view_that_nothing_has_confirmed_for_minutes_is_read_again() {
+    let server = FakeApiServer::healthy();
+    degrade(&server, "True");
+    let cluster = server.cluster().await;
+    let _watching = cluster.snapshots();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    recover_unseen(&server);
+    tokio::time::sleep(Duration::from_secs(60 * 60)).await;
+    let (cx, said) = attempt(&cluster);
+    let waiting = wait_for(&cx, WaitOptions::default(), operators_healthy);
+    let seen = tokio::time::timeout(Duration::from_secs(10), waiting).await;
+    assert_eq!(Ok(seen.unwrap().unwrap().evidence.as_str()), HEALTHY);
+    assert_eq!(texts(&said), [""; 0]);
 }

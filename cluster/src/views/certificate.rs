@@ -36,6 +36,7 @@ impl TlsSecret {
 #[serde(default)]
 pub struct SigningRequest {
     pub metadata: ObjectMeta,
+    pub spec: SigningRequestSpec,
     #[serde(deserialize_with = "super::nullable")]
     pub status: SigningRequestStatus,
 }
@@ -47,6 +48,15 @@ view!(
     "CertificateSigningRequest",
     "certificatesigningrequests"
 );
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SigningRequestSpec {
+    /// `kubernetes.io/kubelet-serving`.
+    pub signer_name: String,
+    /// Who asks: `system:node:worker-0`.
+    pub username: String,
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

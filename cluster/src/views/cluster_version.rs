@@ -214,9 +214,23 @@ impl ConditionalUpdate {
 }
 
 impl ClusterVersion {
-    /// Whether the status reflects the current spec.
+    /// Whether the operator has started a pass over the payload since the last change of the spec.
+    /// That takes minutes, while conditions and the list of updates follow within seconds.
     pub fn is_observed(&self) -> bool {
         self.status.observed_generation >= self.generation_or_zero()
+    }
+
+    /// The cluster's refusal of this release image. Other conditions are about an earlier request.
+    pub fn refusal_of(&self, image: &str) -> Option<&Condition> {
+        self.condition("ReleaseAccepted")
+            .filter(|it| it.status == Status::False && it.message.contains(image))
+    }
+
+    /// An offered release that is not in the cluster's channel: the list is still the previous one.
+    pub fn update_of_other_channel(&self) -> Option<&PublishedRelease> {
+        let conditional = self.status.conditional_updates.iter();
+        let mut offered = (self.plain_updates()).chain(conditional.map(|update| &update.release));
+        offered.find(|it| !it.channels.is_empty() && !it.channels.contains(&self.spec.channel))
     }
 
     /// The last fully applied release.

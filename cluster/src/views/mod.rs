@@ -33,7 +33,7 @@ mod webhook;
 mod workload;
 
 pub use budget::{Budget, BudgetSpec, BudgetStatus};
-pub use certificate::{SigningRequest, SigningRequestStatus, TlsSecret};
+pub use certificate::{SigningRequest, SigningRequestSpec, SigningRequestStatus, TlsSecret};
 pub use cluster_version::{
     AcceptedRisk, Channels, ClusterVersion, ClusterVersionSpec, ClusterVersionStatus,
     ComponentOverride, ConditionalRisk, ConditionalUpdate, DesiredUpdate, HistoryEntry,

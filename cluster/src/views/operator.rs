@@ -29,6 +29,25 @@ pub struct ClusterOperatorStatus {
     /// Rolled-out versions; `operator` changes only after all operands have.
     #[serde(deserialize_with = "super::nullable")]
     pub versions: Vec<OperandVersion>,
+    /// Of the objects that it names as its own, the namespaces.
+    #[serde(
+        rename = "relatedObjects",
+        deserialize_with = "namespaces",
+        skip_serializing
+    )]
+    pub namespaces: Vec<String>,
+}
+
+fn namespaces<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct RelatedObject {
+        resource: String,
+        name: String,
+    }
+    let related: Vec<RelatedObject> = super::nullable(from)?;
+    let namespaces = related.into_iter().filter(|it| it.resource == "namespaces");
+    Ok(namespaces.map(|it| it.name).collect())
 }
 
 /// The version of something that an operator runs.

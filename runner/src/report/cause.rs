@@ -145,6 +145,15 @@ impl<'a> Situation<'a> {
         (quiet >= QUIET).then_some(quiet)
     }
 
+    /// Why the absence of a problem says little: the cluster is out of sight, or nothing moves.
+    pub fn doubt(&self, step: &StepView) -> Option<String> {
+        if let Some(why) = self.report(step).blindness() {
+            return Some(format!("without a view of the cluster ({why})"));
+        }
+        let quiet = self.quiet_for(step)?;
+        Some(format!("with nothing new for {}", rough(quiet)))
+    }
+
     /// The step's plan entry; `None` for very short steps.
     pub fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
         self.planned
@@ -257,13 +266,13 @@ impl<'a> Situation<'a> {
 
     /// The stuck step, and why.
     pub fn trouble(&self) -> Option<(&'a StepView, String)> {
-        let lasting = |finding: &Finding| {
-            finding.severity == Severity::Problem
-                && finding
-                    .since
-                    .is_some_and(|since| self.now.since(since) >= LASTING)
-        };
         let stuck = |step: &'a StepView| {
+            let reported = self.progress_of(step)?.at;
+            // What is older than the step may be just what the step before it has dealt with.
+            let lasting = |finding: &Finding| {
+                let since = finding.since.unwrap_or(reported).max(step.started_at);
+                finding.severity == Severity::Problem && self.now.since(since) >= LASTING
+            };
             Some((step, self.report(step).findings.into_iter().find(lasting)?))
         };
         if let Some((step, finding)) = self.steps().into_iter().find_map(stuck) {

@@ -174,13 +174,21 @@ fn headline(details: &RunDetails<'_>) -> String {
         ),
         (Some(step), _) if situation.overdue(step).is_some() => {
             format!(
-                "In progress, later than planned; no problem is reported now: {} ({}).",
+                "In progress, later than planned; {}: {} ({}).",
+                situation
+                    .doubt(step)
+                    .as_deref()
+                    .unwrap_or("no problem is reported now"),
                 step.summary,
                 situation.pace(step)
             )
         }
         (Some(step), _) => format!(
-            "In progress, nothing is wrong: {} ({}).",
+            "In progress, {}: {} ({}).",
+            situation
+                .doubt(step)
+                .as_deref()
+                .unwrap_or("nothing is wrong"),
             step.summary,
             situation.pace(step)
         ),

@@ -10,7 +10,7 @@ use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::round::AwaitRound;
-use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
+use windlass_activities::update::target::{ResolveTarget, Risk, UpdateTarget};
 use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
@@ -200,15 +200,9 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
                 ),
                 format!("edges read from {}", target.source),
             ];
-            let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
-            lines.extend(target.risks.iter().map(|risk| {
-                format!(
-                    "risk {}, {}: {}",
-                    risk.name,
-                    accepted(risk.accepted),
-                    risk.message
-                )
-            }));
+            let told =
+                |risk: &Risk| format!("risk {}, {}: {}", risk.name, risk.standing(), risk.message);
+            lines.extend(target.risks.iter().map(told));
             lines
         },
     ));

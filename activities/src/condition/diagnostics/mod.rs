@@ -9,6 +9,7 @@ mod progress;
 
 use windlass_cluster::Snapshot;
 
+use super::nodes::CORDONED;
 use super::{Concern, Reason, operator_troubles};
 use nodes::NodeDiagnostics;
 use pools::PoolDiagnostics;
@@ -55,7 +56,9 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
         .cloned()
         .collect();
     for aside in diagnostics {
-        if !told.contains(&aside) {
+        let is_cordon = |it: &Reason| it.subject == aside.subject && it.what.starts_with(CORDONED);
+        let is_known = is_cordon(&aside) && told.iter().any(is_cordon);
+        if !is_known && !told.contains(&aside) {
             told.push(aside);
         }
     }

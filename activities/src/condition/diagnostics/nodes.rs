@@ -8,7 +8,7 @@ use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_cluster::{Objects, Snapshot};
 use windlass_engine::Timestamp;
 
-use crate::condition::nodes::{configuring, not_ready, subject};
+use crate::condition::nodes::{CORDONED, configuring, has_foreign_cordon, not_ready, subject};
 use crate::condition::{Concern, Reason};
 
 /// The boot timeout, as a multiple of the slowest observed boot.
@@ -207,14 +207,9 @@ fn odd_boots(node: &Node, memory: &NodeHistory) -> Option<Reason> {
     })
 }
 
-/// Cordoned although the operator is neither draining it nor about to uncordon it.
 fn cordoned(node: &Node) -> Option<Reason> {
-    let foreign = node.spec.unschedulable
-        && !node.is_drained_by_operator()
-        && !node.has_pending_drain_request();
-    let what =
-        "is cordoned, and not by the update: it counts as unavailable and may hold up others";
-    foreign.then(|| {
+    has_foreign_cordon(node).then(|| {
+        let what = format!("{CORDONED}: it counts as unavailable and may hold up others");
         Reason::waiting(subject(node), what)
             .since(node.cordoned_at())
             .graded(Concern::Odd)

@@ -1,5 +1,5 @@
-use windlass_cluster::testing::fixtures::{at, healthy, version};
-use windlass_cluster::views::{DesiredUpdate, Status};
+use windlass_cluster::testing::fixtures::{healthy, version};
+use windlass_cluster::views::DesiredUpdate;
 
 use super::*;
 use crate::testing::{release, updated_to};
@@ -155,59 +155,17 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
 }
 
 #[test]
-fn request_ignored_for_five_minutes_fails() {
-    let mut snapshot = healthy();
-    version(&mut snapshot, |version| {
-        version.spec.desired_update = Some(asked_for("4.17.9"));
-    });
-    let mut take_up = UpdateAcceptance::default();
-    let mut check = |minute: i64, snapshot: &Snapshot, expect: Option<&str>| {
-        let verdict = take_up.late(snapshot, &release("4.17.9"), at(minute));
-        assert_eq!(verdict.as_ref().map(ToString::to_string).as_deref(), expect);
-    };
-    check(0, &snapshot, None);
-    check(4, &snapshot, None);
-    check(
-        5,
-        &snapshot,
-        Some(
-            "the cluster did not start the update to 4.17.9 within 5 min and is still at 4.16.20; \
-             check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, \
-             then retry",
-        ),
-    );
-    // The cluster's reason is reported, and a transient one gets more time.
-    let refused = |reason: &str, message: &str| {
-        let mut snapshot = snapshot.clone();
-        version(&mut snapshot, |version| {
-            let accepted = version
-                .status
-                .conditions
-                .iter_mut()
-                .find(|condition| condition.kind == "ReleaseAccepted")
-                .unwrap();
-            (accepted.status, accepted.reason, accepted.message) =
-                (Status::False, reason.to_owned(), message.to_owned());
-        });
-        snapshot
-    };
-    let away = refused("RetrievePayload", "deadline exceeded");
-    let backup =
-        "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": running";
-    check(14, &away, None);
-    check(
-        15,
-        &away,
-        Some(
-            "the cluster refuses the update to 4.17.9 (RetrievePayload): deadline exceeded; fix \
-             the cause, then retry",
-        ),
-    );
-    check(59, &refused("PreconditionChecks", backup), None);
-    version(&mut snapshot, |version| {
-        version.status.desired.image = release("4.17.9").image;
-    });
-    check(60, &snapshot, None);
+fn only_the_risks_of_its_own_release_are_on_record() {
+    let mut request = request(&healthy());
+    request.accepted_risks = vec!["SlowDisks".to_owned(), "OldNics".to_owned()];
+    let mut version = ClusterVersion::default();
+    assert_eq!(request.risks_taken(&version), "");
+    let risky = |to: &str, risk: &str| json!({"release": release(to), "risks": [{"name": risk}]});
+    let updates = json!([risky("4.17.9", "OldNics"), risky("4.17.10", "SlowDisks")]);
+    version.status.conditional_updates = serde_json::from_value(updates).unwrap();
+    let taken = request.risks_taken(&version);
+    assert_eq!(taken, ", with accepted risks OldNics");
+    assert!(!request.summary().contains("risks"));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn unread(why: &str, refusal: String) -> AvailableUpdates {
     }
 }
 
-/// Whether the cluster's lists match the channel, the server and the current spec.
+/// Whether the cluster's lists match the channel and the server.
 pub(crate) fn follows(
     version: &ClusterVersion,
     channel: Option<&Channel>,
@@ -99,7 +99,7 @@ pub(crate) fn follows(
         upstream.is_none_or(|url| version.spec.upstream.as_deref().unwrap_or_default() == url);
     let retrieved =
         version.has_retrieved_updates() && version.says("RetrievedUpdates") != Status::False;
-    same_channel && same_server && retrieved && version.is_observed()
+    same_channel && same_server && retrieved && version.update_of_other_channel().is_none()
 }
 
 /// The cluster's own offers, with its evaluation of each risk.
@@ -328,6 +328,13 @@ mod tests {
         check(&unretrieved, "stable-4.16", None, false);
         check(
             &|version| version.metadata.generation = Some(99),
+            "stable-4.16",
+            None,
+            true,
+        );
+        let previous = vec![crate::testing::offer("4.16.30", &["fast-4.16"])];
+        check(
+            &|version| version.status.available_updates = Some(previous.clone()),
             "stable-4.16",
             None,
             false,

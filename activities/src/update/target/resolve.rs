@@ -135,6 +135,15 @@ impl Risk {
     pub fn blocks(&self) -> bool {
         self.state != Status::True && !self.accepted
     }
+
+    /// Why it does not block the update, or that it does.
+    pub fn standing(&self) -> &'static str {
+        match (self.state, self.accepted) {
+            (Status::True, _) => "does not apply",
+            (Status::False | Status::Unknown, true) => "accepted",
+            (Status::False | Status::Unknown, false) => "not accepted",
+        }
+    }
 }
 
 impl fmt::Display for Risk {
@@ -253,6 +262,19 @@ fn under_way(version: &ClusterVersion) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_risk_that_does_not_apply_needs_no_acceptance() {
+        let standing = |state: &str, accepted: bool| {
+            let risk = serde_json::json!({
+                "name": "OldNics", "message": "", "url": "", "state": state, "accepted": accepted,
+            });
+            serde_json::from_value::<Risk>(risk).unwrap().standing()
+        };
+        assert_eq!(standing("True", false), "does not apply");
+        assert_eq!(standing("Unknown", false), "not accepted");
+        assert_eq!(standing("False", true), "accepted");
+    }
 
     #[test]
     fn a_release_is_named_in_three_ways_and_never_by_a_tag() {

@@ -77,7 +77,7 @@ impl CheckRisks {
                 "{title} is not in any list of updates: its risks are unknown"
             ));
         }
-        if !version.has_retrieved_updates() || !version.is_observed() {
+        if !version.has_retrieved_updates() || version.update_of_other_channel().is_some() {
             let why = version
                 .condition("RetrievedUpdates")
                 .filter(|retrieved| retrieved.status == Status::False);

@@ -407,6 +407,37 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
 }
 
 #[test]
+fn a_problem_lasts_from_the_start_of_its_step_or_from_its_first_report() {
+    let mut rolling = board(vec![plan(), begin(1, WAIT)]);
+    let mut old = blocked_drain(4, -9000);
+    report(&mut rolling, 1, "…", 21, Some(&old));
+    assert_eq!(rolling.needs_person(seconds(22)), None);
+    assert!(rolling.needs_person(seconds(620)).is_some());
+    old.findings.iter_mut().for_each(|it| it.since = None);
+    report(&mut rolling, 1, "undated", 1000, Some(&old));
+    assert_eq!(rolling.needs_person(seconds(1599)), None);
+    assert!(rolling.needs_person(seconds(1600)).is_some());
+}
+
+#[test]
+fn a_wait_that_is_blind_or_has_no_news_does_not_say_that_nothing_is_wrong() {
+    let doubt = |text: &str, now: i64| {
+        let mut rolling = board(vec![plan(), begin(1, WAIT)]);
+        report(&mut rolling, 1, text, 100, None);
+        let situation = rolling.at(seconds(now));
+        situation.doubt(situation.steps()[0]).unwrap_or_default()
+    };
+    assert_eq!(doubt("pool worker is moving", 200), "");
+    let quiet = doubt("pool worker is moving", 760);
+    assert_eq!(quiet, "with nothing new for 11 min");
+    let blind = doubt("the API server does not answer: reset", 101);
+    assert!(
+        blind.starts_with("without a view of the cluster"),
+        "{blind}"
+    );
+}
+
+#[test]
 fn hostile_text_is_escaped_throughout_a_frame() {
     let hostile = "\x1b[2J\u{202e}\nnext: FORGED";
     let mut board = board(vec![

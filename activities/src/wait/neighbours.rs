@@ -1,0 +1,254 @@
+//! Reads the objects next to what is late: the signing requests while a node is away, the daemon's
+//! pod of a node that does not start, and the pods of a slow operator.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use windlass_cluster::shell::quote;
+use windlass_cluster::views::{
+    Condition, Conditions as _, Node, Pod, SigningRequest, View, timestamp,
+};
+use windlass_cluster::{CallError, Cluster, Query, Snapshot};
+use windlass_engine::Timestamp;
+
+use crate::condition::{Concern, Reason, not_ready, operator_troubles, pod_trouble};
+
+/// The interval between two looks. Only what is late in both is looked into.
+const PAUSE: Duration = Duration::from_secs(55);
+/// Nodes and pods that are not ready for less than this are just starting.
+const STARTING: Duration = Duration::from_secs(5 * 60);
+/// A node's own requests are approved within seconds.
+const APPROVAL: Duration = Duration::from_secs(60);
+/// At most so many reads for one look, and objects named for one read.
+const FEW: usize = 3;
+
+#[derive(Default)]
+pub(super) struct NeighbourTracker {
+    next: Option<Timestamp>,
+    wanted: BTreeSet<NeighbourRead>,
+    found: Vec<Reason>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum NeighbourRead {
+    SigningRequests,
+    DaemonOf(String),
+    Operator(String),
+}
+
+impl NeighbourTracker {
+    pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot) -> &[Reason] {
+        if self.next.is_some_and(|next| next > snapshot.now) {
+            return &self.found;
+        }
+        self.next = Some(snapshot.now.plus(PAUSE));
+        let before = std::mem::replace(&mut self.wanted, wanted(snapshot));
+        self.found.clear();
+        for read in self.wanted.intersection(&before).take(FEW) {
+            match read.causes(cluster, snapshot).await {
+                Ok(causes) => self.found.extend(causes.into_iter().take(FEW)),
+                Err(error) => {
+                    let what = format!("may not be shown: {error}");
+                    let unread = Reason::waiting("the cause of a delay", what);
+                    self.found.push(unread.graded(Concern::Odd));
+                }
+            }
+        }
+        &self.found
+    }
+}
+
+fn wanted(snapshot: &Snapshot) -> BTreeSet<NeighbourRead> {
+    let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest());
+    let of_node = |node: &Node| match not_ready(node) {
+        Some(away) => {
+            lasts(away.since, STARTING, snapshot).then_some(NeighbourRead::SigningRequests)
+        }
+        None => (node.config_state() == "Done" && node.current_config() != node.desired_config())
+            .then(|| NeighbourRead::DaemonOf(node.name().to_owned())),
+    };
+    let slow = snapshot.operators.values().filter(|operator| {
+        let troubles = operator_troubles(operator, snapshot.now);
+        troubles.iter().any(|it| it.concern <= Concern::Slow)
+    });
+    (restless.filter_map(|node| of_node(node)))
+        .chain(slow.map(|operator| NeighbourRead::Operator(operator.name().to_owned())))
+        .collect()
+}
+
+fn lasts(since: Option<Timestamp>, limit: Duration, snapshot: &Snapshot) -> bool {
+    since.is_some_and(|since| snapshot.now.since(since) >= limit)
+}
+
+fn created(object: &impl View) -> Option<Timestamp> {
+    object.meta().creation_timestamp.as_ref().map(timestamp)
+}
+
+impl NeighbourRead {
+    async fn causes(
+        &self,
+        cluster: &Cluster,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<Reason>, CallError> {
+        let pods_of = |namespace: &str, fields| Query {
+            namespace: Some(namespace.to_owned()),
+            fields,
+            labels: None,
+        };
+        let (whose, queries) = match self {
+            Self::SigningRequests => {
+                let requests: Vec<SigningRequest> = cluster.list(&Query::default()).await?;
+                return Ok(pending(&requests, snapshot));
+            }
+            Self::DaemonOf(node) => {
+                let here = Some(format!("spec.nodeName={node}"));
+                let query = pods_of("openshift-machine-config-operator", here);
+                (format!("node {node}"), vec![query])
+            }
+            Self::Operator(name) => {
+                let operator = snapshot.operators.get(name);
+                let namespaces = operator.iter().flat_map(|it| &it.status.namespaces);
+                let queries = namespaces.map(|namespace| pods_of(namespace, None));
+                (format!("operator {name}"), queries.collect())
+            }
+        };
+        let mut causes = Vec::new();
+        for query in queries {
+            let pods: Vec<Pod> = cluster.list(&query).await?;
+            causes.extend(pods.iter().filter_map(|pod| unready(pod, &whose, snapshot)));
+        }
+        Ok(causes)
+    }
+}
+
+/// The kubelets' requests that have got no answer.
+fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
+    let is_pending = |request: &&SigningRequest| {
+        request.conditions().is_empty()
+            && request.spec.signer_name.contains("kubelet")
+            && lasts(created(*request), APPROVAL, snapshot)
+    };
+    let told = |request: &SigningRequest| {
+        let (name, asker) = (request.name(), &request.spec.username);
+        let stranger =
+            (asker.strip_prefix("system:node:")).filter(|node| !snapshot.nodes.contains_key(*node));
+        let remedy = match stranger {
+            Some(host) => format!(
+                "no node is called {host}: if a host has started without its name, repair its DNS \
+                 or DHCP and restart its kubelet; do not approve the request"
+            ),
+            None => format!(
+                "if it comes from your node: oc adm certificate approve {}",
+                quote(name)
+            ),
+        };
+        let what = format!("of {asker} is pending while a node is not ready");
+        Reason::waiting(format!("signing request {name}"), what)
+            .since(created(request))
+            .remedy(remedy)
+            .graded(Concern::Broken)
+    };
+    requests.iter().filter(is_pending).map(told).collect()
+}
+
+fn unready(pod: &Pod, whose: &str, snapshot: &Snapshot) -> Option<Reason> {
+    let ready = pod.status.conditions.iter().find(|it| it.kind == "Ready");
+    let since = ready.and_then(Condition::since).or_else(|| created(pod));
+    if pod.is_ready() || pod.has_ended() || !lasts(since, STARTING, snapshot) {
+        return None;
+    }
+    let (namespace, name) = (pod.metadata.namespace.as_deref()?, pod.name());
+    let what = format!("of {whose} {}", pod_trouble(pod));
+    // Its events name a volume that does not attach, or a network that is not set up.
+    let look = format!("oc -n {} describe pod {}", quote(namespace), quote(name));
+    let reason = Reason::waiting(format!("pod {namespace}/{name}"), what);
+    Some(reason.since(since).look(look).graded(Concern::Slow))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_cluster::testing::FakeApiServer;
+    use windlass_cluster::testing::fixtures::{at, healthy, node, operator};
+    use windlass_cluster::views::{ClusterOperator, Status};
+
+    use super::*;
+
+    /// The causes that are known a minute into a wait.
+    async fn causes(server: &FakeApiServer, mut snapshot: Snapshot) -> Vec<Reason> {
+        let cluster = server.cluster().await;
+        let mut tracker = NeighbourTracker::default();
+        assert_eq!(tracker.look(&cluster, &snapshot).await, []);
+        snapshot.now = at(1);
+        tracker.look(&cluster, &snapshot).await.to_vec()
+    }
+
+    /// upstream: node-waits-for-certificate
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_away_is_explained_by_pending_requests() {
+        let server = FakeApiServer::healthy();
+        for (name, asker, signer, conditions) in [
+            ("a", "localhost", "kubelet-serving", json!([])),
+            ("b", "worker-0", "kubelet-serving", json!([])),
+            (
+                "c",
+                "worker-0",
+                "kubelet-serving",
+                json!([{"type": "Approved"}]),
+            ),
+            ("d", "worker-0", "kube-apiserver-client", json!([])),
+        ] {
+            let request = json!({
+                "metadata": {"name": name, "creationTimestamp": at(-3).to_datetime()},
+                "spec": {
+                    "username": format!("system:node:{asker}"),
+                    "signerName": format!("kubernetes.io/{signer}"),
+                },
+                "status": {"conditions": conditions},
+            });
+            server.put::<SigningRequest>(&serde_json::from_value(request).unwrap());
+        }
+        assert_eq!(causes(&server, healthy()).await, []);
+        let mut snapshot = healthy();
+        node(&mut snapshot, "worker-0", |node| {
+            node.status.conditions[0].status = Status::Unknown;
+        });
+        let found = causes(&server, snapshot).await;
+        let remedies: Vec<&str> = found.iter().filter_map(|it| it.remedy.as_deref()).collect();
+        assert_eq!(remedies.len(), 2, "{found:?}");
+        assert!(remedies[0].starts_with("no node is called localhost"));
+        assert!(remedies[1].ends_with("oc adm certificate approve b"));
+    }
+
+    /// upstream: operator-names-its-namespaces
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_operator_and_an_idle_node_are_explained_by_their_pods() {
+        const NAMESPACE: &str = "openshift-machine-config-operator";
+        let server = FakeApiServer::healthy();
+        let waiting = json!({"waiting": {"reason": "ImagePullBackOff"}});
+        let pod = json!({
+            "metadata": {"name": "p", "namespace": NAMESPACE, "creationTimestamp": at(-9).to_datetime()},
+            "spec": {"nodeName": "worker-0"},
+            "status": {"containerStatuses": [{"name": "c", "state": waiting}]},
+        });
+        server.put::<Pod>(&serde_json::from_value(pod).unwrap());
+        let related = json!([{"resource": "namespaces", "name": NAMESPACE}, {"resource": "dnses"}]);
+        let own = json!({"status": {"relatedObjects": related}});
+        let own: ClusterOperator = serde_json::from_value(own).unwrap();
+        let mut snapshot = healthy();
+        operator(&mut snapshot, "dns", |dns| {
+            dns.status.conditions[2].status = Status::True;
+            dns.status.namespaces = own.status.namespaces;
+        });
+        node(&mut snapshot, "worker-0", |node| {
+            let key = "machineconfiguration.openshift.io/desiredConfig".to_owned();
+            let annotations = node.metadata.annotations.get_or_insert_default();
+            annotations.insert(key, "rendered-worker-r1".to_owned());
+        });
+        let found = causes(&server, snapshot).await;
+        let told: Vec<&str> = found.iter().map(|it| it.what.as_str()).collect();
+        let expect = ["node worker-0", "operator dns"]
+            .map(|whose| format!("of {whose} (c) is not ready: ImagePullBackOff"));
+        assert_eq!(told, expect);
+    }
+}

@@ -490,7 +490,7 @@ fn an_external_uncordon_of_a_draining_node() {
 #[test]
 fn a_machine_config_that_is_added_during_the_update() {
     let fault = WorldFault::MachineConfigAdded {
-        when: during(55.0),
+        when: during(35.0),
         pool: "master".into(),
     };
     let seen = std::cell::RefCell::new(Vec::<String>::new());

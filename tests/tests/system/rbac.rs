@@ -39,6 +39,7 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "get secrets kube-system/",
         "the root credentials of the other clouds",
     ),
+    ("list certificatesigningrequests", "a node that is late"),
     ("list credentialsrequests", "manual cloud credentials"),
     ("patch cloudcredentials", "manual cloud credentials"),
     ("get nodehealthchecks", "a cluster with NodeHealthChecks"),

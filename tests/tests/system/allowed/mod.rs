@@ -4,6 +4,7 @@
 mod decisions;
 mod endings;
 mod network;
+mod operators;
 mod others;
 mod rounds;
 mod served;

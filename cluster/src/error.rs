@@ -130,7 +130,7 @@ impl CallError {
             CallFailure::Answered { status, .. } if status.code == 401 => {
                 format!("{call}: {LOGIN_ENDED}")
             }
-            CallFailure::Answered { status, .. } if status.code == 403 => {
+            CallFailure::Answered { status, .. } if status.code == 403 && !is_denial(status) => {
                 format!(
                     "{call}: permission missing: {}; ask for it, then retry",
                     call.permission()
@@ -160,6 +160,14 @@ impl CallError {
 /// The message for an expired login.
 pub(crate) const LOGIN_ENDED: &str =
     "the login has ended; run `oc login` for this cluster, the kubeconfig is read again";
+
+/// Whether a webhook or an admission policy refused a request. They choose their own status code,
+/// and share 403 with authorization, so only the message tells them apart.
+pub(crate) fn is_denial(status: &Status) -> bool {
+    let says = |text: &str| status.message.contains(text);
+    (says("admission webhook ") && says(" denied the request"))
+        || (says("AdmissionPolicy '") && says(" denied request"))
+}
 
 /// A `Status` without a message still has a reason.
 fn said(status: &Status) -> &str {
@@ -338,6 +346,17 @@ mod tests {
             "too-many-requests",
         );
         assert_eq!(throttled.retry_after_seconds, Some(7));
+    }
+
+    #[test]
+    fn a_webhook_that_denies_with_403_is_quoted() {
+        let said = r#"admission webhook "freeze" denied the request: not in December"#;
+        let failure = CallFailure::Answered {
+            status: Status::failure(said, "").with_code(403).boxed(),
+            retry_after: None,
+        };
+        let call = call("patch").into();
+        assert!(CallError { call, failure }.to_string().ends_with(said));
     }
 
     #[test]

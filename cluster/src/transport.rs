@@ -17,7 +17,7 @@ use crate::connect::error::{root_cause, sending_failed};
 use crate::connect::hub::HubLogin;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
-use crate::error::{ApiCall, CallError, CallFailure};
+use crate::error::{ApiCall, CallError, CallFailure, is_denial};
 use crate::lease::fence::{Fence, WritePermit};
 use crate::lease::{self, Claim, Holder};
 use crate::limiter::Limiter;
@@ -289,7 +289,9 @@ impl ApiTransport {
     ) -> Result<T, CallFailure> {
         match outcome {
             Err(CallFailure::Answered { status, .. })
-                if status.code == 403 && !self.refuses(client, call).await =>
+                if status.code == 403
+                    && !is_denial(&status)
+                    && !self.refuses(client, call).await =>
             {
                 Err(not_ready())
             }
@@ -328,7 +330,7 @@ impl ApiTransport {
         })
     }
 
-    async fn send_once(
+    pub(crate) async fn send_once(
         &self,
         client: Client,
         request: Request<Vec<u8>>,

@@ -60,6 +60,7 @@ pub struct Audit(Arc<Mutex<AuditState>>);
 #[derive(Debug, Default)]
 struct AuditState {
     records: Vec<AuditRecord>,
+    dry_runs: Vec<AuditRecord>,
     reads: BTreeMap<ReadKey, u64>,
     /// By the path prefix of the API.
     accesses: BTreeMap<String, BTreeSet<AuditedAccess>>,
@@ -74,6 +75,15 @@ impl Audit {
     /// All writes so far, oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
         self.lock().records.clone()
+    }
+
+    /// All dry runs so far, oldest first. They count as neither writes nor accesses.
+    pub fn dry_runs(&self) -> Vec<AuditRecord> {
+        self.lock().dry_runs.clone()
+    }
+
+    pub(crate) fn tried(&self, record: AuditRecord) {
+        self.lock().dry_runs.push(record);
     }
 
     /// Every access that required a permission.

@@ -184,6 +184,20 @@ impl FaultInjector {
         verdict
     }
 
+    /// The effect on a dry run. A fault that counts requests or draws them is meant for real ones.
+    pub(crate) fn lasting(&self, subject: &Subject<'_>) -> FaultDecision {
+        let now = self.seconds();
+        let state = self.lock();
+        let hit = state.faults.iter().map(|(fault, _)| fault).find(|f| {
+            let is_lasting = f.when.nth.or(f.when.times).is_none() && f.when.probability.is_none();
+            is_lasting && f.when.spans(now) && f.on.hits(subject)
+        });
+        FaultDecision {
+            delay: Duration::ZERO,
+            effect: hit.map(|fault| fault.effect.clone()),
+        }
+    }
+
     /// Whether such a request would get 403.
     pub(crate) fn forbids(&self, subject: &Subject<'_>) -> bool {
         let now = self.seconds();

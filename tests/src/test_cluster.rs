@@ -485,7 +485,8 @@ impl TestCluster {
         let input = Json::of(input)?;
         let estimates = Estimates::default();
         let draft = draft(&cluster, &self.clock, self.workflow, &input, &estimates).await;
-        let draft = draft.map_err(|error| anyhow::anyhow!("there can be no plan: {error}"))?;
+        let mut draft = draft.map_err(|error| anyhow::anyhow!("there can be no plan: {error}"))?;
+        draft.ask_server(&cluster).await;
         let findings = PlanSources {
             workflow: self.workflow,
             cluster: "test",

@@ -3,6 +3,7 @@
 use windlass_activities::preflight::{AcceptedCheck, NotAcceptable};
 use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, current_user};
+use windlass_workflows::plan::DRY_RUN_CHECK;
 
 use super::terms::{listed, typed};
 
@@ -26,7 +27,13 @@ impl AcceptArgs {
         let reason = self.reason.as_deref();
         let mut accepted: Vec<AcceptedCheck> = Vec::new();
         for name in &listed(&self.accept_check) {
-            let checks = acceptable(name)
+            // Only a plan makes this check, the same for every workflow.
+            let checks = if name == DRY_RUN_CHECK {
+                Ok(vec![name.clone()])
+            } else {
+                acceptable(name)
+            };
+            let checks = checks
                 .map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
             let Some(reason) = reason.filter(|reason| !reason.trim().is_empty()) else {
                 let command = typed(std::env::args());

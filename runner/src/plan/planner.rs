@@ -145,9 +145,10 @@ async fn plan_for(
         None => Estimates::default(),
     };
     let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
-    let draft = draft.map_err(|error| {
+    let mut draft = draft.map_err(|error| {
         upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error))
     })?;
+    draft.ask_server(cluster).await;
     let input = asked.clone().pinned(&draft).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
     let id = cluster.id().to_string();

@@ -20,6 +20,7 @@ pub(super) struct IncomingRequest {
     pub(super) label: String,
     pub(super) verb: Verb,
     pub(super) paged: bool,
+    pub(super) dry_run: bool,
     pub(super) agent: String,
 }
 
@@ -43,7 +44,9 @@ impl IncomingRequest {
             .unwrap_or_default();
         let paged = query.get("limit").is_some() || query.get("continue").is_some();
         let agent = header_text(&parts.headers, header::USER_AGENT);
+        let dry_run = query.get("dryRun") == Some("All") && !target.as_ref().is_some_and(is_exec);
         Self {
+            dry_run,
             path,
             label,
             verb: known.unwrap_or(Verb::Get),

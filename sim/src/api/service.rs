@@ -359,7 +359,11 @@ impl ApiService {
         {
             incoming.verb = Verb::Get;
         }
-        let verdict = self.inner.faults.evaluate(&incoming.subject());
+        let verdict = if incoming.dry_run {
+            self.inner.faults.lasting(&incoming.subject())
+        } else {
+            self.inner.faults.evaluate(&incoming.subject())
+        };
         if !verdict.delay.is_zero() {
             tokio::time::sleep(verdict.delay).await;
         }
@@ -517,7 +521,7 @@ impl ApiService {
     }
 
     fn record(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, code: u16) {
-        if let Some(target) = &incoming.target {
+        if let Some(target) = incoming.target.as_ref().filter(|_| !incoming.dry_run) {
             let namespace = target.namespace.clone();
             let name = target.name.clone();
             self.inner.audit.accessed(
@@ -542,14 +546,19 @@ impl ApiService {
             };
             let who = format!("{} {}", review::USER, incoming.agent);
             let at = self.inner.store.clock().now();
-            self.inner.audit.wrote(AuditRecord {
+            let record = AuditRecord {
                 at,
                 who,
                 verb: incoming.verb.to_string(),
                 path: format!("{}{path}", self.inner.prefix),
                 body,
                 code,
-            });
+            };
+            if incoming.dry_run {
+                self.inner.audit.tried(record);
+            } else {
+                self.inner.audit.wrote(record);
+            }
         } else {
             let resource = if incoming.target.is_some() {
                 incoming.label.clone()

@@ -19,6 +19,7 @@ mod clusters;
 mod connect;
 mod continued;
 mod damage;
+mod dry_runs;
 mod egress;
 mod enforce_pause;
 mod eus_update;

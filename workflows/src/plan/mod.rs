@@ -3,6 +3,7 @@
 //! [`draft`] dry-runs the workflow, [`plan`] describes that as a [`Plan`], and [`outline()`] sums
 //! it up.
 
+mod admission;
 mod describe;
 mod methods;
 mod nights;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::{Effect, Timestamp};
 
+pub use admission::DRY_RUN_CHECK;
 pub use describe::plan;
 pub use methods::MigrationMethod;
 pub use oracle::{Draft, DraftError, draft};

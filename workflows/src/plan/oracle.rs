@@ -53,6 +53,8 @@ pub struct Draft {
     pub spreads: Vec<Spread>,
     /// The pools that roll in rounds.
     pub nights: Vec<Nights>,
+    /// How many of the writes the API server accepted; see [`Draft::ask_server`].
+    pub server_answer: Option<String>,
 }
 
 /// Why planning failed.
@@ -134,6 +136,7 @@ pub async fn draft(
         nights,
         dry_run,
         spreads,
+        server_answer: None,
     })
 }
 

@@ -8,6 +8,7 @@ use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
 use windlass_activities::hosted::remediation::SetPoolHealthCheck;
 use windlass_activities::hosted::update::AwaitHostedControlPlane;
+use windlass_activities::preflight::PlanFindings;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::machine_health::ResumeHealthCheck;
@@ -147,10 +148,17 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         ways,
         parts: parts(sources, &plan.steps),
     };
+    let mut outline = with_hosted_findings(outline, &sources.draft.findings);
+    let answer = sources.draft.server_answer.clone();
+    let answer = answer.map(|text| ("dry run".to_owned(), text));
+    outline.facts.extend(answer);
+    outline
+}
+
+fn with_hosted_findings(outline: Outline, findings: &PlanFindings) -> Outline {
     if outline.hosted_cluster.is_none() {
         return outline;
     }
-    let findings = &sources.draft.findings;
     Outline {
         from: findings.releases.first().cloned(),
         updates: findings.releases.iter().skip(1).cloned().collect(),

@@ -1,0 +1,160 @@
+//! A plan sends its writes as dry runs, and only a refusal that holds for the run blocks it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{Request, Response};
+use kube::client::Body;
+use serde_json::{Value, json};
+use windlass_activities::preflight::Check;
+use windlass_activities::update::estimate::Estimates;
+use windlass_cluster::{Cluster, Settings};
+use windlass_engine::Json;
+use windlass_sim::api::ResponseBody;
+use windlass_sim::hosted::HostedShape;
+use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODEPOOLS};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::TestCluster;
+use windlass_workflows::plan::draft;
+
+const DENIED: &str = r#"admission webhook "freeze.example.com" denied the request: not today"#;
+
+/// What a plan has heard from the server.
+struct Heard {
+    blockers: String,
+    warnings: String,
+    summary: String,
+}
+
+async fn settled(workflow: &'static str, shape: ClusterShape) -> TestCluster {
+    let cluster = TestCluster::new(workflow, shape, Scenario::default());
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    cluster
+}
+
+/// Plans an EUS update on a server that refuses the dry runs whose path has `part`.
+async fn eus_plan(part: &'static str, code: u16, message: &str, terms: Value) -> Heard {
+    let test_cluster = settled("eus-update", ClusterShape::default()).await;
+    let service = test_cluster.sim.service();
+    let status = json!({"kind": "Status", "code": code, "message": message}).to_string();
+    let server = tower::service_fn(move |request: Request<Body>| {
+        let (service, status) = (service.clone(), status.clone());
+        async move {
+            let uri = request.uri().to_string();
+            if uri.contains("dryRun=All") && uri.contains(part) {
+                let refusal = Response::builder().status(code);
+                return Ok(refusal.body(ResponseBody::whole(status)).unwrap());
+            }
+            service.handle(request).await
+        }
+    });
+    let clock = test_cluster.clock();
+    let client = kube::Client::new(server, "default");
+    let cluster = Cluster::from_client(client, Settings::simulated(clock.clone())).await;
+    let cluster = Arc::new(cluster.unwrap());
+    let input = Json::of(&eus_input(&terms)).unwrap();
+    let estimates = Estimates::default();
+    let draft = draft(&cluster, clock, "eus-update", &input, &estimates).await;
+    let mut draft = draft.unwrap();
+    draft.ask_server(&cluster).await;
+    let ours = |checks: &mut dyn Iterator<Item = &Check>| {
+        let lines = checks
+            .filter(|check| check.id == "dry-run")
+            .map(Check::line);
+        lines.collect::<Vec<_>>().join("\n")
+    };
+    let blockers = ours(&mut draft.preflight.blockers());
+    let warnings = ours(&mut draft.preflight.warnings());
+    Heard {
+        blockers,
+        warnings,
+        summary: draft.server_answer.unwrap(),
+    }
+}
+
+fn eus_input(terms: &Value) -> Value {
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms})
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_webhook_that_denies_the_pause_of_a_pool_blocks_unless_it_is_accepted() {
+    let heard = eus_plan("machineconfigpools/worker", 403, DENIED, json!({})).await;
+    let expected = format!("dry-run: the server refuses to pause pool worker: {DENIED}; ");
+    assert!(heard.blockers.starts_with(&expected), "{}", heard.blockers);
+    assert_eq!(heard.blockers.lines().count(), 1);
+
+    let accepted = json!({"accepted_checks": [{"check": "dry-run", "reason": "r", "by": "ana"}]});
+    let heard = eus_plan("machineconfigpools/worker", 403, DENIED, accepted).await;
+    assert_eq!(heard.blockers, "");
+    assert!(heard.warnings.starts_with("dry-run: accepted by ana"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_denial_that_earlier_steps_may_lift_only_warns() {
+    let heard = eus_plan("clusterversions", 403, DENIED, json!({})).await;
+    // Setting the channel needs no earlier step; the update does.
+    assert!(heard.blockers.contains("channel"), "{}", heard.blockers);
+    assert_eq!(heard.blockers.lines().count(), 1);
+    assert!(heard.warnings.contains("4.17"), "{}", heard.warnings);
+    assert!(!heard.warnings.contains("4.18"), "{}", heard.warnings);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_that_is_no_refusal_does_not_block() {
+    let rbac = r#"x is forbidden: User "ana" cannot patch resource "x""#;
+    let effects = r#"admission webhook "a" does not support dry run"#;
+    let down = r#"Internal error occurred: failed calling webhook "a": no endpoints"#;
+    let ours = "ValidatingAdmissionPolicy 'a' denied request: windlass.dev/held-by";
+    for (code, message, counted) in [
+        (403, rbac, "without permission"),
+        (400, effects, "can't be tried now"),
+        (403, ours, "can't be tried now"),
+        (404, "not found", "can't be tried now"),
+        (503, "unavailable", "without an answer"),
+        (500, down, "without an answer"),
+    ] {
+        let heard = eus_plan("/", code, message, json!({})).await;
+        assert_eq!(heard.blockers, "", "{message}");
+        assert_eq!(heard.warnings.is_empty(), message != down, "{message}");
+        assert!(heard.summary.starts_with("the server accepted 0 of"));
+        assert!(heard.summary.contains(counted), "{}", heard.summary);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_node_stands_for_all_and_nothing_is_stored() {
+    let cluster = settled("eus-update", ClusterShape::default()).await;
+    let waves = json!([{"name": "first", "select": {"percent": 50}}]);
+    let canary = json!({"canary": {"pool": "worker", "waves": waves, "soak_minutes": 30}});
+    let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
+    let plan = cluster.plan(&eus_input(&canary)).await.unwrap();
+    assert_eq!(plan.blockers, [""; 0]);
+    let sent = cluster.sim.audit().dry_runs();
+    let of_nodes = sent.iter().filter(|it| it.path.contains("/nodes/"));
+    assert_eq!(of_nodes.count(), 2, "a label is set and removed: {sent:?}");
+    assert!(sent.iter().any(|it| it.verb == "create" && it.code == 201));
+    assert_eq!(cluster.effects(), [""; 0]);
+    assert_eq!(cluster.sim.store().list(&MACHINECONFIGPOOLS), pools);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_pool_that_its_schema_refuses_blocks_the_plan() {
+    let shape = ClusterShape::management(HostedShape::only("lab"));
+    let cluster = settled("hosted-pool-replace", shape).await;
+    let input = |changes: Value| {
+        json!({"terms": {"cluster": "clusters/lab"}, "pool": "lab-a", "name": "new",
+            "changes": changes, "wave_size": 1})
+    };
+    let pools = cluster.sim.store().list(&NODEPOOLS);
+    let healthy = input(json!({"nodeDrainTimeout": "7m0s"}));
+    assert_eq!(cluster.blockers(&healthy).await.unwrap(), [""; 0]);
+    let sent = cluster.sim.audit().dry_runs();
+    assert!(sent.iter().any(|it| it.verb == "delete" && it.code == 200));
+    assert_eq!(cluster.sim.store().list(&NODEPOOLS), pools);
+
+    let blockers = cluster.blockers(&input(json!({"arch": "arm64"}))).await;
+    let blockers = blockers.unwrap().join("\n");
+    let expected = "dry-run: the server refuses to create node pool new: ";
+    assert!(blockers.starts_with(expected), "{blockers}");
+    assert!(blockers.contains("arm64"), "{blockers}");
+}

@@ -1,0 +1,218 @@
+//! Sends a plan's writes to the API server as dry runs, so that a rule refuses in the plan and not
+//! in the window.
+//!
+//! The server judges each write against today's cluster. So a refusal blocks only if no earlier
+//! step could change the answer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::Deserialize as _;
+use serde_json::Value;
+use windlass_activities::hosted::PeerContext;
+use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict};
+use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::enforce_pause::HELD_BY;
+use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
+use windlass_engine::dry_run::ActivityRequest;
+use windlass_engine::{Effect, Registry};
+
+use super::oracle::Draft;
+use super::sources::predicted;
+use crate::catalogue;
+
+/// The id of the check, for `--accept-check`.
+pub const DRY_RUN_CHECK: &str = "dry-run";
+
+/// The first planned write of its kind.
+struct Trial<'a> {
+    step: &'a str,
+    /// `None` if it can't be sent as a dry run.
+    write: Option<DryRunWrite>,
+    dependence: Dependence,
+}
+
+/// What earlier steps will have changed when a write is made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dependence {
+    /// Nothing that it needs.
+    Nothing,
+    /// Other objects, to prepare for it. Admission may look at them; validation does not.
+    OtherObjects,
+    /// Its own object, or the whole cluster.
+    Anything,
+}
+
+/// The server's answers, by what they mean for the plan.
+#[derive(Default)]
+struct Answers {
+    accepted: usize,
+    not_permitted: usize,
+    unanswered: usize,
+    not_judged: usize,
+    blockers: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Draft {
+    /// Adds what the API server says to the planned writes. A plan that is blocked asks nothing:
+    /// its steps assume a cluster that does not exist.
+    pub async fn ask_server(&mut self, cluster: &Arc<Cluster>) {
+        if self.dry_run.end.is_err() || self.preflight.blockers().next().is_some() {
+            return;
+        }
+        let registry = catalogue::register(Registry::new(), cluster);
+        let steps: Vec<_> = predicted(&self.dry_run).map(|(asked, _)| asked).collect();
+        let trials = trials(&steps, &registry);
+        let answers = ask(cluster, &trials).await;
+        self.server_answer = (!trials.is_empty()).then(|| answers.summary(trials.len()));
+        let checks = answers.checks(&self.options.accepted_checks);
+        self.preflight.checks.extend(checks);
+    }
+}
+
+/// One trial for each activity and object. One node stands for all, and so does one pod.
+fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'a>> {
+    let mut trials = Vec::new();
+    let (mut kinds, mut written) = (BTreeSet::new(), BTreeSet::new());
+    let mut is_under_way = false;
+    for step in steps.iter().filter(|step| step.class != Effect::Observe) {
+        let is_sendable = !step.summary.ends_with(UNKNOWN_UNTIL_HOP)
+            && !(step.input.to::<Value>()).is_ok_and(|input| names_peer(&input));
+        let is_final = matches!(step.class, Effect::Once | Effect::Irreversible);
+        for line in registry.requests(&step.activity, &step.input) {
+            let write = DryRunWrite::parse(&line).filter(|_| is_sendable);
+            let deletes = write.as_ref().is_some_and(DryRunWrite::is_deletion);
+            let is_rewritten = (write.as_ref()).is_some_and(|it| !written.insert(it.object()));
+            let dependence = if is_under_way || is_rewritten {
+                Dependence::Anything
+            } else if (is_final || deletes) && !trials.is_empty() {
+                Dependence::OtherObjects
+            } else {
+                Dependence::Nothing
+            };
+            is_under_way |= deletes;
+            if kinds.insert((&step.activity, write.as_ref().map(kind_of))) {
+                trials.push(Trial {
+                    step: &step.summary,
+                    write,
+                    dependence,
+                });
+            }
+        }
+        is_under_way |= is_final;
+    }
+    trials
+}
+
+fn kind_of(write: &DryRunWrite) -> String {
+    match write.collection().rsplit('/').next() {
+        Some("nodes" | "pods") => write.collection().to_owned(),
+        _ => write.object(),
+    }
+}
+
+/// Whether a step works on a second management cluster, which its requests don't show.
+fn names_peer(input: &Value) -> bool {
+    input.as_object().is_some_and(|fields| {
+        PeerContext::deserialize(input).is_ok() || fields.values().any(names_peer)
+    })
+}
+
+async fn ask(cluster: &Cluster, trials: &[Trial<'_>]) -> Answers {
+    let mut answers = Answers::default();
+    // Each further write to such a collection would wait for the same timeout.
+    let mut silent = BTreeSet::new();
+    for trial in trials {
+        let verdict = match &trial.write {
+            None => DryRunVerdict::NotJudged,
+            Some(write) if silent.contains(write.collection()) => DryRunVerdict::NoAnswer,
+            Some(write) => cluster.dry_run(write).await,
+        };
+        if let DryRunVerdict::NoAnswer | DryRunVerdict::WebhookDown(_) = verdict {
+            silent.extend(trial.write.as_ref().map(DryRunWrite::collection));
+        }
+        answers.add(trial, verdict);
+    }
+    answers
+}
+
+impl Answers {
+    fn add(&mut self, trial: &Trial<'_>, verdict: DryRunVerdict) {
+        let step = trial.step;
+        match (verdict, trial.dependence) {
+            (DryRunVerdict::Accepted, _) => self.accepted += 1,
+            (DryRunVerdict::NotPermitted, _) => self.not_permitted += 1,
+            (DryRunVerdict::NoAnswer, _) => self.unanswered += 1,
+            // The policy of `--enforce-pause`, left by an earlier run. This run lifts it.
+            (DryRunVerdict::Denied(why), _) if why.contains(HELD_BY) => self.not_judged += 1,
+            (DryRunVerdict::NotJudged, _) | (DryRunVerdict::Invalid(_), Dependence::Anything) => {
+                self.not_judged += 1;
+            }
+            (DryRunVerdict::Invalid(why), _)
+            | (DryRunVerdict::Denied(why), Dependence::Nothing) => {
+                let line = format!("the server refuses to {step}: {why}");
+                self.blockers.push(line);
+            }
+            (DryRunVerdict::Denied(why), _) => self.warnings.push(format!(
+                "the server would refuse now to {step}: {why}; check that the earlier steps \
+                 satisfy that rule, or the run will stop there"
+            )),
+            (DryRunVerdict::WebhookDown(why), _) => {
+                self.unanswered += 1;
+                self.warnings.push(format!(
+                    "the server can't judge the step to {step}: {why}; repair that webhook, or \
+                     the run will stop there"
+                ));
+            }
+        }
+    }
+
+    fn summary(&self, total: usize) -> String {
+        let open = [
+            (self.not_permitted, "without permission"),
+            (self.unanswered, "without an answer"),
+            (self.not_judged, "that can't be tried now"),
+        ];
+        let open: Vec<String> = (open.iter().filter(|(count, _)| *count > 0))
+            .map(|(count, why)| format!("{count} {why}"))
+            .collect();
+        let kinds = if total == 1 { "kind" } else { "kinds" };
+        let accepted = self.accepted;
+        let text = format!("the server accepted {accepted} of {total} {kinds} of write");
+        if open.is_empty() {
+            return text;
+        }
+        format!("{text}; not judged: {}", open.join(", "))
+    }
+
+    fn checks(self, accepted: &[AcceptedCheck]) -> Vec<Check> {
+        let check = |verdict, line: String, remedy: Option<String>| {
+            let mut check = Check {
+                number: String::new(),
+                id: DRY_RUN_CHECK.to_owned(),
+                title: "the API server accepts the planned writes".to_owned(),
+                verdict,
+                evidence: vec![line],
+                remedy,
+                accepted: None,
+            }
+            .accepted(accepted);
+            // A plan shows only the evidence of a check without a number.
+            if check.accepted.is_none() {
+                check.evidence = vec![check.to_string()];
+            }
+            check
+        };
+        let remedy = format!(
+            "change the options or that rule, or pass --accept-check {DRY_RUN_CHECK} if it will \
+             not apply to the run"
+        );
+        let block = |line| check(CheckVerdict::Block, line, Some(remedy.clone()));
+        let warn = |line| check(CheckVerdict::Warn, line, None);
+        let blockers = self.blockers.into_iter().map(block);
+        blockers
+            .chain(self.warnings.into_iter().map(warn))
+            .collect()
+    }
+}

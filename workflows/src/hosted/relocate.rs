@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::{UnpauseScope, object_name};
 use windlass_activities::hosted::relocate::{
-    AwaitBackupSynced, CheckCopyStopped, CheckMove, CheckSourceFence, DiscardCopy, ListNetworkPods,
-    MoveSurvey, RestartNetworkPod, ResumeTarget, WithdrawRoutes,
+    AwaitBackupSynced, AwaitTargetAccepts, CheckCopyStopped, CheckMove, CheckSourceFence,
+    DiscardCopy, ListNetworkPods, MoveSurvey, RestartNetworkPod, ResumeTarget, WithdrawRoutes,
 };
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{TearDownHosted, writers};
@@ -39,7 +39,7 @@ pub struct HostedMoved {
 
 pub(crate) const HOSTED_MOVE: Declaration = Declaration {
     name: "hosted-move",
-    revision: 1,
+    revision: 2,
     summary: "move a hosted cluster to another management cluster",
     activities: &[
         super::terms::ACTIVITIES,
@@ -49,8 +49,8 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         &[
             Activities::Always(cards! {
                 hosted::etcd::{CheckEtcd},
-                hosted::relocate::{AwaitBackupSynced, CheckCopyStopped, CheckMove, CheckSourceFence,
-                    DiscardCopy, ResumeTarget},
+                hosted::relocate::{AwaitBackupSynced, AwaitTargetAccepts, CheckCopyStopped,
+                    CheckMove, CheckSourceFence, DiscardCopy, ResumeTarget},
             }),
             Activities::Conditional(cards! {
                 hosted::relocate::{ListNetworkPods, RestartNetworkPod, WithdrawRoutes},
@@ -107,6 +107,7 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     evidence.push(velero::resume(run, target, UnpauseScope::All).await?);
     let mut follow_up = Vec::from_iter(moving.restart_network().await?);
     follow_up.extend(moving.hosts_task());
+    follow_up.extend(moving.private_link_task());
     moving.forget_source().await?;
     Ok(HostedMoved {
         evidence,
@@ -201,7 +202,12 @@ impl Move {
         ];
         // An agent whose ClusterDeployment is missing would be unbound.
         parts.extend(self.survey.hosts.clone().map(RestorePart::Hosts));
-        velero::restore_paused(run, target, &backup, parts).await
+        let mut evidence = velero::restore_paused(run, target, &backup, parts).await?;
+        if run.patched("target-accepts") {
+            let target = target.clone();
+            evidence.push(run.step(AwaitTargetAccepts { target }).await?);
+        }
+        Ok(evidence)
     }
 
     fn is_on_aws(&self) -> bool {
@@ -338,6 +344,18 @@ impl Move {
         Some(format!(
             "The BareMetalHosts of its agents are still on the source, in namespace {namespace}."
         ))
+    }
+
+    /// Their finalizers are skipped: the clean-up would also delete the DNS records, which now belong
+    /// to the target.
+    fn private_link_task(&self) -> Option<String> {
+        self.survey.has_private_link.then(|| {
+            format!(
+                "The source's VPC endpoints and endpoint services are still in AWS. Delete this hosted \
+                 cluster's, except those that `{} get awsendpointservices -o yaml` names.",
+                self.survey.target.oc()
+            )
+        })
     }
 
     /// It disrupts nothing, so it needs no window.

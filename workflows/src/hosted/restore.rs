@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::UnpauseScope;
+use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
-    AwaitOperatorPause, CheckRestore, DeleteHosted, HostedRemoval, RestoreSurvey, TearDownHosted,
-    controllers,
+    ApiAddress, AwaitApiAddress, AwaitOperatorPause, CheckRestore, DeleteHosted, HostedRemoval,
+    LiftDeletionPauses, RestoreSurvey, TearDownHosted, controllers,
 };
 use windlass_cluster::shell::quote;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
-use super::steps::HostedRun;
+use super::steps::{HostedRun, Latest};
 use super::suspension;
 use super::terms::HostedTerms;
 use super::velero::{self, RESTORE_ACTIVITIES};
@@ -31,19 +32,22 @@ pub struct HostedRestore {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedRestored {
     pub evidence: Vec<String>,
+    /// Manual tasks for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
 }
 
 pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
     name: "hosted-restore",
-    revision: 1,
+    revision: 2,
     summary: "restore a hosted cluster from an OADP backup",
     activities: &[
         super::terms::ACTIVITIES,
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
-        &[Activities::Always(
-            cards! { hosted::restore::{CheckRestore, DeleteHosted} },
-        )],
+        &[Activities::Always(cards! {
+            hosted::restore::{AwaitApiAddress, CheckRestore, DeleteHosted, LiftDeletionPauses},
+        })],
     ],
     scope: RoleScope::HostedDeleted,
     options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),
@@ -61,9 +65,14 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     let cluster = run.target();
     let approved = check(&run, &input).await?;
     let approval = approve(&run, &input, &approved).await?;
+    let latest = Latest::new(approved.clone());
     let outage = run
         .disruption("restore", "restore the hosted cluster", RESTORE_P90)
-        .checking(|_| check_again(&run, &input, &approved));
+        .checking(|_| async {
+            check_again(&run, &input, &approved)
+                .await
+                .map(|now| latest.set(now))
+        });
     outage.ready().await?;
 
     run.status(format!("removing {cluster}"));
@@ -76,6 +85,19 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     // The point of no return.
     run.hold(UNFINISHED, unfinished(&input), &input.from)?;
     remove(&run, &approved.removal, &approval, &outage).await?;
+    let survey = latest.get();
+    let follow_up = Vec::from_iter(stray_instances(&survey));
+    for task in &follow_up {
+        run.note(task);
+    }
+    if let HostedRemoval::ByOperator { uid } = survey.removal.clone() {
+        if run.patched("deletion-lifts-pauses") {
+            let cluster = run.target();
+            run.step(LiftDeletionPauses { cluster, uid })
+                .or_ask("pauses")
+                .await?;
+        }
+    }
     velero::await_removed(&run, &cluster).await?;
 
     let parts = vec![
@@ -86,12 +108,48 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
         },
     ];
     let mut evidence = velero::restore_paused(&run, &cluster, &input.from, parts).await?;
+    let address = compare_address(&run, &survey).await?;
+    let has_moved = address.as_ref().is_some_and(|address| address.has_moved);
+    evidence.extend(address.map(|address| address.evidence));
     for key in &kept {
         run.stop_keeping(key);
     }
+    if has_moved {
+        // A pool's health check would wipe hosts that have not found the API yet.
+        velero::resume(&run, &cluster, UnpauseScope::ExceptPools).await?;
+    }
     evidence.push(velero::resume(&run, &cluster, UnpauseScope::All).await?);
     run.mark_reverted(UNFINISHED);
-    Ok(HostedRestored { evidence })
+    Ok(HostedRestored {
+        evidence,
+        follow_up,
+    })
+}
+
+fn stray_instances(survey: &RestoreSurvey) -> Option<String> {
+    (!survey.stray_instances.is_empty()).then(|| {
+        format!(
+            "The old instances may still run. To end them: aws ec2 terminate-instances \
+             --instance-ids {}",
+            Vec::from_iter(survey.stray_instances.iter().map(|id| quote(id))).join(" ")
+        )
+    })
+}
+
+/// Hosts that keep running must find the API where they expect it.
+async fn compare_address(
+    run: &HostedRun,
+    survey: &RestoreSurvey,
+) -> WorkflowResult<Option<ApiAddress>> {
+    let has_new_nodes = matches!(survey.removal, HostedRemoval::ByOperator { .. });
+    if has_new_nodes || !run.patched("api-address") {
+        return Ok(None);
+    }
+    let compare = AwaitApiAddress {
+        cluster: run.target(),
+        called: survey.hosts_call.clone(),
+    };
+    run.step(compare).or_ask("address").await.map(Some)
 }
 
 async fn check(run: &Run, input: &HostedRestore) -> WorkflowResult<RestoreSurvey> {
@@ -110,7 +168,7 @@ async fn check_again(
     run: &Run,
     input: &HostedRestore,
     approved: &RestoreSurvey,
-) -> WorkflowResult<()> {
+) -> WorkflowResult<RestoreSurvey> {
     let now = check(run, input).await?;
     let is_new = |claim| !approved.lost_claims.contains(claim);
     let change = if now.removal != approved.removal {
@@ -118,7 +176,7 @@ async fn check_again(
     } else if now.lost_claims.iter().any(is_new) {
         "got another workload claim"
     } else {
-        return Ok(());
+        return Ok(now);
     };
     Err(WorkflowError::Failed(format!(
         "hosted cluster {} {change} since the approval; start a new run",
@@ -147,7 +205,13 @@ async fn approve(
         ("destroy", question)
     };
     let text = format!("{question}\n{}", survey.consequences.join("\n"));
-    run.ask(format!("{verb}-{}", cluster.name), text).await
+    // An approval in advance gives up no claim, unless its check was accepted too.
+    let mut accepted = input.terms.accepted_checks.iter();
+    let are_given_up = accepted.any(|one| one.check == HostedCheck::COPY.id);
+    let lost = survey.lost_claims.iter().filter(|_| !are_given_up);
+    let news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
+    let gate = format!("{verb}-{}", cluster.name);
+    run.ask_with_news(&gate, text, &news).await
 }
 
 fn unfinished(input: &HostedRestore) -> String {

@@ -5,11 +5,12 @@ use windlass_cluster::views::View as _;
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::kinds::{self, HOSTED_CLUSTERS, grants};
+use super::content::judge_skips;
+use super::kinds::{self, CLAIMS, HOSTED_CLUSTERS, grants};
 use super::tool::{BackupTool, READ_TOOL, judge_tool};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::rbac::HOSTED;
+use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::Permission;
@@ -50,7 +51,9 @@ impl BackupSurvey {
             namespaces,
             location: location.map_or("default", |one| one.name()).to_owned(),
         };
-        let checks = vec![judge_copy(hosted), judge_tool(problems, location)];
+        let mut of_tool = CheckFindings::default();
+        of_tool.block(problems);
+        let checks = vec![judge_copy(hosted), judge_tool(of_tool, location)];
         let findings = PlanFindings::of(checks)
             .fact("hosted cluster", format!("{name} on {}", scope.platform))
             .fact(
@@ -92,7 +95,12 @@ impl Activity for CheckBackup {
         let management = self.cluster.management(cx.world()).await?;
         let hosted = kinds::require_hosted(&management, &self.cluster).await?;
         let tool = BackupTool::read(&management).await?;
-        Ok(BackupSurvey::of(&self.cluster, &hosted, &tool))
+        let mut survey = BackupSurvey::of(&self.cluster, &hosted, &tool);
+        let claims = kinds::owned(&management, &self.cluster, CLAIMS).await?;
+        // A copy of etcd is worth having even so, and the run fails only once it has one.
+        let skipped = judge_skips(&self.cluster, &claims, CheckFindings::warn);
+        survey.findings.checks.extend(skipped);
+        Ok(survey)
     }
 }
 
@@ -104,6 +112,7 @@ impl ClusterActivity for CheckBackup {
     fn permissions() -> Vec<Permission> {
         [
             grants(HOSTED, &["list"], &[HOSTED_CLUSTERS]),
+            grants(CONTROL_PLANE, &["list"], &[CLAIMS]),
             READ_TOOL.to_vec(),
         ]
         .concat()

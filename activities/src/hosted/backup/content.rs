@@ -7,10 +7,11 @@ use windlass_cluster::views::{View as _, timestamp};
 use windlass_cluster::{Cluster, HostedName, UntypedObject};
 use windlass_engine::ActivityError;
 
-use super::kinds::{self, CLAIMS};
 use super::tool::in_oadp;
 use crate::card::Spread;
+use crate::hosted::checks::HostedCheck;
 use crate::hosted::target::HostedRef;
+use crate::preflight::{Check, CheckFindings};
 use crate::text::list::and_more;
 use crate::text::plural::count;
 
@@ -22,7 +23,7 @@ pub(crate) const TRANSFER: Spread = Spread {
 
 /// On the claims of KubeVirt's boot images and boot disks.
 pub(super) const BOOT_DISK: &str = "hypershift.openshift.io/is-kubevirt-rhcos";
-pub(crate) const EXCLUDED: &str = "velero.io/exclude-from-backup";
+const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
 /// What a restore can't do without: the plural and the short name.
 const ESSENTIAL: [(&str, &str); 8] = [
@@ -47,7 +48,11 @@ fn essential_on(platform: &str) -> &'static [(&'static str, &'static str)] {
 }
 
 /// Why a backup can't bring back this hosted cluster's objects.
-pub fn object_problems(backup: &VeleroBackup, cluster: &HostedName, platform: &str) -> Vec<String> {
+pub(crate) fn object_problems(
+    backup: &VeleroBackup,
+    cluster: &HostedName,
+    platform: &str,
+) -> Vec<String> {
     let VeleroBackup { spec, status, .. } = backup;
     let mut problems = Vec::from_iter(failure(status));
     let progress = &status.progress;
@@ -103,36 +108,57 @@ pub(crate) fn failure(status: &VeleroStatus) -> Option<String> {
     })
 }
 
-fn phase(phase: &str) -> &str {
+pub(super) fn phase(phase: &str) -> &str {
     if phase.is_empty() { "New" } else { phase }
 }
 
-/// `is InProgress, 97 of 412 items`.
-pub(crate) fn progress(status: &VeleroStatus) -> String {
-    let phase = phase(&status.phase);
-    match (status.progress.items_done, status.progress.total_items) {
-        (_, 0) => format!("is {phase}"),
-        (done, total) => format!("is {phase}, {done} of {total} items"),
-    }
+pub(crate) fn is_of_etcd(claim: &str) -> bool {
+    claim.starts_with("data-etcd-")
 }
 
-/// The claims in the control plane's namespace that hold data, besides etcd's. They are deleted with
-/// the hosted cluster. Boot disks are made anew.
-pub(crate) async fn workload_claims(
-    management: &Cluster,
+/// Whether a claim in the control plane's namespace holds data, besides etcd's. It is deleted with
+/// the hosted cluster. Boot disks are made again.
+fn is_of_workload(claim: &&UntypedObject) -> bool {
+    claim.spec["volumeName"].is_string()
+        && !claim.is_terminating()
+        && !is_of_etcd(claim.name())
+        && claim.label(BOOT_DISK).is_none()
+}
+
+/// P54 before a backup, if there are workload claims: `report` gets those that Velero is known to
+/// skip. The backup itself is checked for all of them.
+pub(crate) fn judge_skips(
     cluster: &HostedRef,
-) -> Result<Vec<UntypedObject>, ActivityError> {
-    let mut claims = kinds::owned(management, cluster, CLAIMS).await?;
-    claims.retain(|claim| {
-        claim.spec["volumeName"].is_string()
-            && !claim.is_terminating()
-            && !claim.name().starts_with("data-etcd-")
-            && claim.label(BOOT_DISK).is_none()
-    });
-    Ok(claims)
+    claims: &[UntypedObject],
+    report: fn(&mut CheckFindings, Vec<String>),
+) -> Option<Check> {
+    let mut claims = claims.iter().filter(is_of_workload).peekable();
+    claims.peek()?;
+    let skipped = |claim: &UntypedObject| {
+        let provisioner = claim.annotation("volume.kubernetes.io/storage-provisioner");
+        let why = if claim.label(EXCLUDED) == Some("true") {
+            format!("has the label {EXCLUDED}")
+        } else {
+            // The name of a CSI driver can't have a slash.
+            let other = provisioner.filter(|name| name.contains('/'))?;
+            format!("is on a volume of {other}, which is not a CSI driver")
+        };
+        Some(format!(
+            "claim {} {why}, so the backup would lack it, and the run would fail",
+            claim.name()
+        ))
+    };
+    let mut findings = CheckFindings::default();
+    report(&mut findings, claims.filter_map(skipped).collect());
+    findings.fine("no workload claim is excluded from backups");
+    let oc = cluster.oc();
+    let remedy = format!(
+        "`{oc} label pvc NAME {EXCLUDED}-` includes it; or save its data, then `{oc} delete pvc NAME`"
+    );
+    Some(HostedCheck::BACKUP_CONTENT.judge(findings, &remedy))
 }
 
-/// The claims without a complete copy in a backup, by name.
+/// The workload claims without a complete copy in a backup, by name.
 #[derive(Default)]
 pub(crate) struct Uncopied {
     /// Velero left them out, and says nothing.
@@ -147,9 +173,8 @@ impl Uncopied {
         copies: &VolumeCopies,
     ) -> Self {
         let mut found = Self::default();
-        for claim in claims {
-            let mut copies = copies.0.iter();
-            if copies.any(|(name, copy)| name == claim.name() && copy.phase == "Completed") {
+        for claim in claims.iter().filter(is_of_workload) {
+            if copies.of(claim.name()).is_some_and(VolumeCopy::is_complete) {
                 continue;
             }
             let created = claim.metadata.creation_timestamp.as_ref().map(timestamp);
@@ -173,8 +198,30 @@ impl Uncopied {
     }
 }
 
-/// The copies of one control plane's volumes, by claim.
-pub struct VolumeCopies(pub Vec<(String, TransferStatus)>);
+/// A DataUpload or a DataDownload.
+pub(crate) struct VolumeCopy {
+    pub(crate) claim: String,
+    /// The claim's storage class; empty if the record lacks it.
+    pub(crate) class: String,
+    pub(crate) status: TransferStatus,
+}
+
+impl VolumeCopy {
+    pub(crate) fn is_complete(&self) -> bool {
+        self.status.phase == "Completed"
+    }
+
+    fn problem(&self) -> String {
+        let TransferStatus { message, .. } = &self.status;
+        let phase = phase(&self.status.phase);
+        let line = format!("the copy of {} is {phase}: {message}", self.claim);
+        line.trim_end_matches([':', ' ']).to_owned()
+    }
+}
+
+/// The copies of one control plane's volumes.
+#[derive(Default)]
+pub(crate) struct VolumeCopies(pub(crate) Vec<VolumeCopy>);
 
 impl VolumeCopies {
     pub(crate) async fn uploaded(
@@ -192,56 +239,46 @@ impl VolumeCopies {
             is_of_backup && upload.spec.source_namespace == namespace
         };
         let ours = uploads.into_iter().filter(is_ours);
-        Ok(Self(
-            ours.map(|one| (one.spec.source_claim, one.status))
-                .collect(),
-        ))
+        let copy = |one: DataUpload| VolumeCopy {
+            claim: one.spec.source_claim,
+            class: one.spec.csi_snapshot.storage_class,
+            status: one.status,
+        };
+        Ok(Self(ours.map(copy).collect()))
     }
 
-    /// One line for each of etcd's volumes that has no complete copy.
-    pub fn etcd_problems(&self, volumes: usize) -> Vec<String> {
-        let problem = |member| {
+    fn of(&self, claim: &str) -> Option<&VolumeCopy> {
+        self.0.iter().find(|copy| copy.claim == claim)
+    }
+
+    /// One line for each of etcd's volumes that has no complete copy, and for each other copy that
+    /// is not complete.
+    pub(crate) fn problems(&self, etcd_volumes: usize) -> Vec<String> {
+        let of_member = |member| {
             let claim = format!("data-etcd-{member}");
-            match self.0.iter().find(|(name, _)| *name == claim) {
+            match self.of(&claim) {
                 None => Some(format!("it has no copy of etcd's volume {claim}")),
-                Some((_, copy)) if copy.phase != "Completed" => {
-                    let line = format!(
-                        "the copy of {claim} is {}: {}",
-                        phase(&copy.phase),
-                        copy.message
-                    );
-                    Some(line.trim_end_matches([':', ' ']).to_owned())
-                }
-                Some((_, copy)) if copy.progress.bytes_done == 0 => {
+                Some(copy) if !copy.is_complete() => Some(copy.problem()),
+                Some(copy) if copy.status.progress.bytes_done == 0 => {
                     Some(format!("the copy of {claim} is empty"))
                 }
                 Some(_) => None,
             }
         };
-        (0..volumes).filter_map(problem).collect()
+        let others = (self.0.iter()).filter(|copy| !is_of_etcd(&copy.claim) && !copy.is_complete());
+        let of_etcd = (0..etcd_volumes).filter_map(of_member);
+        of_etcd.chain(others.map(VolumeCopy::problem)).collect()
     }
 
     /// `3 volumes, 412 MiB`.
     pub(crate) fn summary(&self) -> String {
-        let bytes: u64 = self.0.iter().map(|(_, one)| one.progress.bytes_done).sum();
+        let bytes: u64 = self
+            .0
+            .iter()
+            .map(|one| one.status.progress.bytes_done)
+            .sum();
         let mebibytes = bytes.div_ceil(1 << 20);
         format!("{}, {mebibytes} MiB", count(self.0.len(), "volume"))
-    }
-
-    /// The claim and state of each copy that is still under way.
-    pub(crate) fn unfinished(&self) -> impl Iterator<Item = (String, String)> {
-        let running = self.0.iter().filter(|(_, copy)| copy.phase != "Completed");
-        running.map(|(claim, copy)| {
-            let phase = phase(&copy.phase);
-            let what = match (
-                copy.progress.bytes_done >> 20,
-                copy.progress.total_bytes >> 20,
-            ) {
-                (_, 0) => format!("is {phase}"),
-                (done, total) => format!("is {phase}, {done} of {total} MiB copied"),
-            };
-            (format!("volume {claim}"), what)
-        })
     }
 }
 

@@ -10,9 +10,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::check::BackupScope;
 use super::content::{self, VolumeCopies};
 use super::kinds::{self, HOSTED_CLUSTERS, grants};
+use super::progress::{self, RestoredClaims};
 use super::tool::{OADP, RUN_LABEL, velero};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
-use crate::condition::{Reason, Verdict};
+use crate::condition::Verdict;
 use crate::hosted::limits;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
@@ -53,7 +54,7 @@ const HOST_RESOURCES: [&str; 4] = [
     "baremetalhosts.metal3.io",
 ];
 
-fn resources(platform: &str) -> Vec<String> {
+pub(super) fn resources(platform: &str) -> Vec<String> {
     let (group, others): (_, &[&str]) = match platform {
         "Agent" => ("capi-provider.agent-install.openshift.io", &HOST_RESOURCES),
         "KubeVirt" => (
@@ -67,7 +68,10 @@ fn resources(platform: &str) -> Vec<String> {
         .iter()
         .filter(|_| platform != "None")
         .map(|kind| format!("{prefix}{kind}.{group}"));
-    let fixed = RESOURCES.iter().chain(others).map(ToString::to_string);
+    // A pod brings its claims past any selector, so those of the machines would add the boot disks.
+    let is_wanted = |kind: &&&str| platform != "KubeVirt" || **kind != "pods";
+    let fixed = RESOURCES.iter().filter(is_wanted).chain(others);
+    let fixed = fixed.map(ToString::to_string);
     fixed.chain(of_platform).collect()
 }
 
@@ -167,25 +171,29 @@ pub struct AwaitBackup {
 }
 
 impl AwaitBackup {
-    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let management = self.cluster.management(world).await?;
+    async fn observe(&self, cx: &ActivityContext<Cluster>) -> Result<Verdict, ActivityError> {
+        let cluster = &self.cluster;
+        let management = cluster.management(cx.world()).await?;
         let name = &self.name;
         let backup: VeleroBackup = management.must_get(Some(OADP), name).await?;
         let copies = VolumeCopies::uploaded(&management, &backup, &self.cluster.name).await?;
         let look = format!("velero -n {OADP} backup describe {name} --details");
         if !backup.status.has_ended() {
-            let own = (format!("backup {name}"), content::progress(&backup.status));
-            let reasons = std::iter::once(own).chain(copies.unfinished());
-            let reason = |(subject, what)| Reason::waiting(subject, what).look(look.clone());
-            return Ok(Verdict::NotYet {
-                reasons: reasons.map(reason).collect(),
-            });
+            let own = progress::of_request(cluster, ("backup", &backup), &backup.status, cx.now());
+            let uploads = ("datauploads", &copies);
+            let mut reasons = vec![own];
+            reasons.extend(progress::of_copies(
+                cluster,
+                uploads,
+                &RestoredClaims::default(),
+            ));
+            return Ok(Verdict::from_reasons(reasons, String::new));
         }
         let hosted = kinds::require_hosted(&management, &self.cluster).await?;
         let mut problems =
             content::object_problems(&backup, &self.cluster.name, kinds::platform(&hosted));
-        problems.extend(copies.etcd_problems(kinds::etcd_volumes(&hosted)));
-        let claims = content::workload_claims(&management, &self.cluster).await?;
+        problems.extend(copies.problems(kinds::etcd_volumes(&hosted)));
+        let claims = kinds::owned(&management, cluster, kinds::CLAIMS).await?;
         problems.extend(content::Uncopied::of(&claims, &backup, &copies).problem());
         if !problems.is_empty() {
             let message = format!(
@@ -224,7 +232,7 @@ impl Activity for AwaitBackup {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 

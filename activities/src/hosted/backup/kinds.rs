@@ -1,5 +1,6 @@
 //! The kinds that make up a hosted cluster, read without a view.
 
+use serde_json::Value;
 use windlass_cluster::views::ApiResource;
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::ActivityError;
@@ -46,6 +47,7 @@ pub(crate) const PODS: ObjectKind = kind("v1", "pods");
 pub(crate) const CLAIMS: ObjectKind = kind("v1", "persistentvolumeclaims");
 pub(crate) const SECRETS: ObjectKind = kind("v1", "secrets");
 pub(crate) const CONFIG_MAPS: ObjectKind = kind("v1", "configmaps");
+pub(crate) const SERVICES: ObjectKind = kind("v1", "services");
 pub(crate) const ROUTES: ObjectKind = kind("route.openshift.io/v1", "routes");
 pub(crate) const STORAGE_CLASSES: ObjectKind = kind("storage.k8s.io/v1", "storageclasses");
 
@@ -157,6 +159,25 @@ pub(crate) fn platform(hosted: &UntypedObject) -> &str {
 
 pub(crate) fn agent_namespace(hosted: &UntypedObject) -> Option<&str> {
     hosted.spec["platform"]["agent"]["agentNamespace"].as_str()
+}
+
+/// How a service of the hosted cluster is published; null if it is not listed.
+pub(crate) fn strategy<'a>(hosted: &'a UntypedObject, service: &str) -> &'a Value {
+    let mut services = hosted.spec["services"].as_array().into_iter().flatten();
+    let found = services.find(|one| one["service"] == service);
+    found.map_or(&Value::Null, |one| &one["servicePublishingStrategy"])
+}
+
+/// Whether a pod uses a claim.
+pub(crate) fn mounts(pod: &UntypedObject, claim: &str) -> bool {
+    let mut volumes = pod.spec["volumes"].as_array().into_iter().flatten();
+    volumes.any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
+}
+
+/// Whether Cluster API leaves one of its objects alone.
+pub(crate) fn is_capi_paused(kind: ObjectKind, object: &UntypedObject) -> bool {
+    object.annotation(CAPI_PAUSED).is_some()
+        || kind == CAPI_CLUSTERS && object.spec["paused"] == true
 }
 
 /// How many etcd volumes the control plane has.

@@ -1,10 +1,14 @@
 //! Backing up a hosted cluster with OADP.
 
+pub(super) mod binding;
 mod check;
-pub mod content;
+pub(super) mod content;
 mod create;
 pub(super) mod kinds;
 mod pauses;
+pub(super) mod progress;
+#[cfg(test)]
+pub(super) mod tests;
 pub(super) mod tool;
 
 pub use check::{BackupScope, BackupSurvey, CheckBackup};

@@ -61,8 +61,9 @@ pub(crate) async fn running_backups(
     Ok(running.map(|backup| backup.name().to_owned()).collect())
 }
 
+#[derive(Default)]
 pub(crate) struct BackupTool {
-    applications: Vec<DataProtection>,
+    pub(crate) applications: Vec<DataProtection>,
     pub(crate) locations: Vec<StorageLocation>,
 }
 
@@ -84,6 +85,14 @@ impl BackupTool {
 
     pub(crate) fn location(&self, name: &str) -> Option<&StorageLocation> {
         self.locations.iter().find(|one| one.name() == name)
+    }
+
+    /// Whether the node agent restores a claim without waiting for its first pod.
+    pub(crate) fn ignores_late_binding(&self) -> bool {
+        self.applications.first().is_some_and(|application| {
+            let agent = &application.spec["configuration"]["nodeAgent"];
+            agent["restorePVC"]["ignoreDelayBinding"] == true
+        })
     }
 
     /// What keeps OADP from using this location.
@@ -140,9 +149,7 @@ impl BackupTool {
     }
 }
 
-pub(crate) fn judge_tool(problems: Vec<String>, location: Option<&StorageLocation>) -> Check {
-    let mut findings = CheckFindings::default();
-    findings.block(problems);
+pub(crate) fn judge_tool(mut findings: CheckFindings, location: Option<&StorageLocation>) -> Check {
     if let Some(location) = location {
         findings.fine(format!(
             "location {} (bucket {}) is available",

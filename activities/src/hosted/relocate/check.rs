@@ -12,14 +12,15 @@ use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, Planning, card};
-use crate::hosted::backup::content::{EXCLUDED, workload_claims};
+use crate::hosted::backup::binding::LateBinding;
+use crate::hosted::backup::content::judge_skips;
 use crate::hosted::backup::kinds::{
     self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants,
 };
 use crate::hosted::backup::tool::{BackupTool, READ_TOOL};
 use crate::hosted::backup::{BackupScope, BackupSurvey};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::restore::hosts::BoundHosts;
 use crate::hosted::restore::selection::HostObjects;
 use crate::hosted::target::{HostedRef, PeerContext};
@@ -48,6 +49,9 @@ pub struct MoveSurvey {
     pub names: Vec<String>,
     /// Those of them that belong to a Route.
     pub routed_names: Vec<String>,
+    /// Whether the nodes reach the control plane through AWS PrivateLink.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_private_link: bool,
 }
 
 /// Each published service, with its DNS name if that is fixed.
@@ -75,7 +79,7 @@ fn is_routed(hosted: &UntypedObject, name: &str) -> bool {
 }
 
 /// P55.
-fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) -> Check {
+pub(super) fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) -> Check {
     let mut findings = CheckFindings::default();
     let services = published(hosted);
     let api = services.iter().find(|(service, _)| *service == "APIServer");
@@ -86,12 +90,20 @@ fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) -> Check {
                 .to_owned(),
         ]),
     }
-    findings.block(private_access.map(|access| {
-        format!(
-            "its endpointAccess is {access}, not Public: the nodes use the source's private link, \
-             and the target's operator may refuse to start it"
-        )
-    }));
+    let is_private = private_access == Some("Private");
+    if is_private {
+        findings.block([
+            "its endpointAccess is Private, so it has no public name that could lead to the target"
+                .to_owned(),
+        ]);
+    } else {
+        findings.warn(private_access.map(|access| {
+            format!(
+                "its endpointAccess is {access}, so the target's operator needs AWS credentials \
+                 for its region; if it refuses the paused copy, the run starts the source again"
+            )
+        }));
+    }
     let unnamed = services
         .iter()
         .filter(|(service, name)| name.is_none() && *service != "APIServer");
@@ -100,45 +112,14 @@ fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) -> Check {
             format!("service {service} has no host name, so its address changes")
         }),
     );
-    let remedy = if private_access.is_some() {
+    let remedy = if is_private {
         "create a new hosted cluster on the target with `hcp create cluster aws`"
+    } else if private_access.is_some() {
+        "install the target's operator like the source's; spec.services can't be changed"
     } else {
         "spec.services can't be changed after creation"
     };
     HostedCheck::FIXED_NAMES.judge(findings, remedy)
-}
-
-/// P54, if there are workload claims: those that Velero is known to skip. The backup itself is
-/// checked for all of them.
-async fn judge_claims(
-    source: &Cluster,
-    cluster: &HostedRef,
-) -> Result<Option<Check>, ActivityError> {
-    let claims = workload_claims(source, cluster).await?;
-    if claims.is_empty() {
-        return Ok(None);
-    }
-    let skipped = |claim: &UntypedObject| {
-        let provisioner = claim.annotation("volume.kubernetes.io/storage-provisioner");
-        let why = if claim.label(EXCLUDED) == Some("true") {
-            format!("has the label {EXCLUDED}")
-        } else {
-            let in_tree = provisioner.filter(|name| name.starts_with("kubernetes.io/"))?;
-            format!("is on a volume of {in_tree}, which is not a CSI driver")
-        };
-        Some(format!(
-            "claim {} {why}, so the backup would lack it, and the move would delete it",
-            claim.name()
-        ))
-    };
-    let mut findings = CheckFindings::default();
-    findings.block(claims.iter().filter_map(skipped));
-    findings.fine("no workload claim is excluded from backups");
-    let oc = cluster.oc();
-    let remedy = format!(
-        "`{oc} label pvc NAME {EXCLUDED}-` includes it; or save its data, then `{oc} delete pvc NAME`"
-    );
-    Ok(Some(HostedCheck::BACKUP_CONTENT.judge(findings, &remedy)))
 }
 
 /// P39 and P40. The target resumes everything, so it can't keep a pause.
@@ -176,6 +157,17 @@ impl CheckMove {
             message: error.message.replace("--context", "--to-context"),
             ..error
         })
+    }
+
+    fn copy_on(&self, target: &Cluster) -> HostedRef {
+        let on = PeerContext {
+            context: self.to_context.clone(),
+            cluster: target.id().clone(),
+        };
+        HostedRef {
+            name: self.cluster.name.clone(),
+            on: Some(on),
+        }
     }
 
     /// P59, on the target.
@@ -217,7 +209,8 @@ impl CheckMove {
     async fn judge_target(
         &self,
         (source, target): (&Cluster, &Cluster),
-        hosted: &HostedCluster,
+        (hosted, copy): (&HostedCluster, &HostedRef),
+        claims: &[UntypedObject],
         location: Option<&StorageLocation>,
     ) -> Result<Check, ActivityError> {
         let context = &self.to_context;
@@ -234,11 +227,13 @@ impl CheckMove {
                 .map(|problem| format!("on {context}: {problem}")),
         );
         let classes = target.list_untyped(STORAGE_CLASSES, None).await?;
-        let claims = kinds::owned(source, &self.cluster, CLAIMS).await?;
-        let mut needed: BTreeSet<&str> = claims
+        let claims: Vec<(&str, &str)> = claims
             .iter()
-            .filter_map(|claim| claim.spec["storageClassName"].as_str())
+            .filter_map(|claim| Some((claim.name(), claim.spec["storageClassName"].as_str()?)))
             .collect();
+        let binding = LateBinding::read(target, &tool).await?;
+        binding.judge(copy, &claims, &mut findings);
+        let mut needed: BTreeSet<&str> = claims.iter().map(|(_, class)| *class).collect();
         needed.retain(|name| classes.iter().all(|class| class.name() != *name));
         findings.block(
             needed
@@ -326,6 +321,8 @@ impl Activity for CheckMove {
         let pools = kinds::owned(source, cluster, NODE_POOLS).await?;
         let hosts = BoundHosts::read(source, cluster, &hosted).await?;
         let tool = BackupTool::read(source).await?;
+        let claims = kinds::owned(source, cluster, CLAIMS).await?;
+        let copy = self.copy_on(&target);
         let mut parts = vec![(kinds::named(HOSTED_CLUSTERS, &hosted), &hosted)];
         parts.extend(
             pools
@@ -339,33 +336,34 @@ impl Activity for CheckMove {
         findings.checks.extend(judge_state(&typed, &parts));
         findings
             .checks
-            .extend(hosts.as_ref().map(BoundHosts::judge));
+            .extend(hosts.as_ref().map(|hosts| hosts.judge(true)));
         findings.checks.extend([
             judge_names(&hosted, typed.private_access()),
-            self.judge_target((source, &target), &typed, tool.default_location())
-                .await?,
+            self.judge_target(
+                (source, &target),
+                (&typed, &copy),
+                &claims,
+                tool.default_location(),
+            )
+            .await?,
             self.judge_collisions(&target, &pools).await?,
         ]);
-        findings.checks.extend(judge_claims(source, cluster).await?);
+        findings
+            .checks
+            .extend(judge_skips(cluster, &claims, CheckFindings::block));
         let pin = format!("the cluster behind context {}", self.to_context);
         findings.pins.insert(pin, target.id().to_string());
         let pin = format!("the uid of {cluster}");
         findings.pins.insert(pin, hosted.uid().to_owned());
         let names = published(&hosted).into_iter().filter_map(|(_, name)| name);
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
-        let on = Some(PeerContext {
-            context: self.to_context.clone(),
-            cluster: target.id().clone(),
-        });
         Ok(MoveSurvey {
             findings: findings.fact(
                 "target",
                 format!("{} (cluster {})", self.to_context, target.id()),
             ),
-            target: HostedRef {
-                name: cluster.name.clone(),
-                on,
-            },
+            target: copy,
+            has_private_link: typed.private_access().is_some(),
             scope,
             hosts: hosts.as_ref().map(BoundHosts::objects),
             routed_names: names
@@ -388,7 +386,7 @@ impl ClusterActivity for CheckMove {
         let others = vec![
             GET_HOSTED,
             on("get", "", "namespaces"),
-            on("list", "storage.k8s.io", "storageclasses"),
+            LIST_STORAGE_CLASSES,
             within(OPERATOR, "get", "", "configmaps").named("supported-versions"),
             within(OPERATOR, "get", "apps", "deployments").named("external-dns"),
         ];

@@ -1,17 +1,19 @@
 //! The copy on the target of a move: the backup's arrival, and its removal if the move is given up.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
 use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::{VeleroBackup, VeleroRestore};
+use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
-use crate::condition::{Reason, Verdict};
-use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
-use crate::hosted::backup::{content, kinds};
+use crate::condition::{Concern, Reason, Verdict};
+use crate::hosted::backup::tool::{
+    BackupTool, OADP, READ_TOOL, RESTORE_LABEL, RUN_LABEL, in_oadp, velero,
+};
+use crate::hosted::backup::{kinds, progress};
 use crate::hosted::limits;
 use crate::hosted::rbac::HOSTED;
 use crate::hosted::restore::{TearDownHosted, writers};
@@ -39,7 +41,14 @@ impl AwaitBackupSynced {
         }
         let look = format!("{} get backupstoragelocations", self.target.oc_in(OADP));
         let reason = Reason::waiting(subject, "has not been synced from the bucket to the target");
-        Ok(Verdict::not_yet(reason.look(look)))
+        let tool = BackupTool::read(&management).await?;
+        let down = (tool.locations.iter()).filter(|one| one.status.phase == "Unavailable");
+        let down = down.map(|location| {
+            let what = format!("is unavailable on the target: {}", location.status.message);
+            Reason::waiting(format!("location {}", location.name()), what).graded(Concern::Broken)
+        });
+        let reasons = down.chain([reason]).map(|one| one.look(look.clone()));
+        Ok(Verdict::from_reasons(reasons.collect(), String::new))
     }
 }
 
@@ -67,7 +76,7 @@ impl ClusterActivity for AwaitBackupSynced {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![velero("get", "backups")]
+        [&READ_TOOL[..], &[velero("get", "backups")]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -145,14 +154,15 @@ impl DiscardCopy {
         let running = restores
             .iter()
             .filter(|one| !one.status.has_ended())
-            .map(|one| {
-                Reason::waiting(
-                    format!("restore {}", one.name()),
-                    content::progress(&one.status),
-                )
-            });
+            .map(|one| progress::of_request(&self.target, ("restore", one), &one.status, cx.now()));
         Ok(Verdict::from_reasons(running.collect(), String::new))
     }
+}
+
+/// Only what one of the run's own Restores has created may be deleted.
+pub(super) fn is_restored_by(hosted: &UntypedObject, restores: &[VeleroRestore]) -> bool {
+    let restore = hosted.label(RESTORE_LABEL);
+    restores.iter().any(|one| Some(one.name()) == restore)
 }
 
 impl Activity for DiscardCopy {
@@ -177,11 +187,7 @@ impl Activity for DiscardCopy {
         let restores = self.restores(&cx).await?;
         let management = self.target.management(cx.world()).await?;
         let found = kinds::find_hosted(&management, &self.target).await?;
-        let copy = found.filter(|hosted| {
-            let restore = hosted.label(RESTORE_LABEL);
-            restores.iter().any(|one| Some(one.name()) == restore)
-        });
-        let Some(copy) = copy else {
+        let Some(copy) = found.filter(|hosted| is_restored_by(hosted, &restores)) else {
             return Ok("the target has no copy that this run made".to_owned());
         };
         let teardown = TearDownHosted {

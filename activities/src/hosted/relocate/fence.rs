@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::hosted::HostedCluster;
-use windlass_cluster::{Cluster, Patch};
+use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
+use super::acceptance::refusal;
 use crate::card::{ClusterActivity, Planning, card};
-use crate::condition::Verdict;
 use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
+use crate::hosted::restore::serving::refusals;
 use crate::hosted::restore::teardown::{writer_names, writers};
 use crate::hosted::scale::AwaitPlaneStopped;
 use crate::hosted::target::HostedRef;
@@ -37,18 +38,29 @@ impl CheckSourceFence {
     async fn check(&self, world: &Cluster) -> Result<SourceFence, ActivityError> {
         let source = &self.source;
         let management = source.management(world).await?;
-        let mut breaches = Vec::new();
-        if !kinds::is_paused(&kinds::require_hosted(&management, source).await?) {
-            breaches.push(format!("{source} is no longer paused"));
-        }
+        let hosted = kinds::require_hosted(&management, source).await?;
         let stopped = AwaitPlaneStopped {
             cluster: source.clone(),
             workloads: writers(),
         };
-        if !matches!(stopped.observe(world).await?, Verdict::Met { .. }) {
+        let is_stopped = stopped.observe(world).await?.is_met();
+        let deployments = kinds::owned(&management, source, DEPLOYMENTS).await?;
+        self.judge(&hosted, is_stopped, &deployments)
+    }
+
+    pub(super) fn judge(
+        &self,
+        hosted: &UntypedObject,
+        is_stopped: bool,
+        deployments: &[UntypedObject],
+    ) -> Result<SourceFence, ActivityError> {
+        let mut breaches = Vec::new();
+        if !kinds::is_paused(hosted) {
+            breaches.push(format!("{} is no longer paused", self.source));
+        }
+        if !is_stopped {
             breaches.push("an API server or a controller of the source runs again".to_owned());
         }
-        let deployments = kinds::owned(&management, source, DEPLOYMENTS).await?;
         let generations: BTreeMap<String, i64> = deployments
             .iter()
             .filter(|one| writer_names().any(|name| name == one.name()))
@@ -157,8 +169,14 @@ impl Activity for ResumeTarget {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.target.management(cx.world()).await?;
         let hosted = kinds::require_hosted(&management, &self.target).await?;
+        // The gate may have been open for days.
+        let refused = refusals(&self.target.read(&management).await?);
         self.fence.check(cx.world()).await?;
         if kinds::is_paused(&hosted) {
+            if !refused.is_empty() {
+                let message = refusal(&self.target, &refused);
+                return Err(ActivityError::permanent("target-refuses", message));
+            }
             management
                 .patch_untyped(HOSTED_CLUSTERS, &hosted, &Self::patch())
                 .await?;
@@ -190,6 +208,6 @@ impl ClusterActivity for ResumeTarget {
 
     fn permissions() -> Vec<Permission> {
         let patch = grants(HOSTED, &["patch"], &[HOSTED_CLUSTERS]);
-        [CheckSourceFence::permissions(), patch].concat()
+        [CheckSourceFence::permissions(), patch, vec![GET_HOSTED]].concat()
     }
 }

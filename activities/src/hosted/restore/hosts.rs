@@ -14,11 +14,15 @@ use crate::preflight::{Check, CheckFindings};
 use crate::rbac::{Permission, on};
 use crate::text::plural::count;
 
+/// Names an agent's InfraEnv.
+const INFRA_ENV: &str = "infraenvs.agent-install.openshift.io";
+
+#[derive(Default)]
 pub(crate) struct BoundHosts {
     namespace: String,
-    agents: Vec<UntypedObject>,
+    pub(super) agents: Vec<UntypedObject>,
     /// The InfraEnvs of those agents.
-    infra_envs: Vec<UntypedObject>,
+    pub(super) infra_envs: Vec<UntypedObject>,
     pub(crate) machines: Vec<UntypedObject>,
     /// Whether agents or InfraEnvs live in the control plane's namespace.
     is_inside: bool,
@@ -39,10 +43,11 @@ impl BoundHosts {
         agents.retain(|agent| agent.spec["clusterDeploymentName"]["namespace"] == plane);
         let mut infra_envs = management.list_untyped(INFRA_ENVS, Some(namespace)).await?;
         infra_envs.retain(|infra_env| {
-            let label = "infraenvs.agent-install.openshift.io";
-            agents
-                .iter()
-                .any(|agent| agent.label(label).is_none_or(|of| of == infra_env.name()))
+            agents.iter().any(|agent| {
+                agent
+                    .label(INFRA_ENV)
+                    .is_none_or(|of| of == infra_env.name())
+            })
         });
         let inside = kinds::owned(management, cluster, INFRA_ENVS).await?;
         Ok(Some(Self {
@@ -78,8 +83,27 @@ impl BoundHosts {
         }
     }
 
-    pub(crate) fn judge(&self) -> Check {
+    /// Why the assisted service would unbind an agent when its ClusterDeployment is deleted, in spite
+    /// of `preserveOnDelete`.
+    fn unprotected(&self, agent: &UntypedObject) -> Option<String> {
+        let mut infra_envs = self.infra_envs.iter();
+        let own = infra_envs.find(|one| agent.label(INFRA_ENV) == Some(one.name()));
+        let why = match own.map(|own| &own.spec["clusterRef"]) {
+            None => format!("has no label {INFRA_ENV} that names an existing InfraEnv"),
+            Some(of) if of.is_null() || *of == agent.spec["clusterDeploymentName"] => return None,
+            Some(_) => "has an InfraEnv whose clusterRef names another cluster".to_owned(),
+        };
+        Some(format!(
+            "agent {} {why}, so deleting the source would unbind it",
+            agent.name()
+        ))
+    }
+
+    /// A move deletes the ClusterDeployment that binds the hosts. A restore keeps it.
+    pub(crate) fn judge(&self, is_move: bool) -> Check {
         let mut findings = CheckFindings::default();
+        let moved = self.agents.iter().filter(|_| is_move);
+        findings.block(moved.filter_map(|agent| self.unprotected(agent)));
         if self.is_inside {
             findings.block([
                 "the hosts' InfraEnv is in the control plane's namespace, and would be lost with it"

@@ -2,54 +2,23 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::hosted::HostedCluster;
-use windlass_cluster::views::{Conditions as _, Namespace, Status, View as _};
+use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
+use super::remains::{RemovalProgress, read_remains, remains};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::condition::{Reason, Verdict};
-use crate::hosted::backup::kinds::{
-    self, CAPI_CLUSTERS, CLAIMS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINES, NODE_POOLS, ObjectKind,
-    PODS, grants,
-};
+use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, on};
-use crate::text::list::and_more;
 use crate::text::requests::ASSUMED;
-
-/// Makes a deletion remove the hosted cluster's load balancers and persistent volumes too.
-pub(super) const CLEAN_UP_CLOUD: &str = "hypershift.openshift.io/cleanup-cloud-resources";
-
-/// Velero does not replace these if they exist.
-const IN_PLANE: [ObjectKind; 5] = [MACHINES, CAPI_CLUSTERS, CONTROL_PLANES, PODS, CLAIMS];
-const IN_NAMESPACE: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
-
-/// What is left of a hosted cluster, by kind.
-pub(super) async fn remains(
-    management: &Cluster,
-    cluster: &HostedRef,
-) -> Result<Vec<(ObjectKind, Vec<UntypedObject>)>, ActivityError> {
-    let mut left = Vec::new();
-    for kind in IN_PLANE.into_iter().chain(IN_NAMESPACE) {
-        left.push((kind, kinds::owned(management, cluster, kind).await?));
-    }
-    left.retain(|(_, objects)| !objects.is_empty());
-    Ok(left)
-}
-
-pub(super) fn read_remains() -> Vec<Permission> {
-    [
-        grants(CONTROL_PLANE, &["list"], &IN_PLANE),
-        grants(HOSTED, &["list"], &IN_NAMESPACE),
-    ]
-    .concat()
-}
 
 /// The HostedCluster if it is still there to delete. Fails if another one has taken its name.
 pub(super) async fn doomed(
@@ -57,7 +26,15 @@ pub(super) async fn doomed(
     cluster: &HostedRef,
     uid: Option<&str>,
 ) -> Result<Option<UntypedObject>, ActivityError> {
-    match kinds::find_hosted(management, cluster).await? {
+    to_delete(cluster, kinds::find_hosted(management, cluster).await?, uid)
+}
+
+pub(super) fn to_delete(
+    cluster: &HostedRef,
+    found: Option<UntypedObject>,
+    uid: Option<&str>,
+) -> Result<Option<UntypedObject>, ActivityError> {
+    match found {
         Some(found) if Some(found.uid()) != uid => {
             let message = format!(
                 "hosted cluster {cluster} was created after the approval, and was not deleted; \
@@ -210,32 +187,16 @@ pub struct AwaitHostedRemoved {
 }
 
 impl AwaitHostedRemoved {
-    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let management = self.cluster.management(world).await?;
-        let plane = self.cluster.name.control_plane_namespace();
-        let reason = |(kind, objects): &(ObjectKind, Vec<UntypedObject>)| {
-            let names: Vec<&str> = objects.iter().map(UntypedObject::name).collect();
-            let is_shared = IN_NAMESPACE.contains(kind);
-            let namespace = if is_shared {
-                &self.cluster.name.namespace
-            } else {
-                &plane
-            };
-            let oc = self.cluster.oc_in(namespace);
-            Reason::waiting(
-                kind.plural,
-                format!("not deleted yet: {}", and_more(&names, 3)),
-            )
-            .look(format!("{oc} get {}", kinds::qualified(*kind)))
+    async fn observe(&self, cx: &ActivityContext<Cluster>) -> Result<Verdict, ActivityError> {
+        let cluster = &self.cluster;
+        let management = cluster.management(cx.world()).await?;
+        let plane = cluster.name.control_plane_namespace();
+        let progress = RemovalProgress {
+            left: remains(&management, cluster).await?,
+            deployments: kinds::owned(&management, cluster, DEPLOYMENTS).await?,
+            namespace: management.get(None, &plane).await?,
         };
-        let left = remains(&management, &self.cluster).await?;
-        let mut reasons: Vec<Reason> = left.iter().map(reason).collect();
-        let namespace: Option<Namespace> = management.get(None, &plane).await?;
-        if namespace.is_some_and(|one| one.metadata.deletion_timestamp.is_some()) {
-            let look = format!("{} describe namespace {plane}", self.cluster.oc());
-            reasons
-                .push(Reason::waiting(format!("namespace {plane}"), "is terminating").look(look));
-        }
+        let reasons = progress.reasons(cluster, cx.now());
         Ok(Verdict::from_reasons(reasons, || {
             format!(
                 "no pod, volume or machine object is left of {}",
@@ -260,7 +221,7 @@ impl Activity for AwaitHostedRemoved {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 
@@ -269,7 +230,13 @@ impl ClusterActivity for AwaitHostedRemoved {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [read_remains(), vec![on("get", "", "namespaces")]].concat()
+        let deployments = grants(CONTROL_PLANE, &["list"], &[DEPLOYMENTS]);
+        [
+            read_remains(),
+            deployments,
+            vec![on("get", "", "namespaces")],
+        ]
+        .concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

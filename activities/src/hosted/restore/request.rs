@@ -1,5 +1,7 @@
 //! Creates a Velero Restore and judges what it brought back.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::hosted::{DataDownload, VeleroRestore};
@@ -7,17 +9,22 @@ use windlass_cluster::views::{ConfigMap, View as _};
 use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::remains::Remains;
 use super::selection::{HostObjects, RestorePart, RestoredDefinition, references};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
-use crate::condition::{Reason, Verdict};
-use crate::hosted::backup::content::{self, VolumeCopies};
+use crate::condition::Verdict;
+use crate::hosted::backup::binding::LateBinding;
+use crate::hosted::backup::content::{self, VolumeCopies, VolumeCopy};
 use crate::hosted::backup::kinds::{
-    self, AGENTS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINE_DEPLOYMENTS, MACHINE_SETS, NODE_POOLS,
-    grants,
+    self, AGENTS, CLAIMS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINE_DEPLOYMENTS, MACHINE_SETS,
+    NODE_POOLS, PODS, grants,
 };
-use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
+use crate::hosted::backup::progress::{self, RestoredClaims};
+use crate::hosted::backup::tool::{
+    BackupTool, OADP, READ_TOOL, RESTORE_LABEL, RUN_LABEL, in_oadp, velero,
+};
 use crate::hosted::limits;
-use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
+use crate::hosted::rbac::{CONTROL_PLANE, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, on, within};
@@ -39,7 +46,10 @@ impl CreateRestore {
     }
 
     async fn definition(&self, management: &Cluster) -> Result<RestoredDefinition, ActivityError> {
-        let mut definition = RestoredDefinition::default();
+        let mut definition = RestoredDefinition {
+            is_moved: self.cluster.on.is_some(),
+            ..RestoredDefinition::default()
+        };
         if self.part != RestorePart::Cluster {
             let hosted = kinds::require_hosted(management, &self.cluster).await?;
             let pools = kinds::owned(management, &self.cluster, NODE_POOLS).await?;
@@ -162,21 +172,24 @@ pub struct AwaitRestore {
 }
 
 impl AwaitRestore {
-    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+    async fn observe(&self, cx: &ActivityContext<Cluster>) -> Result<Verdict, ActivityError> {
         let CreateRestore { cluster, part, .. } = &self.of;
-        let management = cluster.management(world).await?;
+        let management = cluster.management(cx.world()).await?;
         let name = self.of.name();
         let restore: VeleroRestore = management.must_get(Some(OADP), &name).await?;
         let copies = self.downloads(&management).await?;
         let status = &restore.status;
         let look = format!("velero -n {OADP} restore describe {name}");
         if !status.has_ended() {
-            let own = (format!("restore {name}"), content::progress(status));
-            let reasons = std::iter::once(own).chain(copies.unfinished());
-            let reason = |(subject, what)| Reason::waiting(subject, what).look(look.clone());
-            return Ok(Verdict::NotYet {
-                reasons: reasons.map(reason).collect(),
-            });
+            let own = progress::of_request(cluster, ("restore", &restore), status, cx.now());
+            let restored = self.waiting_claims(&management, &copies).await?;
+            let mut reasons = vec![own];
+            reasons.extend(progress::of_copies(
+                cluster,
+                ("datadownloads", &copies),
+                &restored,
+            ));
+            return Ok(Verdict::from_reasons(reasons, String::new));
         }
         let skips = !part.shared_kinds().is_empty() && status.phase == "PartiallyFailed";
         let mut problems = Vec::from_iter(content::failure(status).filter(|_| !skips));
@@ -213,8 +226,29 @@ impl AwaitRestore {
     async fn downloads(&self, management: &Cluster) -> Result<VolumeCopies, ActivityError> {
         let query = in_oadp(Some(format!("{RESTORE_LABEL}={}", self.of.name())));
         let downloads: Vec<DataDownload> = management.list_if_served(&query).await?;
-        let copy = |one: DataDownload| (one.spec.target_volume.pvc, one.status);
+        let copy = |one: DataDownload| VolumeCopy {
+            claim: one.spec.target_volume.pvc,
+            class: String::new(),
+            status: one.status,
+        };
         Ok(VolumeCopies(downloads.into_iter().map(copy).collect()))
+    }
+
+    /// Read only while a copy waits for its volume.
+    async fn waiting_claims(
+        &self,
+        management: &Cluster,
+        copies: &VolumeCopies,
+    ) -> Result<RestoredClaims, ActivityError> {
+        if copies.0.iter().all(|copy| copy.status.phase != "Accepted") {
+            return Ok(RestoredClaims::default());
+        }
+        let tool = BackupTool::read(management).await?;
+        Ok(RestoredClaims {
+            claims: kinds::owned(management, &self.of.cluster, CLAIMS).await?,
+            pods: kinds::owned(management, &self.of.cluster, PODS).await?,
+            binding: LateBinding::read(management, &tool).await?,
+        })
     }
 
     async fn cluster_problems(&self, management: &Cluster) -> Result<Vec<String>, ActivityError> {
@@ -272,28 +306,35 @@ impl AwaitRestore {
     ) -> Result<Vec<String>, ActivityError> {
         let cluster = &self.of.cluster;
         let hosted = kinds::require_hosted(management, cluster).await?;
-        let mut problems = copies.etcd_problems(kinds::etcd_volumes(&hosted));
-        if kinds::owned(management, cluster, CONTROL_PLANES)
-            .await?
-            .is_empty()
-        {
-            problems.push("it did not create the HostedControlPlane".to_owned());
-        }
-        // A pool that failed to restore looks like a skipped one, until its machines are back.
-        let pools = kinds::owned(management, cluster, NODE_POOLS).await?;
-        let mut sets = kinds::owned(management, cluster, MACHINE_DEPLOYMENTS).await?;
-        sets.extend(kinds::owned(management, cluster, MACHINE_SETS).await?);
-        let mut missing: Vec<&str> = sets.iter().filter_map(pool_of).collect();
-        missing.retain(|name| pools.iter().all(|pool| pool.name() != *name));
-        missing.sort_unstable();
-        missing.dedup();
-        problems.extend(
-            missing
-                .iter()
-                .map(|pool| format!("node pool {pool} is missing")),
-        );
-        Ok(problems)
+        let wanted = [
+            CONTROL_PLANES,
+            NODE_POOLS,
+            MACHINE_DEPLOYMENTS,
+            MACHINE_SETS,
+        ];
+        let restored = Remains::read(management, cluster, &wanted).await?;
+        let problems = copies.problems(kinds::etcd_volumes(&hosted));
+        Ok([problems, missing_parts(&restored)].concat())
     }
+}
+
+/// What a restored control plane lacks.
+pub(super) fn missing_parts(restored: &Remains) -> Vec<String> {
+    let plane = (restored.of(CONTROL_PLANES).is_empty())
+        .then(|| "it did not create the HostedControlPlane".to_owned());
+    // A pool that failed to restore looks like a skipped one, until its machines are back.
+    let sets = (restored.of(MACHINE_DEPLOYMENTS).iter()).chain(restored.of(MACHINE_SETS));
+    let mut pools: BTreeSet<&str> = sets.filter_map(pool_of).collect();
+    pools.retain(|name| {
+        restored
+            .of(NODE_POOLS)
+            .iter()
+            .all(|pool| pool.name() != *name)
+    });
+    let pools = pools
+        .iter()
+        .map(|pool| format!("node pool {pool} is missing"));
+    plane.into_iter().chain(pools).collect()
 }
 
 fn pool_of(set: &UntypedObject) -> Option<&str> {
@@ -316,7 +357,7 @@ impl Activity for AwaitRestore {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        poll(&cx, 1, &|| Box::pin(self.observe(&cx))).await
     }
 }
 
@@ -330,10 +371,20 @@ impl ClusterActivity for AwaitRestore {
             grants(
                 CONTROL_PLANE,
                 &["list"],
-                &[CONTROL_PLANES, MACHINE_DEPLOYMENTS, MACHINE_SETS],
+                &[
+                    CONTROL_PLANES,
+                    MACHINE_DEPLOYMENTS,
+                    MACHINE_SETS,
+                    CLAIMS,
+                    PODS,
+                ],
             ),
+            READ_TOOL.to_vec(),
             vec![velero("get", "restores"), velero("list", "datadownloads")],
-            vec![on("list", "agent-install.openshift.io", "agents")],
+            vec![
+                on("list", "agent-install.openshift.io", "agents"),
+                LIST_STORAGE_CLASSES,
+            ],
         ]
         .concat()
     }

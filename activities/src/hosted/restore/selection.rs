@@ -22,6 +22,10 @@ const SKIP_LABEL: &str = "windlass.dev/skipped";
 /// Spaces make it invalid. Velero's log quotes it.
 const SKIP_VALUE: &str = "belongs to another hosted cluster";
 
+/// Set by OADP's plugin. With it, HyperShift deletes the claims in the hosted cluster's
+/// `openshift-monitoring` unless Prometheus is available when it first looks.
+const RESTORED: &str = "hypershift.openshift.io/restored-from-backup";
+
 /// Lets the Agent provider read the agents. Older operators bind it, but do not create it.
 const PROVIDER_ROLE: &str = "capi-provider-role";
 
@@ -54,6 +58,8 @@ pub struct HostObjects {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RestoredDefinition {
     pub is_agent: bool,
+    /// Whether it is restored on the target of a move. Known from the start.
+    pub is_moved: bool,
     pub references: BTreeSet<String>,
 }
 
@@ -141,7 +147,8 @@ impl RestorePart {
 
     fn own_rules(&self, cluster: &HostedName, definition: &RestoredDefinition) -> Vec<Value> {
         let keep = json!({"metadata": {"labels": {SKIP_LABEL: null}}});
-        let by_name = |kind, name: &str, patch| rule(kind, Some(("/metadata/name", name)), patch);
+        let by_name =
+            |kind, name: &str, patch: &Value| rule(kind, Some(("/metadata/name", name)), patch);
         match self {
             Self::Cluster => {
                 let mut pool = keep.clone();
@@ -149,6 +156,15 @@ impl RestorePart {
                 // With its old finalizers, the operator would not publish the OIDC documents again.
                 let mut hosted = pool.clone();
                 hosted["metadata"]["finalizers"] = Value::Null;
+                // Nodes that keep running keep their volumes, and only need time to rejoin.
+                let unmark = json!({"metadata": {"annotations": {RESTORED: null}}});
+                let mut unmark = by_name(HOSTED_CLUSTERS, &cluster.name, &unmark);
+                if !definition.is_moved {
+                    unmark["conditions"]["matches"] = json!([
+                        matching("/metadata/name", &cluster.name),
+                        matching("/spec/platform/type", "Agent"),
+                    ]);
+                }
                 let mut rules = vec![
                     rule(
                         HOSTED_CLUSTERS,
@@ -160,6 +176,7 @@ impl RestorePart {
                         Some(("/spec/clusterName", &cluster.name)),
                         &pool,
                     ),
+                    unmark,
                 ];
                 for rule in &mut rules {
                     rule["conditions"]["namespaces"] = json!([cluster.namespace]);
@@ -193,11 +210,15 @@ impl RestorePart {
     }
 }
 
+/// Without the quotes, Velero would read a name like `2024` as a number.
+fn matching(path: &str, value: &str) -> Value {
+    json!({"path": path, "value": format!("\"{value}\"")})
+}
+
 fn rule(kind: ObjectKind, field: Option<(&str, &str)>, patch: &Value) -> Value {
     let mut conditions = json!({"groupResource": qualified(kind)});
     if let Some((path, value)) = field {
-        // Without the quotes, Velero would read a name like `2024` as a number.
-        conditions["matches"] = json!([{"path": path, "value": format!("\"{value}\"")}]);
+        conditions["matches"] = json!([matching(path, value)]);
     }
     json!({"conditions": conditions, "mergePatches": [{"patchData": patch.to_string()}]})
 }

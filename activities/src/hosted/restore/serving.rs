@@ -22,6 +22,23 @@ use crate::text::requests::ASSUMED;
 /// 30 s apart.
 const SAMPLES: u32 = 4;
 
+/// The operator starts nothing of a hosted cluster while one of these is false. It sets them even
+/// during a pause.
+pub(crate) const ACCEPTANCE: [&str; 3] = [
+    "SupportedHostedCluster",
+    "ValidConfiguration",
+    "ValidReleaseImage",
+];
+
+/// Those that are false, with their messages.
+pub(crate) fn refusals(hosted: &HostedCluster) -> Vec<String> {
+    let found = ACCEPTANCE.iter().filter_map(|kind| hosted.condition(kind));
+    let refused = found.filter(|one| one.status == Status::False);
+    refused
+        .map(|one| format!("{} is false: {}", one.kind, one.explanation()))
+        .collect()
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitHostedServing {
     pub cluster: HostedRef,
@@ -70,6 +87,11 @@ impl AwaitHostedServing {
             let reason = Reason::waiting(&subject, what).look(look.clone());
             reasons.push(reason.graded(Concern::Broken).remedy(remedy));
         }
+        let refused = refusals(hosted).into_iter();
+        reasons.extend(refused.map(|what| {
+            let reason = Reason::waiting(&subject, format!("is refused by the operator: {what}"));
+            reason.graded(Concern::Broken).look(look.clone())
+        }));
         if hosted.holds("Available").is_none() {
             let why = hosted.condition("Available");
             let why = why.map_or("it has no status", |one| one.explanation());
@@ -97,7 +119,15 @@ impl AwaitHostedServing {
         let why = health.filter(|_| !is_healthy);
         let why = why.map_or_else(String::new, |one| format!(": {}", one.explanation()));
         let look = format!("{} get machines.cluster.x-k8s.io", self.cluster.oc());
-        Some(Reason::waiting(format!("node pool {}", pool.name()), what + &why).look(look))
+        let reason = Reason::waiting(format!("node pool {}", pool.name()), what + &why).look(look);
+        if !self.pools_paused {
+            return Some(reason);
+        }
+        Some(reason.remedy(format!(
+            "if this lasts, check that the API's DNS name leads to the address in `{} get \
+             services,routes`",
+            self.cluster.oc()
+        )))
     }
 }
 

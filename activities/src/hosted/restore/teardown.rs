@@ -1,9 +1,9 @@
 //! Deletes a hosted cluster's objects and leaves its machines and its cloud identity alone.
 //!
-//! Deleting a HostedCluster unpauses Cluster API and destroys the machines. The operator also adds
-//! its finalizer again while it is paused, so its clean-up can't be skipped. Everything that the
-//! clean-up would destroy is therefore deleted first, without finalizers and with no controller
-//! running.
+//! Deleting a HostedCluster destroys the machines, from 4.22 on even if it is paused.
+//! The operator also adds its finalizer again while it is paused, so its clean-up can't be skipped.
+//! Everything that the clean-up would destroy is therefore deleted first, without finalizers and with
+//! no controller running.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -235,17 +235,28 @@ impl TearDownHosted {
     ) -> Result<(), ActivityError> {
         let cluster = &self.cluster;
         let deployments = kinds::owned(management, cluster, CLUSTER_DEPLOYMENTS).await?;
-        let lapse = if hosted.finalizers().iter().any(|one| one == OIDC_FINALIZER) {
-            format!("it has the finalizer {OIDC_FINALIZER} again")
-        } else if self.keeps_namespace && hosted.annotation(KEEP_NAMESPACE) != Some("true") {
-            format!("it has lost the annotation {KEEP_NAMESPACE}")
-        } else if !deployments.iter().all(is_preserved) {
-            "its ClusterDeployment has lost preserveOnDelete".to_owned()
-        } else {
+        let Some(lapse) = self.lapse(hosted, &deployments) else {
             return Ok(());
         };
         let message = format!("{cluster} is not deleted yet: {lapse}");
         Err(ActivityError::transient("unprotected", message))
+    }
+
+    /// The protection that is missing, given the HostedCluster and its ClusterDeployments.
+    pub(super) fn lapse(
+        &self,
+        hosted: &UntypedObject,
+        deployments: &[UntypedObject],
+    ) -> Option<String> {
+        if hosted.finalizers().iter().any(|one| one == OIDC_FINALIZER) {
+            Some(format!("it has the finalizer {OIDC_FINALIZER} again"))
+        } else if self.keeps_namespace && hosted.annotation(KEEP_NAMESPACE) != Some("true") {
+            Some(format!("it has lost the annotation {KEEP_NAMESPACE}"))
+        } else if !deployments.iter().all(is_preserved) {
+            Some("its ClusterDeployment has lost preserveOnDelete".to_owned())
+        } else {
+            None
+        }
     }
 }
 

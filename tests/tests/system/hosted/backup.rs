@@ -1,6 +1,5 @@
 //! `hosted-backup`.
 
-mod content;
 pub(super) mod fixture;
 
 use fixture::{

@@ -4,7 +4,6 @@ mod backup;
 mod etcd;
 mod management;
 mod pool_replace;
-mod refusals;
 mod relocate;
 mod restart;
 mod restore;

@@ -1,5 +1,7 @@
 //! `hosted-move`.
 
+mod hazards;
+
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
@@ -13,7 +15,7 @@ use super::backup::fixture::{
     hosted, hosted_shape, names, object, only, pass_minutes, paused, pending, reject, repeatable,
     run, stage, with_hazard, writes,
 };
-use super::roles::assert_within_roles;
+use super::roles::{assert_within_roles, bind_roles};
 
 const WORKFLOW: &str = "hosted-move";
 const GATES: [&str; 3] = ["outage", "switch-names", "forget-source"];
@@ -125,6 +127,7 @@ proofs!(relocate, proof(), |cluster, what| {
 /// Moves one of three hosted clusters, gate by gate.
 async fn move_one_of_three(name: &str, hazard: u8) {
     let cluster = stage(WORKFLOW, with_hazard(all_three(), hazard));
+    bind_roles(&cluster, WORKFLOW, name);
     let baseline = HostedBaseline::of(&cluster.sim);
     let instances = hosted(&cluster).instances(name);
     assert_eq!(cluster.blockers(&input(name)).await.unwrap(), [""; 0]);

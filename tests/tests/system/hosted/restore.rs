@@ -1,5 +1,9 @@
 //! `hosted-restore`.
 
+mod deletion;
+mod nodes;
+mod volumes;
+
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -14,7 +18,7 @@ use super::backup::fixture::{
     delete, edit, gates, hosted, hosted_shape, names, object, objects, only, pass_minutes, paused,
     pending, repeatable, run, stage, with_hazard, writes,
 };
-use super::roles::assert_within_roles;
+use super::roles::{assert_within_roles, bind_roles};
 
 const WORKFLOW: &str = "hosted-restore";
 
@@ -133,6 +137,7 @@ async fn elsewhere_the_gate_announces_new_nodes() {
     for name in ["lab", "web"] {
         let cluster = stage(WORKFLOW, all_three());
         back_up(&cluster, name).await;
+        bind_roles(&cluster, WORKFLOW, name);
         let baseline = HostedBaseline::of(&cluster.sim);
         let old = hosted(&cluster).instances(name);
         run(&cluster, &input(name, "manual"), &[]).await;
@@ -263,9 +268,6 @@ async fn the_wrong_backup_and_harmful_leftovers_block() {
         web["metadata"]["annotations"]["hypershift.openshift.io/cleanup-cloud-resources"] =
             json!("true");
     });
-    edit(&cluster.sim, "nodepools", ("clusters", "web-b"), |pool| {
-        pool["spec"]["pausedUntil"] = json!("true");
-    });
     let blockers = cluster
         .blockers(&input("web", "nightly"))
         .await
@@ -273,7 +275,6 @@ async fn the_wrong_backup_and_harmful_leftovers_block() {
         .join("\n");
     assert_says(&blockers, "it leaves out namespace clusters-web");
     assert_says(&blockers, "would delete its workloads' cloud volumes");
-    assert_says(&blockers, "node pool web-b is paused");
     let blockers = cluster
         .blockers(&input("shop", "nihgtly"))
         .await

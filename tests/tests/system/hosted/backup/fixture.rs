@@ -155,6 +155,38 @@ pub fn delete(sim: &Sim, plural: &str, namespace: &str, name: &str) {
         .unwrap();
 }
 
+pub async fn blockers(cluster: &TestCluster, input: &Value) -> String {
+    cluster.blockers(input).await.unwrap().join("\n")
+}
+
+/// The result of a run that has ended.
+pub fn result(cluster: &TestCluster) -> String {
+    format!("{:?}", cluster.state().unwrap().ended)
+}
+
+/// A volume of the hosted cluster's workloads, as the KubeVirt CSI driver makes it.
+pub fn add_claim(cluster: &TestCluster, hosted: &str, name: &str, labels: &Value) {
+    let claim = json!({
+        "metadata": {"namespace": format!("clusters-{hosted}"), "name": name, "labels": labels},
+        "spec": {
+            "accessModes": ["ReadWriteOnce"],
+            "storageClassName": "fast",
+            "resources": {"requests": {"storage": "1Gi"}},
+        },
+    });
+    let claims = resource(&cluster.sim, "persistentvolumeclaims");
+    cluster.sim.store().create(claims, claim).unwrap();
+}
+
+/// Whether Prometheus still has a claim in the hosted cluster.
+pub fn has_monitoring_volume(cluster: &TestCluster, name: &str) -> bool {
+    let claims = resource(&cluster.sim, "persistentvolumeclaims");
+    let api = hosted(cluster).api(name).unwrap();
+    !api.store()
+        .list_in(claims, "openshift-monitoring")
+        .is_empty()
+}
+
 /// The HostedClusters and NodePools that are paused.
 pub fn paused(sim: &Sim) -> Vec<String> {
     let all = ["hostedclusters", "nodepools"].map(|plural| objects(sim, plural, "clusters"));

@@ -1,0 +1,93 @@
+//! What a restore does to the nodes, their volumes and their way to the API.
+
+use serde_json::json;
+use windlass_tests::TestCluster;
+
+use super::{WORKFLOW, assert_restored, back_up, input};
+use crate::hosted::backup::fixture::{
+    assert_at_gate, assert_says, edit, has_monitoring_volume, hosted, object, only, pass_minutes,
+    paused, result, run, stage, with_hazard, writes,
+};
+
+fn address(cluster: &TestCluster, name: &str) -> String {
+    let plane = format!("clusters-{name}");
+    let service = object(&cluster.sim, "services", &plane, "kube-apiserver");
+    let ip = &service["status"]["loadBalancer"]["ingress"][0]["ip"];
+    ip.as_str().unwrap().to_owned()
+}
+
+/// upstream: restored-condition
+#[tokio::test(start_paused = true)]
+async fn f104_monitoring_keeps_its_volumes_on_agent_and_elsewhere_the_gate_warns() {
+    for (name, survives) in [("shop", true), ("web", false)] {
+        let cluster = stage(WORKFLOW, with_hazard(only(name), 104));
+        back_up(&cluster, name).await;
+        run(&cluster, &input(name, "manual"), &[]).await;
+        let gate = format!("destroy-{name}");
+        let question = assert_at_gate(&cluster, &gate);
+        assert_eq!(question.contains("will probably delete"), !survives);
+        cluster.approve(&gate).await.unwrap();
+        assert_restored(&cluster, name);
+        pass_minutes(&cluster, 10).await;
+        assert_eq!(has_monitoring_volume(&cluster, name), survives, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn f109_the_instances_that_survive_are_named() {
+    let cluster = stage(WORKFLOW, with_hazard(only("web"), 109));
+    run(&cluster, &input("web", "nightly"), &[]).await;
+    let question = assert_at_gate(&cluster, "destroy-web");
+    assert_says(&question, "ValidAWSIdentityProvider is not true");
+    cluster.approve("destroy-web").await.unwrap();
+    assert_restored(&cluster, "web");
+    let strays = hosted(&cluster).stray_instances("web");
+    assert!(!strays.is_empty());
+    assert_says(&result(&cluster), "aws ec2 terminate-instances");
+    for stray in strays {
+        let id = stray.rsplit('/').next().unwrap();
+        assert_says(&question, id);
+        assert_says(&result(&cluster), id);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn f110_nothing_is_unpaused_until_the_api_has_its_address_again() {
+    let cluster = stage(WORKFLOW, with_hazard(only("shop"), 110));
+    let hosts = hosted(&cluster).instances("shop");
+    let before = address(&cluster, "shop");
+    run(&cluster, &input("shop", "nightly"), &[]).await;
+    assert_says(&assert_at_gate(&cluster, "destroy-shop"), &before);
+    cluster.approve("destroy-shop").await.unwrap();
+    let question = assert_at_gate(&cluster, "retry-address");
+    assert_says(&question, &format!("its hosts call {before}"));
+    assert_says(&question, "loadBalancerIP");
+    assert_eq!(paused(&cluster.sim), ["shop", "shop-a", "shop-b"]);
+
+    edit(
+        &cluster.sim,
+        "services",
+        ("clusters-shop", "kube-apiserver"),
+        |service| {
+            service["spec"]["loadBalancerIP"] = json!(before);
+        },
+    );
+    pass_minutes(&cluster, 2).await;
+    cluster.approve("retry-address").await.unwrap();
+    assert_restored(&cluster, "shop");
+    assert_eq!(hosted(&cluster).instances("shop"), hosts);
+    assert_eq!(hosted(&cluster).ledger().destroyed, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_named_api_has_moved_the_pools_wait_for_the_hosts() {
+    let cluster = stage(WORKFLOW, only("shop"));
+    back_up(&cluster, "shop").await;
+    let before = address(&cluster, "shop");
+    run(&cluster, &input("shop", "manual"), &["destroy-shop"]).await;
+    assert_restored(&cluster, "shop");
+    let now = address(&cluster, "shop");
+    let moved = format!("moved from {before} to {now}, so api.shop.example.com must lead there");
+    assert_says(&result(&cluster), &moved);
+    assert_says(writes(&cluster).last().unwrap(), "nodepools/shop-b");
+}

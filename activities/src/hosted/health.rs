@@ -5,7 +5,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::pools::observation::{paused_pool, pool_changes};
+use super::pools::observation::{is_held, paused_pool, pool_changes};
 use super::state::{HostedObservation, about_hosted, state_permissions};
 use super::target::HostedRef;
 use super::wait::poll;
@@ -26,7 +26,7 @@ pub struct AwaitHostedHealthy {
     /// Whether it must also accept a new minor release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub before_minor: bool,
-    /// A pool that must not be changing.
+    /// A pool that must not be changing or paused, unless an update holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_pool: Option<String>,
 }
@@ -54,7 +54,7 @@ impl AwaitHostedHealthy {
         let mut reasons = state.plane_troubles();
         reasons.extend(not_upgradeable(&state).filter(|_| self.before_minor));
         for pool in &state.pools {
-            if self.steady_pool.as_deref() == Some(pool.name()) {
+            if self.steady_pool.as_deref() == Some(pool.name()) && !is_held(pool) {
                 reasons.extend(paused_pool(&self.cluster, pool, state.now));
                 reasons.extend(pool_changes(&self.cluster, pool));
             }

@@ -7,6 +7,7 @@ pub mod guest;
 pub mod health;
 mod limits;
 pub mod pause;
+pub(crate) mod pods;
 pub mod pools;
 pub mod rbac;
 pub mod readiness;
@@ -19,6 +20,8 @@ pub mod scale;
 mod state;
 mod target;
 pub(crate) mod tenants;
+#[cfg(test)]
+mod testing;
 pub mod update;
 pub mod wait;
 

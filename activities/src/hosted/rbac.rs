@@ -23,6 +23,9 @@ pub(crate) const LIST_NODE_POOLS: Permission = within(HOSTED, "list", HYPERSHIFT
 pub(crate) const GET_CONTROL_PLANE: Permission =
     within(CONTROL_PLANE, "get", HYPERSHIFT, "hostedcontrolplanes");
 
+/// Explains why a pod hangs.
+pub(crate) const LIST_EVENTS: Permission = within(CONTROL_PLANE, "list", "", "events");
+
 /// For `Cluster::hosted_api`. Requests to the hosted API itself need no permission: the kubeconfig
 /// is an administrator's.
 pub const HOSTED_API: Permission = within(HOSTED, "get", "", "secrets").named(KUBECONFIG);
@@ -32,7 +35,7 @@ pub(crate) const GET_API_SERVICE: Permission =
     within(CONTROL_PLANE, "get", "", "services").named("kube-apiserver");
 
 /// Reads that the roles of earlier releases lack. A step does without them, so P02 does not ask.
-pub const OPTIONAL: &[Permission] = &[LIST_STORAGE_CLASSES, GET_API_SERVICE];
+pub const OPTIONAL: &[Permission] = &[LIST_STORAGE_CLASSES, GET_API_SERVICE, LIST_EVENTS];
 
 /// Widens the permissions in the control plane's namespace to all namespaces. A Role there is
 /// deleted with it, and can't be created before it.

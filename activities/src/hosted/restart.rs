@@ -2,14 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::View as _;
 use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::views::{Conditions as _, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
 use super::rbac::{GET_HOSTED, PATCH_HOSTED};
+use super::readiness::cluster::lines;
 use super::state::{
     API_SERVER, HostedObservation, PlaneRollout, READ_PLANE, RESTART_DATE, about_hosted,
     add_new_subjects,
@@ -201,7 +202,8 @@ fn restarted(state: &HostedObservation) -> Verdict {
             && (is_component || one.name == API_SERVER || one.annotation(RESTART_DATE).is_some())
     };
     let restarting: Vec<&PlaneRollout> = state.workloads.iter().filter(must_restart).collect();
-    let mut reasons = state.plane_troubles();
+    let mut reasons = state.rollouts();
+    reasons.extend(state.paused());
     let pending = restarting
         .iter()
         .filter(|one| one.annotation(RESTART_DATE) != value)
@@ -210,11 +212,20 @@ fn restarted(state: &HostedObservation) -> Verdict {
     if restarting.iter().all(|one| one.name != API_SERVER) {
         reasons.push(Reason::waiting("component kube-apiserver", "has no pods"));
     }
+    // A restart does not cure an operator on the nodes, which the other conditions also report.
+    let bad = state.bad_conditions();
+    if !reasons.is_empty() || state.hosted.holds("Available").is_none() {
+        reasons.extend(bad.iter().cloned());
+    }
     Verdict::from_reasons(reasons, || {
-        format!(
+        let restarted = format!(
             "{} components restarted, and the control plane is available",
             restarting.len()
-        )
+        );
+        match &lines(bad)[..] {
+            [] => restarted,
+            left => format!("{restarted}; not cured so far: {}", left.join("; ")),
+        }
     })
 }
 

@@ -13,7 +13,9 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::condition::{Reason, Verdict};
-use crate::hosted::rbac::CONTROL_PLANE;
+use crate::hosted::pods::stuck_pods;
+use crate::hosted::rbac::{CONTROL_PLANE, LIST_EVENTS};
+use crate::hosted::state::add_new_subjects;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, within};
@@ -217,7 +219,7 @@ impl AwaitPlaneStopped {
         let pods: Vec<Pod> = management
             .list(&self.cluster.in_control_plane(None))
             .await?;
-        let mut reasons = Vec::new();
+        let mut left = Vec::new();
         for workload in &self.workloads {
             let Some((replicas, selector, _)) = workload.read(&management, &self.cluster).await?
             else {
@@ -239,14 +241,14 @@ impl AwaitPlaneStopped {
                 .iter()
                 .filter(|pod| selector.selects(pod.metadata.labels.as_ref()))
                 .filter(|pod| !matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed")));
-            reasons.extend(running.map(|pod| {
-                Reason::waiting(format!("pod {}", pod.name()), "has not stopped yet").look(format!(
-                    "{} describe pod {}",
-                    self.cluster.oc(),
-                    pod.name()
-                ))
-            }));
+            left.extend(running.cloned());
         }
+        let mut reasons = stuck_pods(&self.cluster, &management, &left).await?;
+        let stopping = left.iter().map(|pod| {
+            let look = format!("{} describe pod {}", self.cluster.oc(), pod.name());
+            Reason::waiting(format!("pod {}", pod.name()), "has not stopped yet").look(look)
+        });
+        add_new_subjects(&mut reasons, stopping);
         Ok(Verdict::from_reasons(reasons, || {
             format!("no pod is left of {}", self.listed())
         }))
@@ -286,7 +288,7 @@ impl ClusterActivity for AwaitPlaneStopped {
 
     fn permissions() -> Vec<Permission> {
         let mut permissions = READ_WORKLOADS.to_vec();
-        permissions.push(within(CONTROL_PLANE, "list", "", "pods"));
+        permissions.extend([within(CONTROL_PLANE, "list", "", "pods"), LIST_EVENTS]);
         permissions
     }
 

@@ -1,20 +1,21 @@
 //! One reading of a hosted cluster and its control plane, and why they are not at rest.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{
     ControlPlaneComponent, HostedCluster, HostedControlPlane, NodePool,
 };
 use windlass_cluster::views::{
-    Condition, Conditions as _, Deployment, Pod, StatefulSet, Status, View as _, timestamp,
+    Condition, Conditions as _, Deployment, Pod, StatefulSet, Status, View as _,
 };
 use windlass_engine::{ActivityError, Timestamp};
 
 use super::guest::GuestState;
+use super::pods::stuck_pods;
 use super::rbac::{
-    CONTROL_PLANE, GET_CONTROL_PLANE, GET_HOSTED, HOSTED_API, HYPERSHIFT, LIST_NODE_POOLS,
+    CONTROL_PLANE, GET_CONTROL_PLANE, GET_HOSTED, HOSTED_API, HYPERSHIFT, LIST_EVENTS,
+    LIST_NODE_POOLS,
 };
 use super::target::HostedRef;
 use crate::condition::{Concern, Reason};
@@ -23,9 +24,6 @@ use crate::rbac::{Permission, within};
 pub(crate) const RELEASE_IMAGE: &str = "hypershift.openshift.io/release-image";
 pub(crate) const RESTART_DATE: &str = "hypershift.openshift.io/restart-date";
 pub(crate) const API_SERVER: &str = "kube-apiserver";
-
-/// A new pod can't be scheduled until its predecessor has left the node.
-const USUAL_PENDING: Duration = Duration::from_secs(3 * 60);
 
 /// For a state without the hosted API.
 pub(crate) const READ_PLANE: &[Permission] = &[
@@ -36,6 +34,7 @@ pub(crate) const READ_PLANE: &[Permission] = &[
     within(CONTROL_PLANE, "list", "apps", "deployments"),
     within(CONTROL_PLANE, "list", "apps", "statefulsets"),
     within(CONTROL_PLANE, "list", "", "pods"),
+    LIST_EVENTS,
 ];
 
 pub(crate) fn state_permissions() -> Vec<Permission> {
@@ -50,8 +49,8 @@ pub(crate) struct HostedObservation {
     pub(crate) pools: Vec<NodePool>,
     pub(crate) components: Vec<ControlPlaneComponent>,
     pub(crate) workloads: Vec<PlaneRollout>,
-    /// Read only while a workload is rolling out.
-    pods: Vec<Pod>,
+    /// The pods that hold up a rollout.
+    stuck: Vec<Reason>,
     pub(crate) guest: GuestState,
 }
 
@@ -66,12 +65,18 @@ pub(crate) struct PlaneRollout {
     updated: i32,
     ready: i32,
     is_observed: bool,
+    /// Why the API server refuses its pods.
+    refusal: Option<String>,
 }
 
 impl PlaneRollout {
     fn of_deployment(one: Deployment) -> Self {
+        let mut conditions = one.status.conditions.iter();
+        let refusal =
+            conditions.find(|it| it.kind == "ReplicaFailure" && it.status == Status::True);
         Self {
             kind: "deployment",
+            refusal: refusal.map(|it| it.explanation().to_owned()),
             name: one.name().to_owned(),
             wanted: one.spec.replicas.unwrap_or(1),
             total: one.status.replicas,
@@ -85,6 +90,7 @@ impl PlaneRollout {
     fn of_stateful_set(one: StatefulSet) -> Self {
         Self {
             kind: "statefulset",
+            refusal: None,
             name: one.name().to_owned(),
             wanted: one.spec.replicas.unwrap_or(1),
             total: one.status.replicas,
@@ -190,12 +196,17 @@ impl HostedObservation {
             .chain(deployments.into_iter().map(PlaneRollout::of_deployment))
             .filter(PlaneRollout::is_of_plane)
             .collect();
-        let pods = if workloads.iter().all(PlaneRollout::is_rolled_out) {
+        let mut pods: Vec<Pod> = if workloads.iter().all(PlaneRollout::is_rolled_out) {
             Vec::new()
         } else {
             management.list(&all).await?
         };
+        pods.retain(|pod| {
+            let mut rolling = workloads.iter().filter(|one| !one.is_rolled_out());
+            rolling.any(|one| pod.name().starts_with(&one.name))
+        });
         Ok(Self {
+            stuck: stuck_pods(cluster, &management, &pods).await?,
             cluster: cluster.clone(),
             now: management.time(),
             pools: cluster.pools(&management).await?,
@@ -204,7 +215,6 @@ impl HostedObservation {
             hosted,
             plane,
             workloads,
-            pods,
         })
     }
 
@@ -268,7 +278,12 @@ impl HostedObservation {
                     ..
                 } = one;
                 let what = format!("has {updated} of {wanted} pods updated, and {ready} ready");
-                self.about_workload(one, what)
+                match &one.refusal {
+                    None => self.about_workload(one, what),
+                    Some(why) => self
+                        .about_workload(one, format!("can't create its pods: {why}"))
+                        .graded(Concern::Broken),
+                }
             })
             .collect();
         let incomplete = self.components.iter().filter_map(|component| {
@@ -278,29 +293,8 @@ impl HostedObservation {
                 .then(|| self.about_component(component.name(), what))
         });
         add_new_subjects(&mut reasons, incomplete);
-        reasons.extend(self.pods.iter().filter_map(|pod| self.stuck(pod)));
+        reasons.extend(self.stuck.iter().cloned());
         reasons
-    }
-
-    fn stuck(&self, pod: &Pod) -> Option<Reason> {
-        let name = pod.name();
-        let is_owner = |one: &PlaneRollout| !one.is_rolled_out() && name.starts_with(&one.name);
-        if !self.workloads.iter().any(is_owner) {
-            return None;
-        }
-        let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
-        let what = unschedulable(pod)
-            .filter(|_| created.is_none_or(|created| self.now.since(created) >= USUAL_PENDING))
-            .map(|why| format!("can't be scheduled: {why}"))
-            .or_else(|| {
-                pod.status.containers.iter().find_map(|container| {
-                    let waiting = container.state.waiting.as_ref()?;
-                    (waiting.reason.ends_with("BackOff") || waiting.reason.starts_with("Err"))
-                        .then(|| format!("is in {}: {}", waiting.reason, waiting.message))
-                })
-            })?;
-        let reason = Reason::waiting(format!("pod {name}"), what).graded(Concern::Slow);
-        Some(reason.look(format!("{} describe pod {name}", self.cluster.oc())))
     }
 
     /// Why the control plane is not healthy and at rest.
@@ -321,15 +315,6 @@ impl HostedObservation {
         reasons.extend(guest.nodes.iter().filter_map(|node| guest.not_ready(node)));
         reasons
     }
-}
-
-/// The scheduler's reason why a pod has no node.
-pub(crate) fn unschedulable(pod: &Pod) -> Option<&str> {
-    let conditions = &pod.status.conditions;
-    conditions
-        .iter()
-        .find(|one| one.kind == "PodScheduled" && one.reason == "Unschedulable")
-        .map(Condition::explanation)
 }
 
 /// Adds the reasons whose subject has none yet.

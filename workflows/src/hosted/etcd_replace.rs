@@ -7,9 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::etcd::replace::{
     AddEtcdMember, CheckEtcdReplace, DeleteEtcdClaim, DeleteEtcdPod, MemberRef,
 };
-use windlass_activities::hosted::etcd::{
-    AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, OperatorRepair, claim_name,
-};
+use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, claim_name};
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
 use windlass_engine::{Approval, WorkflowResult};
 
@@ -77,7 +75,7 @@ async fn hosted_etcd_replace(
     let first = member.check().await?;
     await_repair(&run).await?;
     let shown = member.check().await?;
-    if member.is_repaired(&first, &shown) {
+    if shown.has_repaired(name, &first) {
         return member.leave_alone(None).await;
     }
     let approval = member.approve(&shown).await?;
@@ -91,8 +89,8 @@ async fn hosted_etcd_replace(
     let found = member.check().await?;
     disruption.was_checked(latest_start);
     // The approval is for the volume that the gate showed.
-    let is_other = member.claim_uid(&shown) != member.claim_uid(&found);
-    let mut result = if is_other || member.is_repaired(&shown, &found) {
+    let is_other = shown.claim_uid(name) != found.claim_uid(name);
+    let mut result = if is_other || found.has_repaired(name, &shown) {
         member.leave_alone(Some(snapshot)).await?
     } else {
         member
@@ -122,20 +120,6 @@ impl<'a> Member<'a> {
         let report = self.run.step(CheckEtcdReplace { member }).await?;
         self.run.terms.require(&report.findings)?;
         Ok(report.status)
-    }
-
-    fn claim_uid<'s>(&self, status: &'s EtcdStatus) -> Option<&'s str> {
-        let claim = status.member(&self.id.name)?.claim.as_ref();
-        claim.map(|claim| claim.uid.as_str())
-    }
-
-    /// Whether the member was repaired since `before`. The operator's Job ends before the new pod
-    /// is ready.
-    fn is_repaired(&self, before: &EtcdStatus, now: &EtcdStatus) -> bool {
-        let has_new_volume = self.claim_uid(before) != self.claim_uid(now);
-        let was_worked_on = has_new_volume || before.repair == OperatorRepair::Running;
-        let has_recovered = now.problems().is_empty() && !before.problems().is_empty();
-        has_recovered || was_worked_on && now.repair != OperatorRepair::Failed
     }
 
     async fn leave_alone(
@@ -182,7 +166,7 @@ impl<'a> Member<'a> {
                 .or_ask("add-member")
                 .await?;
         }
-        let uid = self.claim_uid(found).unwrap_or_default().to_owned();
+        let uid = found.claim_uid(name).unwrap_or_default().to_owned();
         let member = self.id.clone();
         let claim = run.step(DeleteEtcdClaim { member, uid }).approved(approval);
         if let Some(uid) = claim.starts_if(disruption).or_ask("delete-claim").await? {

@@ -193,8 +193,7 @@ impl Restore {
         if let Some(file) = &self.report.file {
             return Ok((file.clone(), file.path.clone()));
         }
-        let usable = old.iter().rev().filter(|volume| volume.revision.is_ok());
-        let Some(best) = usable.max_by_key(|volume| volume.revision.clone().ok()) else {
+        let Some(best) = MemberVolume::best(old) else {
             let found: Vec<String> = old.iter().map(MemberVolume::describe).collect();
             return Err(WorkflowError::Failed(format!(
                 "no volume can be restored from: {}; start again with --from FILE",

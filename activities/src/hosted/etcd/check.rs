@@ -4,11 +4,10 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::guard::may_discard;
 use super::layout::bytes_text;
 use super::observe::read_settled;
 use super::rbac::READ_ETCD;
-use super::status::{EtcdMember, EtcdStatus, OperatorRepair};
+use super::status::{EtcdMember, EtcdStatus};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::limits;
@@ -91,32 +90,6 @@ impl EtcdStatus {
             findings.fine(line);
         }
         HostedCheck::ETCD.judge(findings, &remedy)
-    }
-
-    /// The one member whose replacement would make etcd whole.
-    pub(super) fn replaceable(&self) -> Option<&str> {
-        let names = self.members.iter().map(|member| member.name.as_str());
-        let mut discardable = names.filter(|name| may_discard(self, name).is_ok());
-        discardable.next().filter(|_| discardable.next().is_none())
-    }
-
-    /// What to do about an etcd that is not whole.
-    pub(super) fn remedy(&self, cluster: &HostedRef) -> String {
-        let name = &cluster.name;
-        if self.repair == OperatorRepair::Running {
-            "wait for the operator's repair".to_owned()
-        } else if let Some(member) = self.replaceable() {
-            format!(
-                "if it does not recover, run `windlass plan hosted-etcd-replace --cluster {name} \
-                 --member {member}`"
-            )
-        } else if !self.has_quorum() || self.data_differs() || self.restores_from_url {
-            format!(
-                "if it does not recover, run `windlass plan hosted-etcd-restore --cluster {name}`"
-            )
-        } else {
-            format!("see `{} get pods -l app=etcd`", cluster.oc())
-        }
     }
 }
 

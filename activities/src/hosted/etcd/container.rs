@@ -23,7 +23,7 @@ const FILE_LIMIT: Duration = Duration::from_secs(60);
 const MAX_OUTPUT: u64 = 1 << 20;
 
 /// The member's own address, so that no other member answers for it.
-const CONNECTION: [&str; 4] = [
+pub(super) const CONNECTION: [&str; 4] = [
     "--endpoints=https://localhost:2379",
     "--cacert=/etc/etcd/tls/etcd-ca/ca.crt",
     "--cert=/etc/etcd/tls/client/etcd-client.crt",

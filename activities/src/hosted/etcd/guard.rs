@@ -7,7 +7,7 @@ use super::status::{
 
 /// Allows discarding a member only if the others form a healthy quorum without it, they have all of
 /// its data, and nothing else is changing etcd. Returns the evidence, or every objection.
-pub fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, Vec<String>> {
+pub(super) fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, Vec<String>> {
     let Some(target) = status.member(member) else {
         return Err(vec![format!(
             "there is no member {member}; the members are {}",
@@ -22,7 +22,7 @@ pub fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, Vec<Stri
         .answering()
         .filter(|(name, _)| *name != member)
         .collect();
-    let mut objections = other_changes(status);
+    let mut objections = other_changes(status, member);
     let before = objections.len();
     objections.extend(others.filter_map(EtcdMember::problem));
     let are_healthy = objections.len() == before;
@@ -44,13 +44,16 @@ pub fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, Vec<Stri
     ))
 }
 
-fn other_changes(status: &EtcdStatus) -> Vec<String> {
+fn other_changes(status: &EtcdStatus, member: &str) -> Vec<String> {
     let conditions = [
         (
             status.repair == OperatorRepair::Running,
             "the operator is repairing etcd (Job etcd-recovery)",
         ),
-        (status.rolling, "StatefulSet etcd is rolling out"),
+        (
+            status.rolling && status.rollout_waits_for.as_deref() != Some(member),
+            "StatefulSet etcd is rolling out",
+        ),
         (
             status.restores_from_url,
             "a member with an empty volume would load restoreSnapshotURL instead of joining (init \

@@ -5,6 +5,7 @@ mod container;
 mod file;
 mod guard;
 mod layout;
+mod next;
 mod observe;
 mod query;
 mod rbac;
@@ -12,12 +13,13 @@ pub mod replace;
 pub mod restore;
 mod snapshot;
 mod status;
+#[cfg(test)]
+mod tests;
 mod wait;
 
 pub use check::{CheckEtcd, EtcdReport};
 pub use container::TRANSFER_LIMIT;
 pub use file::{EtcdFile, SnapshotOrigin};
-pub use guard::may_discard;
 pub use layout::{STATEFUL_SET, WRITERS, bytes_text, claim_name};
 pub use observe::read_etcd;
 pub use rbac::READ_ETCD;

@@ -6,13 +6,16 @@ use futures::future::{BoxFuture, try_join_all};
 use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{BatchJob, HostedCluster, VolumeClaim};
 use windlass_cluster::views::{Conditions as _, Pod, StatefulSet, Status, View};
-use windlass_engine::{ActivityContext, ActivityError};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::container::EtcdContainer;
 use super::layout::{CONTAINER, POD_SELECTOR, RECOVERY_JOB, STATEFUL_SET, URL_LOADER, claim_name};
 use super::query;
 use super::status::{EtcdMember, EtcdStatus, MemberObject, OperatorRepair};
+use crate::hosted::pods::stays_unready;
 use crate::hosted::target::HostedRef;
+
+const REVISION: &str = "controller-revision-hash";
 
 /// An election or a compaction makes members disagree for a moment.
 const SAMPLES: u32 = 3;
@@ -74,14 +77,34 @@ pub(super) fn read_members<'a>(
         let replicas = set.as_ref().map_or(0, |set| set.spec.replicas.unwrap_or(1));
         let set = set.unwrap_or_default();
         let mut loaders = set.spec.template.spec.init_containers.iter();
+        let rolling = set.status.current_revision != set.status.update_revision;
+        let waits_for = rollout_waits_for(&set, &pods, management.time());
         Ok(EtcdStatus {
             members,
             replicas: usize::try_from(replicas).unwrap_or_default(),
-            rolling: set.status.current_revision != set.status.update_revision,
+            rolling,
+            rollout_waits_for: waits_for.filter(|_| rolling).map(str::to_owned),
+            sharded: !hosted.spec.etcd.managed.shards.is_empty(),
             restores_from_url: loaders.any(|container| container.name == URL_LOADER),
             repair: read_repair(management, cluster, &hosted, &pods).await?,
         })
     })
+}
+
+/// A rollout goes from the last pod to the first. It stops at one that stays unready, or that it
+/// has deleted and that does not end.
+pub(super) fn rollout_waits_for<'a>(
+    set: &StatefulSet,
+    pods: &'a [Pod],
+    now: Timestamp,
+) -> Option<&'a str> {
+    let is_updated = |pod: &Pod| pod.label(REVISION) == Some(&set.status.update_revision);
+    let open = pods
+        .iter()
+        .filter(|pod| !is_updated(pod) || !pod.is_ready());
+    let next = open.max_by_key(|pod| pod.name())?;
+    let is_reached = is_updated(next) || next.metadata.deletion_timestamp.is_some();
+    (is_reached && stays_unready(next, now)).then(|| next.name())
 }
 
 pub(super) async fn member_pods(

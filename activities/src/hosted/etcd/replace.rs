@@ -91,6 +91,20 @@ impl EtcdStatus {
         self.answering()
             .any(|(name, report)| name != member && report.peer(member).is_some())
     }
+
+    pub fn claim_uid(&self, member: &str) -> Option<&str> {
+        let claim = self.member(member)?.claim.as_ref();
+        claim.map(|claim| claim.uid.as_str())
+    }
+
+    /// Whether the member was repaired since `before`, so that nothing is left to delete. The
+    /// operator's Job ends before the new pod is ready.
+    pub fn has_repaired(&self, member: &str, before: &Self) -> bool {
+        let has_new_volume = before.claim_uid(member) != self.claim_uid(member);
+        let was_worked_on = has_new_volume || before.repair == OperatorRepair::Running;
+        let has_recovered = self.problems().is_empty() && !before.problems().is_empty();
+        has_recovered || was_worked_on && self.repair != OperatorRepair::Failed
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -99,16 +113,13 @@ pub struct CheckEtcdReplace {
 }
 
 impl CheckEtcdReplace {
-    fn judge(&self, status: &EtcdStatus) -> PlanFindings {
+    pub(super) fn judge(&self, status: &EtcdStatus) -> PlanFindings {
         let MemberRef { cluster, name } = &self.member;
         let mut findings = CheckFindings::default();
         let target = status.member(name);
         let mut remedy = status.remedy(cluster);
         match may_discard(status, name) {
-            Err(_) if status.members.is_empty() => {
-                findings.block([UNMANAGED.to_owned()]);
-                "repair it with its own tools".clone_into(&mut remedy);
-            }
+            Err(_) if status.members.is_empty() => findings.block([UNMANAGED.to_owned()]),
             // Anything else that the guard sees may be the repair's doing.
             Err(_) if status.repair == OperatorRepair::Running && target.is_some() => {
                 findings.warn(["the operator is repairing etcd (Job etcd-recovery)".to_owned()]);
@@ -117,10 +128,6 @@ impl CheckEtcdReplace {
             Err(objections) => findings.block(objections),
             Ok(_) if target.is_some_and(|member| member.claim.is_none()) => {
                 findings.block([format!("there is no volume claim {}", claim_name(name))]);
-                remedy = format!(
-                    "its StatefulSet creates one with the next pod: `{} delete pod {name}`",
-                    cluster.oc()
-                );
             }
             Ok(_) if status.problems().is_empty() => {
                 findings.warn([format!("{name} is healthy")]);

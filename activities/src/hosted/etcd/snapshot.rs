@@ -85,7 +85,7 @@ pub(super) fn encryption_key(hosted: &HostedCluster) -> Option<String> {
 }
 
 /// Members that follow a leader; the leader last, because it is busier. None if their data differs.
-fn sources(status: &EtcdStatus) -> Vec<Answering<'_>> {
+pub(super) fn sources(status: &EtcdStatus) -> Vec<Answering<'_>> {
     if status.is_split() || status.data_differs() {
         return Vec::new();
     }

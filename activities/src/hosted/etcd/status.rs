@@ -17,6 +17,12 @@ pub struct EtcdStatus {
     pub replicas: usize,
     /// Whether the StatefulSet is rolling out a new template.
     pub rolling: bool,
+    /// The broken member without which that rollout does not go on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout_waits_for: Option<String>,
+    /// Whether further etcd clusters hold some of the resources.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sharded: bool,
     /// Whether a member with an empty volume loads `restoreSnapshotURL` instead of joining.
     pub restores_from_url: bool,
     pub repair: OperatorRepair,
@@ -135,6 +141,11 @@ impl EtcdMember {
             bytes_text(report.db_bytes),
             hash.unwrap_or_default()
         )
+    }
+
+    /// Whether its volume exists, and outlasts its pod.
+    pub(super) fn keeps_volume(&self) -> bool {
+        self.claim.as_ref().is_some_and(|claim| !claim.terminating)
     }
 
     /// Why this member can't be counted on, whatever the others report.
@@ -354,5 +365,5 @@ pub(super) fn alarms<'a>(answering: &[Answering<'a>]) -> impl Iterator<Item = &'
 }
 
 pub(super) fn alarm_text(alarm: &str) -> String {
-    format!("etcd has an alarm ({alarm}); fix its cause, then run `etcdctl alarm disarm`")
+    format!("etcd has an alarm ({alarm})")
 }

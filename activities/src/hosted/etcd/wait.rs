@@ -7,14 +7,16 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::check::UNMANAGED;
+use super::layout::RECOVERY_JOB;
 use super::observe::{add_hashes, member_pods, read_members, read_repair};
 use super::rbac::{GET_JOB, LIST_PODS, READ_ETCD};
 use super::status::OperatorRepair;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
-use crate::condition::{Reason, Verdict};
-use crate::hosted::rbac::GET_HOSTED;
+use crate::condition::{Concern, Reason, Verdict};
+use crate::hosted::pods::stuck_pods;
+use crate::hosted::rbac::{GET_HOSTED, LIST_EVENTS};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::Permission;
@@ -22,6 +24,9 @@ use crate::text::requests::ASSUMED;
 
 /// The operator looks for a crash loop every 10 s, unless its repair is switched off.
 const REPAIR_STARTS_WITHIN: Duration = Duration::from_secs(120);
+
+/// For a new member to get its volume and its data.
+const USUAL_JOIN: Duration = Duration::from_secs(5 * 60);
 
 /// Waits until all members agree on their list, their leader and their keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,15 +44,21 @@ impl AwaitEtcdWhole {
         }
     }
 
-    pub(super) async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+    pub(super) async fn observe(
+        &self,
+        world: &Cluster,
+        waited: Duration,
+    ) -> Result<Verdict, ActivityError> {
         let management = self.cluster.management(world).await?;
         let mut status = read_members(&management, &self.cluster).await?;
         if status.members.is_empty() {
             let evidence = UNMANAGED.to_owned();
             return Ok(Verdict::Met { evidence });
         }
+        let is_late = waited >= USUAL_JOIN;
         let mut problems = status.membership_problems();
-        if problems.is_empty() {
+        // The remedy depends on the hashes too.
+        if problems.is_empty() || is_late {
             add_hashes(&management, &self.cluster, &mut status).await?;
             problems = status.problems();
         }
@@ -60,7 +71,14 @@ impl AwaitEtcdWhole {
             }
         } else if !problems.is_empty() {
             let look = format!("{} get pods -l app=etcd", self.cluster.oc());
-            Verdict::not_yet(Reason::waiting("etcd", format!("is not whole: {found}")).look(look))
+            let mut whole = Reason::waiting("etcd", format!("is not whole: {found}")).look(look);
+            if is_late {
+                whole = (whole.graded(Concern::Slow)).remedy(status.remedy(&self.cluster));
+            }
+            let pods = member_pods(&management, &self.cluster).await?;
+            let mut reasons = stuck_pods(&self.cluster, &management, &pods).await?;
+            reasons.push(whole);
+            Verdict::from_reasons(reasons, String::new)
         } else if revision < self.min_revision {
             Verdict::Failed {
                 code: "etcd-behind",
@@ -95,7 +113,11 @@ impl Activity for AwaitEtcdWhole {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+        let began = cx.now();
+        poll(&cx, 1, &|| {
+            Box::pin(self.observe(cx.world(), cx.now().since(began)))
+        })
+        .await
     }
 }
 
@@ -104,7 +126,7 @@ impl ClusterActivity for AwaitEtcdWhole {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        READ_ETCD.to_vec()
+        [READ_ETCD, &[LIST_EVENTS]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -132,18 +154,25 @@ impl AwaitEtcdRepair {
         let management = self.cluster.management(cx.world()).await?;
         let hosted = self.cluster.read(&management).await?;
         let pods = member_pods(&management, &self.cluster).await?;
-        let waiting = |what: &str| {
+        let about = |what: &str| {
             let look = format!("{} logs job/etcd-recovery", self.cluster.oc());
-            Verdict::not_yet(Reason::waiting("the HyperShift operator", what).look(look))
+            Reason::waiting("the HyperShift operator", what).look(look)
         };
         let met = |evidence: &str| Verdict::Met {
             evidence: evidence.to_owned(),
         };
         let repair = read_repair(&management, &self.cluster, &hosted, &pods).await?;
         Ok(match repair {
-            OperatorRepair::Running => waiting("is repairing etcd (Job etcd-recovery)"),
+            OperatorRepair::Running => {
+                let of_job = format!("job-name={RECOVERY_JOB}");
+                let query = self.cluster.in_control_plane(Some(&of_job));
+                let all = [pods, management.list(&query).await?].concat();
+                let mut reasons = stuck_pods(&self.cluster, &management, &all).await?;
+                reasons.insert(0, about("is repairing etcd (Job etcd-recovery)"));
+                Verdict::from_reasons(reasons, String::new)
+            }
             OperatorRepair::Expected if cx.now().since(began) < REPAIR_STARTS_WITHIN => {
-                waiting("may start its own repair of etcd within two minutes")
+                Verdict::not_yet(about("may start its own repair of etcd within two minutes"))
             }
             OperatorRepair::Failed => met("the operator's repair has failed"),
             OperatorRepair::Expected | OperatorRepair::Idle => met("the operator is not repairing"),
@@ -176,7 +205,7 @@ impl ClusterActivity for AwaitEtcdRepair {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![GET_HOSTED, GET_JOB, LIST_PODS]
+        vec![GET_HOSTED, GET_JOB, LIST_PODS, LIST_EVENTS]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

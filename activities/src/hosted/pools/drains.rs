@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::hosted::CapiMachine;
-use windlass_cluster::views::{Budget, Pod, View as _};
+use windlass_cluster::views::{Budget, Node, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
@@ -16,6 +16,7 @@ use crate::condition::{Concern, Reason};
 use crate::drain::{BlockCause, Blocker, PredictedDrain, blocked, predict_every_node};
 use crate::hosted::guest::{CONNECT, GuestObjects, connect};
 use crate::hosted::limits;
+use crate::hosted::pods::{trouble, unschedulable};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Facts, OptionalRead};
 use crate::rbac::Permission;
@@ -62,25 +63,68 @@ pub(crate) async fn explain_drain(
         held.pods.retain(|pod| !drain.terminating.contains(pod));
     }
     drain.held.retain(|held| !held.pods.is_empty());
-    let holds_for_ever = |budget: &Budget| {
-        let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
-        budget.blocks_indefinitely()
-            && drain
-                .held
-                .iter()
-                .any(|one| one.budgets.contains(&full_name))
-    };
     let is_late = since.is_some_and(|since| now.since(since) > USUAL_DRAIN);
-    if budgets.iter().any(holds_for_ever) || is_late && !drain.held.is_empty() {
+    let holds = |budget: &&Budget| {
+        let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
+        (drain.held.iter()).any(|one| one.budgets.contains(&full_name))
+    };
+    if is_late && let Some(cause) = unplaced(guest, budgets.iter().filter(holds).collect()).await {
+        return guest
+            .about_node(node, format!("does not drain: {drain}; {cause}"))
+            .since(since)
+            .graded(Concern::BlockedDrain(name))
+            .remedy("make room for that pod: add a node, or uncordon one");
+    }
+    if budgets
+        .iter()
+        .filter(holds)
+        .any(Budget::blocks_indefinitely)
+        || is_late && !drain.held.is_empty()
+    {
         return guest
             .about_node(node, format!("does not drain: {drain}"))
             .since(since)
             .graded(Concern::BlockedDrain(name))
             .remedy("relax the PDB, or give its pods more replicas");
     }
-    guest
-        .about_node(node, format!("is being drained: {drain}"))
-        .since(since)
+    let stuck = pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_some());
+    let mut stuck = stuck.filter_map(|pod| Some((pod, trouble(pod, now)?)));
+    let reason = match stuck.next() {
+        None => guest.about_node(node, format!("is being drained: {drain}")),
+        Some((pod, cause)) => {
+            let pod = format!("{}/{}", pod.namespace_name(), pod.name());
+            let what = format!("is being drained: {drain}; pod {pod} {cause}");
+            guest.about_node(node, what).graded(Concern::Slow)
+        }
+    };
+    reason.since(since)
+}
+
+/// A pod that one of these PDBs waits for, and that has no node.
+async fn unplaced(guest: &GuestObjects, budgets: Vec<&Budget>) -> Option<String> {
+    for budget in budgets {
+        let query = Query {
+            namespace: Some(budget.namespace_name().to_owned()),
+            ..Query::default()
+        };
+        // They only add detail.
+        let pods: Vec<Pod> = guest.api.list(&query).await.unwrap_or_default();
+        let covered = pods
+            .iter()
+            .filter(|pod| budget.covers(pod.metadata.labels.as_ref()));
+        let mut unplaced = covered.filter_map(|pod| Some((pod.name(), unschedulable(pod)?)));
+        if let Some((pod, why)) = unplaced.next() {
+            let cordoned = guest.nodes.iter().filter(|node| node.spec.unschedulable);
+            let cordoned: Vec<&str> = cordoned.map(Node::name).collect();
+            return Some(format!(
+                "pod {pod} can't be scheduled: {why} (cordoned: {})",
+                list::and_more(&cordoned, MAX_LISTED)
+            ));
+        }
+    }
+    None
 }
 
 /// How the nodes of a hosted cluster would drain now.

@@ -153,3 +153,28 @@ impl ClusterActivity for DeletePoolMachine {
         ]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::hosted::testing::{ago, view};
+
+    #[test]
+    fn only_the_living_object_of_the_approved_uid_is_left_to_delete() {
+        let cases = [
+            (Some(json!({"uid": "1"})), None),
+            (Some(json!({"uid": "2"})), Some("uid 1 no longer exists")),
+            (None, Some("uid 1 no longer exists")),
+            (
+                Some(json!({"uid": "1", "deletionTimestamp": ago(1)})),
+                Some("uid 1 is being deleted"),
+            ),
+        ];
+        for (metadata, expected) in cases {
+            let found: Option<CapiMachine> = metadata.map(|it| view(json!({"metadata": it})));
+            assert_eq!(deletion_of(found.as_ref(), "1").as_deref(), expected);
+        }
+    }
+}

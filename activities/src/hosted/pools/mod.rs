@@ -1,12 +1,15 @@
 //! The node pools of a hosted cluster: how they roll, and how far they are.
 
+pub(crate) mod causes;
 pub(crate) mod drains;
+pub(crate) mod hold;
 pub(crate) mod machines;
 pub(crate) mod observation;
 mod summary;
 mod wait;
 
 pub use drains::CheckPoolDrains;
+pub use hold::{AwaitPoolsPaused, HeldPool, HoldNodePool, UnpauseUnchangedPool};
 pub use machines::{DeletePoolMachine, ListPoolMachines, PoolMachine};
 pub use summary::{NodePoolSummary, RolloutStyle};
 pub use wait::{AwaitNodePool, NodePoolGoal};

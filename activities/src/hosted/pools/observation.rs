@@ -15,6 +15,7 @@ use crate::hosted::target::HostedRef;
 use crate::rbac::{Permission, on, within};
 
 pub(crate) const GET_POOL: Permission = within(HOSTED, "get", HYPERSHIFT, "nodepools");
+pub(crate) const PATCH_POOL: Permission = within(HOSTED, "patch", HYPERSHIFT, "nodepools");
 pub(crate) const LIST_MACHINES: Permission = within(CONTROL_PLANE, "list", CAPI, "machines");
 /// Agents live in a namespace of their own.
 pub(crate) const LIST_AGENTS: Permission = on("list", "agent-install.openshift.io", "agents");
@@ -26,6 +27,9 @@ pub(crate) const READ_POOL: &[Permission] = &[
     within(CONTROL_PLANE, "get", CAPI, "machinesets"),
 ];
 
+/// Marks a pause as an update's. Its value is the control plane's release image at that time.
+pub(super) const PAUSED_AT: &str = "windlass.dev/paused-at-release";
+
 pub(crate) struct NodePoolObservation {
     pub(crate) cluster: HostedRef,
     pub(crate) pool: NodePool,
@@ -33,6 +37,8 @@ pub(crate) struct NodePoolObservation {
     pub(crate) group: Option<MachineGroupSpec>,
     /// Whether Cluster API has seen that spec.
     pub(crate) is_observed: bool,
+    /// Why Cluster API can't create its machines.
+    pub(crate) refusal: Option<Condition>,
     pub(crate) machines: Vec<CapiMachine>,
 }
 
@@ -109,11 +115,33 @@ pub(crate) fn about_pool(cluster: &HostedRef, name: &str, what: impl Into<String
         .look(format!("{oc} describe nodepool {name}"))
 }
 
+pub(super) fn stays_paused(pool: &NodePool) -> bool {
+    matches!(pool.spec.paused_until.as_deref(), Some("true" | "True"))
+}
+
+/// Whether an update has paused the pool.
+pub(crate) fn is_held(pool: &NodePool) -> bool {
+    stays_paused(pool) && pool.annotation(PAUSED_AT).is_some()
+}
+
+/// How to end a pool's pause.
+pub(crate) fn unpause_advice(cluster: &HostedRef, pool: &NodePool) -> String {
+    if !is_held(pool) {
+        return unpause_command(cluster, "nodepool", pool.name());
+    }
+    format!(
+        "an update holds it, and unpausing it rolls its nodes; finish that with windlass start \
+         hosted-update --cluster {} --to VERSION --pools {}",
+        cluster.name,
+        pool.name()
+    )
+}
+
 pub(crate) fn paused_pool(cluster: &HostedRef, pool: &NodePool, now: Timestamp) -> Option<Reason> {
     is_paused(pool.spec.paused_until.as_deref(), now).then(|| {
         about_pool(cluster, pool.name(), "is paused")
             .graded(Concern::Broken)
-            .remedy(unpause_command(cluster, "nodepool", pool.name()))
+            .remedy(unpause_advice(cluster, pool))
     })
 }
 
@@ -142,7 +170,7 @@ pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
     })
 }
 
-/// What a pool is rolling out.
+/// What a pool is rolling out. One that is held only reports what it would.
 pub(crate) fn pool_changes(cluster: &HostedRef, pool: &NodePool) -> Vec<Reason> {
     const CHANGES: [(&str, &str); 3] = [
         ("UpdatingVersion", "a new version"),
@@ -153,7 +181,7 @@ pub(crate) fn pool_changes(cluster: &HostedRef, pool: &NodePool) -> Vec<Reason> 
         ),
     ];
     let rolling = CHANGES.iter().filter_map(|(kind, change)| {
-        let condition = pool.holds(kind)?;
+        let condition = pool.holds(kind).filter(|_| !is_held(pool))?;
         let what = format!("is rolling out {change}: {}", condition.explanation());
         Some(about_pool(cluster, pool.name(), what).since(condition.since()))
     });
@@ -180,22 +208,32 @@ impl NodePoolObservation {
         let group = if pool.spec.management.upgrade_type == "InPlace" {
             let set: Option<CapiMachineSet> = management.get(Some(&namespace), name).await?;
             // The in-place upgrader does not wait for Cluster API.
-            set.map(|set| set.spec)
+            set.map(|set| (set.spec, set.status))
         } else {
             let found: Option<CapiMachineDeployment> =
                 management.get(Some(&namespace), name).await?;
             is_observed = found
                 .iter()
                 .all(|one| one.status.observed_generation >= one.generation());
-            found.map(|one| one.spec)
+            found.map(|one| (one.spec, one.status))
         };
+        let (group, status) = group.unzip();
+        let mut conditions = status.into_iter().flat_map(|status| status.conditions);
         Ok(Self {
+            refusal: conditions
+                .find(|one| one.status == Status::False && one.reason.ends_with("Failed")),
             cluster: cluster.clone(),
             machines: read_machines(cluster, management, Some(name)).await?,
             pool,
             group,
             is_observed,
         })
+    }
+
+    /// Names the release and the configuration that its machines were told to move to.
+    pub(crate) fn target(&self) -> Option<&str> {
+        let template = &self.group.as_ref()?.template.spec;
+        Some(&template.bootstrap.data_secret_name)
     }
 
     /// Whether its machines were told to move to a version. From then on nodes are drained.

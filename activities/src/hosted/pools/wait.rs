@@ -1,23 +1,26 @@
 //! Waits for the nodes of a pool, and names the machine, pod or PDB that holds it up.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::hosted::{CapiMachine, HostAgent};
-use windlass_cluster::views::{Conditions as _, Status, View as _, timestamp};
+use windlass_cluster::views::hosted::CapiMachine;
+use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::drains::explain_drain;
+use super::causes::MachineCauses;
+use super::drains::{explain_drain, pods_on};
 use super::observation::{
-    LIST_AGENTS, NodePoolObservation, READ_POOL, about_pool, failed_validation, free_agents,
-    in_place_failure, paused_pool, read_agents, selector_text,
+    LIST_AGENTS, NodePoolObservation, READ_POOL, about_pool, failed_validation, in_place_failure,
+    paused_pool,
 };
 use super::summary::NodePoolSummary;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::guest::{CONNECT, GuestObjects, GuestState, hosted_oc};
 use crate::hosted::limits;
+use crate::hosted::pods::trouble;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -52,16 +55,17 @@ pub enum NodePoolGoal {
 struct PoolWaitFacts {
     seen: NodePoolObservation,
     guest: GuestState,
-    /// `None` if not needed, or not readable.
-    agents: Option<Vec<HostAgent>>,
+    causes: MachineCauses,
     now: Timestamp,
 }
 
 impl AwaitNodePool {
+    /// `first_target` keeps what the pool was first seen to roll out.
     pub(crate) async fn observe(
         &self,
         world: &Cluster,
         waited: Duration,
+        first_target: &OnceLock<String>,
     ) -> Result<Verdict, ActivityError> {
         let management = self.cluster.management(world).await?;
         let hosted = self.cluster.read(&management).await?;
@@ -69,24 +73,21 @@ impl AwaitNodePool {
         if let Some(failure) = self.failure(&seen, waited) {
             return Ok(failure);
         }
-        let lacks_host = seen.pool.spec.platform.kind == "Agent"
-            && seen.machines.iter().any(|one| one.node().is_none());
+        let guest = GuestState::read(&management, &hosted, self.with_api).await;
+        let apis = (&*management, guest.objects());
+        let causes =
+            MachineCauses::read((&self.cluster, &hosted), apis, &seen.pool, &seen.machines);
         let facts = PoolWaitFacts {
-            guest: GuestState::read(&management, &hosted, self.with_api).await,
-            // They only add detail.
-            agents: if lacks_host {
-                read_agents(&management, &hosted).await.ok()
-            } else {
-                None
-            },
+            causes: causes.await,
             now: management.time(),
+            guest,
             seen,
         };
-        let mut reasons = self.goal_reasons(&facts.seen);
+        let mut reasons = self.goal_reasons(&facts.seen, first_target);
         for machine in &facts.seen.machines {
             reasons.extend(facts.machine_reason(machine).await);
         }
-        reasons.extend(facts.pool_reasons());
+        reasons.extend(facts.pool_reasons(!reasons.is_empty()));
         if !reasons.is_empty() {
             reasons.extend(paused_reason(&self.cluster, &hosted, facts.now));
             reasons.extend(paused_pool(&self.cluster, &facts.seen.pool, facts.now));
@@ -131,7 +132,11 @@ impl AwaitNodePool {
         })
     }
 
-    fn goal_reasons(&self, seen: &NodePoolObservation) -> Vec<Reason> {
+    fn goal_reasons(
+        &self,
+        seen: &NodePoolObservation,
+        first_target: &OnceLock<String>,
+    ) -> Vec<Reason> {
         let about = |what: String| about_pool(&self.cluster, &self.pool, what);
         let version = match &self.goal {
             NodePoolGoal::Ready => return Vec::new(),
@@ -160,25 +165,35 @@ impl AwaitNodePool {
                 .map_or(progress, |at| &progress[at..]);
             reasons.push(about(format!("is not at {version} yet: {progress}")));
         }
-        if let Some(config) = seen.pool.holds("UpdatingConfig") {
-            let what = format!(
-                "also rolls out a changed configuration; if it was changed during this update, \
-                 updated nodes roll a second time: {}",
-                config.explanation()
-            );
-            reasons.push(about(what).since(config.since()).graded(Concern::Odd));
+        // Each release brings its own configuration, so only a second target is news.
+        let target = seen.target().filter(|_| seen.has_started(&version));
+        let is_retargeted =
+            target.is_some_and(|now| first_target.get_or_init(|| now.into()) != now);
+        match seen.pool.holds("UpdatingConfig") {
+            Some(config) if is_retargeted => {
+                let what = format!(
+                    "also rolls out a changed configuration, so updated nodes roll a second time: {}",
+                    config.explanation()
+                );
+                reasons.push(about(what).graded(Concern::Odd));
+            }
+            Some(config) if reasons.is_empty() => {
+                reasons.push(about(format!("is still rolling: {}", config.explanation())));
+            }
+            Some(_) | None => {}
         }
         reasons
     }
 }
 
 impl PoolWaitFacts {
-    fn pool_reasons(&self) -> Vec<Reason> {
+    fn pool_reasons(&self, is_waiting: bool) -> Vec<Reason> {
         let NodePoolObservation {
             cluster,
             pool,
             group,
             is_observed,
+            refusal,
             machines,
         } = &self.seen;
         let about = |what: String| about_pool(cluster, pool.name(), what);
@@ -188,12 +203,27 @@ impl PoolWaitFacts {
                 .filter(|condition| condition.kind != "ReconciliationActive")
                 .map(|one| about(format!("has {}", condition_text(one))).graded(Concern::Broken)),
         );
+        // The operator leaves the status of this condition empty when it fails.
+        let payload = pool.condition("ValidGeneratedPayload");
+        let causes = payload
+            .filter(|one| one.reason == "InvalidConfig")
+            .into_iter();
+        let causes = causes.chain(refusal).map(|cause| {
+            let what = format!("can't get new nodes: {}", cause.explanation());
+            about(what).since(cause.since()).graded(Concern::Broken)
+        });
+        let is_short =
+            group.as_ref().and_then(|group| group.replicas) > machines.len().try_into().ok();
+        reasons.extend(causes.filter(|_| is_waiting || is_short));
         match group
             .as_ref()
             .filter(|_| *is_observed)
             .map(|group| group.replicas.unwrap_or(1))
         {
-            None => reasons.push(about("waits for Cluster API to take it up".to_owned())),
+            None => {
+                let look = format!("{} get deployment cluster-api", cluster.oc());
+                reasons.push(about("waits for Cluster API to take it up".to_owned()).look(look));
+            }
             Some(wanted) if usize::try_from(wanted) != Ok(machines.len()) => {
                 let machines = count(machines.len(), "machine");
                 reasons.push(about(format!("has {machines}, and wants {wanted}")));
@@ -203,82 +233,21 @@ impl PoolWaitFacts {
         reasons
     }
 
-    fn about(&self, machine: &CapiMachine, what: String) -> Reason {
-        let name = machine.name();
-        Reason::waiting(format!("machine {name}"), what).look(format!(
-            "{} describe machines.cluster.x-k8s.io {name}",
-            self.seen.cluster.oc()
-        ))
-    }
-
     async fn machine_reason(&self, machine: &CapiMachine) -> Option<Reason> {
-        if let Some(deleted) = &machine.metadata.deletion_timestamp {
-            return Some(self.leaving(machine, timestamp(deleted)).await);
+        let causes = &self.causes;
+        if machine.metadata.deletion_timestamp.is_some() {
+            return Some(causes.leaving(self.guest.objects(), machine).await);
         }
         let Some(name) = machine.node() else {
-            return Some(self.starting(machine));
+            return Some(causes.starting(machine));
         };
         match self.guest.objects() {
             Some(guest) => self.node_reason(guest, name).await,
             None => machine
                 .condition("NodeHealthy")
                 .filter(|health| health.status != Status::True)
-                .map(|health| self.about(machine, format!("has {}", condition_text(health)))),
+                .map(|health| causes.about(machine, format!("has {}", condition_text(health)))),
         }
-    }
-
-    async fn leaving(&self, machine: &CapiMachine, since: Timestamp) -> Reason {
-        let drain = machine.condition("DrainingSucceeded");
-        let is_drained = drain.is_some_and(|drain| drain.status == Status::True);
-        if let (Some(guest), Some(node), false) = (self.guest.objects(), machine.node(), is_drained)
-        {
-            let reason = explain_drain(guest, node, Some(since), self.now).await;
-            return Reason {
-                subject: format!("machine {} with {}", machine.name(), reason.subject),
-                ..reason
-            };
-        }
-        let detail = drain
-            .filter(|_| !is_drained)
-            .map(|drain| format!(": {}", drain.explanation()))
-            .unwrap_or_default();
-        self.about(machine, format!("is being deleted{detail}"))
-            .since(Some(since))
-    }
-
-    fn starting(&self, machine: &CapiMachine) -> Reason {
-        let since = machine.metadata.creation_timestamp.as_ref().map(timestamp);
-        let selector = &self.seen.pool.spec.platform.agent.agent_label_selector;
-        let own = Some(machine.spec.infrastructure_ref.name.as_str());
-        let lacks_agent = self.agents.as_ref().is_some_and(|agents| {
-            agents.iter().all(|agent| agent.machine() != own) && free_agents(agents, selector) == 0
-        });
-        if lacks_agent {
-            let what = format!(
-                "has no host: no free agent matches {}",
-                selector_text(selector)
-            );
-            return self
-                .about(machine, what)
-                .since(since)
-                .graded(Concern::Broken)
-                .remedy("boot a host into the discovery image, then approve its agent");
-        }
-        let usual = NodePoolSummary::of(&self.seen.pool).machine_time();
-        let is_late = since.is_some_and(|at| self.now.since(at).as_secs() > usual.p90_seconds);
-        let concern = match machine.status.phase.as_str() {
-            "Failed" => Concern::Broken,
-            _ if is_late => Concern::Slow,
-            _ => Concern::Waiting,
-        };
-        let cause = machine
-            .condition("InfrastructureReady")
-            .filter(|ready| ready.status == Status::False)
-            .map(|ready| format!(": {}", ready.explanation()))
-            .unwrap_or_default();
-        self.about(machine, format!("has no node yet{cause}"))
-            .since(since)
-            .graded(concern)
     }
 
     async fn node_reason(&self, guest: &GuestObjects, name: &str) -> Option<Reason> {
@@ -286,7 +255,7 @@ impl PoolWaitFacts {
             return Some(guest.about_node(name, "is not registered"));
         };
         if !NodePoolSummary::of(&self.seen.pool).is_in_place() {
-            return guest.not_ready(node);
+            return self.not_ready(guest, node);
         }
         if node.config_state() == "Degraded" {
             let what = format!("is degraded: {}", node.config_reason());
@@ -298,10 +267,40 @@ impl PoolWaitFacts {
         // A node that was never updated has none of these annotations.
         let is_updating = node.has_pending_drain_request()
             || !node.desired_config().is_empty() && node.desired_config() != node.current_config();
-        if is_updating {
-            return Some(guest.about_node(name, "is being updated and rebooted"));
+        match self.not_ready(guest, node) {
+            Some(down) if is_updating => Some(Reason {
+                what: format!("is being updated and rebooted, and {}", down.what),
+                ..down
+            }),
+            None if is_updating => Some(self.updating(guest, name).await),
+            down => down,
         }
-        guest.not_ready(node)
+    }
+
+    fn not_ready(&self, guest: &GuestObjects, node: &Node) -> Option<Reason> {
+        let usual = NodePoolSummary::of(&self.seen.pool).node_time(None);
+        let usual = Duration::from_secs(usual.p50_seconds);
+        let reason = self
+            .causes
+            .after(usual, Concern::Slow, guest.not_ready(node)?);
+        Some(self.causes.or_unsigned(reason))
+    }
+
+    /// A pod on the node does the update.
+    async fn updating(&self, guest: &GuestObjects, node: &str) -> Reason {
+        let name = format!("machine-config-daemon-{node}");
+        let cause = match pods_on(&guest.api, node).await {
+            Ok(pods) => {
+                (pods.iter().find(|pod| pod.name() == name)).and_then(|pod| trouble(pod, self.now))
+            }
+            Err(error) => Some(format!("can't be read: {error}")),
+        };
+        match cause {
+            None => guest.about_node(node, "is being updated and rebooted"),
+            Some(cause) => guest
+                .about_node(node, format!("is not being updated: pod {name} {cause}"))
+                .graded(Concern::Slow),
+        }
     }
 }
 
@@ -330,8 +329,9 @@ impl Activity for AwaitNodePool {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
+        let first_target = OnceLock::new();
         poll(&cx, 2, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began)))
+            Box::pin(self.observe(cx.world(), cx.now().since(began), &first_target))
         })
         .await
     }

@@ -5,7 +5,8 @@ use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::state::{HostedObservation, condition_text, unschedulable};
+use crate::hosted::pods::unschedulable;
+use crate::hosted::state::{HostedObservation, condition_text};
 use crate::preflight::{Check, CheckFindings, OptionalRead};
 use crate::text::list;
 use crate::update::release::{Minor, Release};

@@ -1,26 +1,29 @@
 //! Creates the new pool, and deletes the old one.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::NodePool;
-use windlass_cluster::views::{Conditions as _, Node, Pod, View as _};
+use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
 use super::design::{PoolChanges, REPLACES};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
-use crate::condition::{Reason, Verdict};
-use crate::hosted::guest::{connect, hosted_oc};
+use crate::condition::Verdict;
+use crate::hosted::guest::{CONNECT, GuestState, connect, hosted_oc};
 use crate::hosted::limits;
+use crate::hosted::pools::causes::MachineCauses;
 use crate::hosted::pools::drains::pods_on;
 use crate::hosted::pools::machines::{deletion_of, deletion_outcome};
 use crate::hosted::pools::observation::{GET_POOL, LIST_MACHINES, about_pool, read_machines};
 use crate::hosted::pools::{AwaitNodePool, NodePoolGoal};
 use crate::hosted::rbac::{HOSTED, HYPERSHIFT};
+use crate::hosted::state::paused_reason;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, within};
@@ -110,6 +113,11 @@ pub struct DeleteNodePool {
     pub successor: String,
 }
 
+/// Whether nothing that could move is on a node, or can come back to it.
+fn is_drained(node: Option<&Node>, pods: &[Pod]) -> bool {
+    node.is_none_or(|node| node.spec.unschedulable) && !pods.iter().any(Pod::has_controller)
+}
+
 impl DeleteNodePool {
     async fn deletion(&self, management: &Cluster) -> Result<Option<String>, ActivityError> {
         let namespace = &self.cluster.name.namespace;
@@ -126,7 +134,7 @@ impl DeleteNodePool {
             with_api: true,
             expected: Spread::ZERO,
         };
-        let verdict = Box::pin(successor.observe(world, Duration::MAX)).await?;
+        let verdict = Box::pin(successor.observe(world, Duration::MAX, &OnceLock::new())).await?;
         if !verdict.is_met() {
             let message = format!("node pool {} is not ready: {verdict}", self.successor);
             return Err(ActivityError::permanent("successor-not-ready", message));
@@ -136,9 +144,7 @@ impl DeleteNodePool {
         for name in machines.iter().filter_map(|machine| machine.node()) {
             let node: Option<Node> = api.get(None, name).await?;
             let pods = pods_on(&api, name).await?;
-            if node.is_some_and(|node| !node.spec.unschedulable)
-                || pods.iter().any(Pod::has_controller)
-            {
+            if !is_drained(node.as_ref(), &pods) {
                 let message = format!(
                     "node {name} of node pool {} is not drained; run {} adm drain {name} \
                      --ignore-daemonsets --delete-emptydir-data",
@@ -224,20 +230,21 @@ impl AwaitNodePoolGone {
         let found: Option<NodePool> = management
             .get(Some(&cluster.name.namespace), &self.pool)
             .await?;
-        if found.is_none_or(|pool| pool.uid_text() != self.uid) {
+        let Some(pool) = found.filter(|pool| pool.uid_text() == self.uid) else {
             let evidence = format!("node pool {} and its machines are gone", self.pool);
             return Ok(Verdict::Met { evidence });
-        }
+        };
+        let hosted = cluster.read(&management).await?;
+        let guest = GuestState::read(&management, &hosted, true).await;
+        let machines = read_machines(cluster, &management, Some(&self.pool)).await?;
+        let apis = (&*management, guest.objects());
+        let causes = MachineCauses::read((cluster, &hosted), apis, &pool, &machines).await;
         let mut reasons = vec![about_pool(cluster, &self.pool, "is being deleted")];
-        for machine in read_machines(cluster, &management, Some(&self.pool)).await? {
-            let name = machine.name();
-            let step = machine.condition("Ready");
-            let step = step.map_or("no reason given", |ready| ready.explanation());
-            let look = format!("{} describe machines.cluster.x-k8s.io {name}", cluster.oc());
-            let what = format!("still exists: {step}");
-            reasons.push(Reason::waiting(format!("machine {name}"), what).look(look));
+        for machine in &machines {
+            reasons.push(causes.leaving(guest.objects(), machine).await);
         }
-        Ok(Verdict::NotYet { reasons })
+        reasons.extend(paused_reason(cluster, &hosted, management.time()));
+        Ok(Verdict::from_reasons(reasons, String::new))
     }
 }
 
@@ -265,7 +272,7 @@ impl ClusterActivity for AwaitNodePoolGone {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![GET_POOL, LIST_MACHINES]
+        [CONNECT, &[GET_POOL, LIST_MACHINES]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -274,5 +281,37 @@ impl ClusterActivity for AwaitNodePoolGone {
 
     fn limits(&self) -> ActivityOptions {
         limits::waits_for(Self::TIME)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::hosted::testing::view;
+
+    #[test]
+    fn a_pool_goes_only_if_its_nodes_are_cordoned_and_have_no_pod_that_could_move() {
+        let node = |cordoned: bool| Some(view(json!({"spec": {"unschedulable": cordoned}})));
+        let owner = json!({
+            "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "a", "uid": "1", "controller": true,
+        });
+        let owned: Pod = view(json!({"metadata": {"ownerReferences": [owner]}}));
+        let cases: [(Option<Node>, Vec<Pod>, bool); 6] = [
+            (node(true), vec![], true),
+            (node(true), vec![Pod::default()], true),
+            (None, vec![], true),
+            (node(false), vec![], false),
+            (node(true), vec![owned.clone()], false),
+            (None, vec![owned], false),
+        ];
+        for (node, pods, expected) in cases {
+            assert_eq!(
+                is_drained(node.as_ref(), &pods),
+                expected,
+                "{node:?} {pods:?}"
+            );
+        }
     }
 }

@@ -9,13 +9,14 @@ use windlass_cluster::views::hosted::NodePool;
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::path::{HostedPath, HostedPathQuery};
+use super::path::{HostedPath, HostedPathQuery, RETRIEVED, add_retrieval};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::health::not_upgradeable;
 use crate::hosted::limits;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
-use crate::hosted::pools::{NodePoolSummary, RolloutStyle};
+use crate::hosted::pools::observation::is_held;
+use crate::hosted::pools::{HeldPool, NodePoolSummary, RolloutStyle};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::pools::SpareNeed;
@@ -25,7 +26,6 @@ use crate::hosted::target::HostedRef;
 use crate::parse;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
-use crate::text::plural::count;
 use crate::update::release::{Minor, Release};
 
 /// The API documents two minor releases. Newer operators tolerate a third, without support.
@@ -67,6 +67,9 @@ pub struct UpdateFindings {
     pub single_replica: bool,
     /// The image that a force-upgrade-to annotation names.
     pub forced: Option<String>,
+    /// The pools that stay paused until they get their own release.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldPool>,
 }
 
 impl Activity for CheckHostedUpdate {
@@ -83,7 +86,10 @@ impl Activity for CheckHostedUpdate {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateFindings, ActivityError> {
-        let plane = Box::pin(PlaneFacts::read(&cx, &self.cluster, true)).await?;
+        let mut plane = Box::pin(PlaneFacts::read(&cx, &self.cluster, true)).await?;
+        if let Some(guest) = plane.state.guest.objects() {
+            add_retrieval(&mut plane.state.hosted, &guest.api).await?;
+        }
         let state = &plane.state;
         let chosen = self.chosen(state)?;
         let machines = Box::pin(MachineFacts::read(cx.world(), state)).await?;
@@ -108,6 +114,7 @@ impl Activity for CheckHostedUpdate {
             with_api: state.guest.objects().is_some(),
             single_replica: state.hosted.is_single_replica(),
             forced: state.hosted.annotation(FORCE_UPGRADE).map(str::to_owned),
+            held: scope.held(),
             path: scope.path.ok(),
         })
     }
@@ -176,7 +183,7 @@ fn is_behind(pool: &NodePool, target: &Release) -> bool {
 
 /// Whether the pool was already asked for the release.
 fn is_continued(pool: &NodePool, target: &Release) -> bool {
-    pool.spec.release.image == target.image
+    pool.spec.release.image == target.image && !is_held(pool)
 }
 
 impl<'a> UpdateScope<'a> {
@@ -205,14 +212,14 @@ impl<'a> UpdateScope<'a> {
         }
     }
 
-    fn is_updated(&self, pool: &NodePool) -> bool {
-        self.pools.iter().any(|one| one.name() == pool.name())
+    fn is_chosen(&self, pool: &str) -> bool {
+        self.pools.iter().any(|one| one.name() == pool)
     }
 
     fn left_behind(&self) -> impl Iterator<Item = &'a NodePool> {
         self.state.pools.iter().filter(|pool| {
             let path = self.path.as_ref();
-            !self.is_updated(pool) && path.is_ok_and(|path| is_behind(pool, path.target()))
+            !self.is_chosen(pool.name()) && path.is_ok_and(|path| is_behind(pool, path.target()))
         })
     }
 
@@ -238,7 +245,14 @@ impl<'a> UpdateScope<'a> {
             let text = format!("{} at {}: {}", pool.name, pool.version, pool.describe());
             findings = findings.fact("node pool", text);
         }
-        findings.nodes = findings.nodes.max(self.nodes_rolled_by_hops());
+        for pool in self.held() {
+            let until = if self.is_chosen(&pool.name) {
+                "its gate"
+            } else {
+                "a later run updates it"
+            };
+            findings = findings.fact("paused", format!("node pool {}, until {until}", pool.name));
+        }
         let images: Vec<String> = path
             .hops
             .iter()
@@ -254,7 +268,8 @@ impl<'a> UpdateScope<'a> {
         let state = self.state;
         let path = self.path.as_ref().ok();
         let hops = path.map(|path| path.hops.as_slice()).unwrap_or_default();
-        let names: Vec<&str> = self.pools.iter().map(|pool| pool.name()).collect();
+        let unheld = self.pools.iter().filter(|pool| !is_held(pool));
+        let names: Vec<&str> = unheld.map(|pool| pool.name()).collect();
         let continued: Vec<&str> = self
             .pools
             .iter()
@@ -292,33 +307,37 @@ impl<'a> UpdateScope<'a> {
         checks
     }
 
-    /// How many nodes roll with each update of the control plane.
-    fn nodes_rolled_by_hops(&self) -> usize {
-        let has_hops = self.path.as_ref().is_ok_and(|path| !path.hops.is_empty());
-        if !has_hops || !self.state.hosted.has_proxied_nodes() {
-            return 0;
-        }
-        let pools = self.state.pools.iter();
-        let pools = pools.filter(|pool| pool.spec.platform.kind != "None");
-        pools
-            .map(|pool| NodePoolSummary::of(pool).nodes as usize)
-            .sum()
+    fn has_hops(&self) -> bool {
+        self.path.as_ref().is_ok_and(|path| !path.hops.is_empty())
     }
 
-    /// P60. Behind a proxy, each node's configuration names an image of the control plane's release.
+    fn held(&self) -> Vec<HeldPool> {
+        let state = self.state;
+        let held = |pool| HeldPool::of(&state.hosted, pool, self.has_hops(), state.now);
+        state.pools.iter().filter_map(held).collect()
+    }
+
+    /// P60. Behind a proxy, a node's configuration names an image of the control plane's release.
     fn proxy(&self) -> Option<Check> {
-        let nodes = self.nodes_rolled_by_hops();
-        (nodes > 0).then(|| {
-            let mut found = CheckFindings::default();
-            found.block([format!(
-                "the nodes reach the API through spec.configuration.proxy, so each update of the \
-                 control plane rolls all node pools at once ({}), without a gate or a check of \
-                 their drains",
-                count(nodes, "node")
-            )]);
-            let remedy = "to allow that, add --accept-check hosted-proxy --reason TEXT";
-            HostedCheck::POOLS_STAY.judge(found, remedy)
-        })
+        let held = self.held();
+        if held.is_empty() {
+            return None;
+        }
+        let names = |is_chosen: bool| {
+            let pools = held.iter().map(|pool| pool.name.as_str());
+            let pools = pools.filter(|pool| self.is_chosen(pool) == is_chosen);
+            Some(pools.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
+        };
+        let mut found = CheckFindings::default();
+        found.warn([
+            "behind spec.configuration.proxy, a new release of the control plane rolls every node \
+             pool that is not paused"
+                .to_owned(),
+        ]);
+        found.warn(names(true).map(|pools| format!("paused until their gates: {pools}")));
+        found.warn(names(false).map(|pools| format!("still paused after this run: {pools}")));
+        let remedy = "a paused pool does not scale, and gets no new machines: update it soon";
+        Some(HostedCheck::POOLS_STAY.judge(found, remedy))
     }
 
     fn path_check(&self, query: &HostedPathQuery) -> Check {
@@ -350,7 +369,7 @@ impl<'a> UpdateScope<'a> {
     fn path_blocker(&self, path: &HostedPath, query: &HostedPathQuery) -> Option<String> {
         let hosted = &self.state.hosted;
         let unreachable = hosted
-            .condition("ClusterVersionRetrievedUpdates")
+            .condition(RETRIEVED)
             .filter(|one| one.status == Status::False && one.reason == "RemoteFailed")
             .filter(|_| query.graphs.is_empty() && !path.hops.is_empty());
         if path.hops.is_empty() && path.under_way.is_none() && self.pools.is_empty() {
@@ -415,7 +434,7 @@ impl<'a> UpdateScope<'a> {
             found.warn([format!(
                 "{at} is ahead of the control plane, which is unsupported"
             )]);
-        } else if version < *target && !self.is_updated(pool) {
+        } else if version < *target && !self.is_chosen(pool.name()) {
             let why = if pool.spec.platform.kind == "None" {
                 ": on the platform None its nodes are updated by hand"
             } else if behind >= MAX_SKEW {
@@ -426,7 +445,7 @@ impl<'a> UpdateScope<'a> {
             found.warn([format!("{at} stays behind {target}{why}")]);
         }
         let fits = ["", "multi", arch].contains(&payload.as_str()) || arch.is_empty();
-        if self.is_updated(pool) && !fits {
+        if self.is_chosen(pool.name()) && !fits {
             found.block([format!(
                 "{at} is {arch}, but the release is only for {payload}"
             )]);

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{ClusterVersion, Condition, Conditions as _, Status};
 use windlass_cluster::{Channel, Cluster};
+use windlass_engine::ActivityError;
 
 use super::choose::{ReleaseChooser, own_offers, parsed, risk_text};
 use crate::hosted::state::HostedObservation;
@@ -15,6 +16,8 @@ use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{GraphQuery, Successor, UpdateGraph, saved, service};
 use crate::update::path::OWN_LIST;
 use crate::update::release::{Minor, Release};
+
+pub(super) const RETRIEVED: &str = "ClusterVersionRetrievedUpdates";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -173,6 +176,24 @@ fn pending_request(state: &HostedObservation, is_accepted: bool) -> String {
     )
 }
 
+/// Copies the hosted ClusterVersion's `RetrievedUpdates`, which is passed on only from 4.18.
+pub(super) async fn add_retrieval(
+    hosted: &mut HostedCluster,
+    api: &Cluster,
+) -> Result<(), ActivityError> {
+    if hosted.says(RETRIEVED) != Status::Unknown {
+        return Ok(());
+    }
+    let version: ClusterVersion = api.must_get(None, "version").await?;
+    let conditions = &mut hosted.status.conditions;
+    conditions.retain(|one| one.kind != RETRIEVED);
+    conditions.extend(version.condition("RetrievedUpdates").map(|one| Condition {
+        kind: RETRIEVED.to_owned(),
+        ..one.clone()
+    }));
+    Ok(())
+}
+
 /// The hosted ClusterVersion, as far as the HostedCluster has a copy of it.
 pub(super) fn as_cluster_version(hosted: &HostedCluster) -> ClusterVersion {
     let mut version = ClusterVersion {
@@ -180,7 +201,7 @@ pub(super) fn as_cluster_version(hosted: &HostedCluster) -> ClusterVersion {
         ..ClusterVersion::default()
     };
     version.spec.channel.clone_from(&hosted.spec.channel);
-    let retrieved = hosted.condition("ClusterVersionRetrievedUpdates");
+    let retrieved = hosted.condition(RETRIEVED);
     version
         .status
         .conditions

@@ -8,11 +8,11 @@ use windlass_cluster::{Channel, Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::choose::{ReleaseChooser, risk_text};
-use super::path::as_cluster_version;
+use super::path::{RETRIEVED, add_retrieval, as_cluster_version};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
-use crate::condition::{Concern, Verdict};
+use crate::condition::{Concern, Reason, Verdict};
 use crate::hosted::guest::{CONNECT, connect};
 use crate::hosted::rbac::{GET_HOSTED, PATCH_HOSTED};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
@@ -193,7 +193,8 @@ pub struct AwaitHostedOffer {
 impl AwaitHostedOffer {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
         let management = self.cluster.management(world).await?;
-        let version = as_cluster_version(&self.cluster.read(&management).await?);
+        let hosted = self.cluster.read(&management).await?;
+        let version = as_cluster_version(&hosted);
         let chooser = ReleaseChooser {
             graph: None,
             version: &version,
@@ -205,7 +206,7 @@ impl AwaitHostedOffer {
         let offer = offers
             .iter()
             .find(|offer| offer.release.digest() == self.release.digest());
-        let what = match offer.map(|offer| chooser.open_risks(offer)) {
+        let reason = match offer.map(|offer| chooser.open_risks(offer)) {
             Some(open) if open.is_empty() => {
                 let evidence = format!("{wanted} is offered, without unaccepted risks");
                 return Ok(Verdict::Met { evidence });
@@ -213,28 +214,41 @@ impl AwaitHostedOffer {
             Some(open) => {
                 let open: Vec<String> = open.into_iter().map(risk_text).collect();
                 let what = format!("offers {wanted} only with risks: {}", open.join("; "));
-                let reason = about_hosted(&self.cluster, what)
+                about_hosted(&self.cluster, what)
                     .graded(Concern::Broken)
-                    .remedy("cancel this run, and plan again with --accept-risk or another --to");
-                return Ok(Verdict::not_yet(reason));
+                    .remedy("cancel this run, and plan again with --accept-risk or another --to")
             }
             None if self.from_saved_graph || version.status.desired.image == self.release.image => {
                 let evidence = format!("the hosted cluster knows no risk of {wanted}");
                 return Ok(Verdict::Met { evidence });
             }
-            None => match version.condition("RetrievedUpdates") {
-                Some(one) if one.status == Status::False => {
-                    format!("has no list of updates: {}", one.explanation())
-                }
-                Some(_) | None => {
-                    format!(
-                        "does not offer {wanted} in channel {} yet",
-                        version.spec.channel
-                    )
-                }
-            },
+            None => self.not_offered(&management, hosted).await,
         };
-        Ok(Verdict::not_yet(about_hosted(&self.cluster, what)))
+        Ok(Verdict::not_yet(reason))
+    }
+
+    async fn not_offered(&self, management: &Cluster, mut hosted: HostedCluster) -> Reason {
+        let mut what = format!(
+            "does not offer {} in channel {} yet",
+            self.release.version, hosted.spec.channel
+        );
+        if hosted.says(RETRIEVED) == Status::Unknown {
+            let read = async {
+                let api = management.hosted_api(&hosted).await?;
+                add_retrieval(&mut hosted, &api).await
+            };
+            if let Err(error) = Box::pin(read).await {
+                what = format!("{what}, and its API can't say why: {}", error.message);
+            }
+        }
+        let failed = hosted.condition(RETRIEVED);
+        let Some(failed) = failed.filter(|one| one.status == Status::False) else {
+            return about_hosted(&self.cluster, what);
+        };
+        let what = format!("has no list of updates: {}", failed.explanation());
+        about_hosted(&self.cluster, what)
+            .graded(Concern::Slow)
+            .remedy("let it reach its update service, or plan again with --graph FILE")
     }
 }
 
@@ -265,7 +279,7 @@ impl ClusterActivity for AwaitHostedOffer {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![GET_HOSTED]
+        CONNECT.to_vec()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -1,13 +1,16 @@
 //! A change of the release image of a HostedCluster or a NodePool, and where it stands.
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_cluster::views::hosted::{HostedCluster, NodePool};
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_engine::{ActivityError, OutcomeCheck};
 
-use crate::hosted::pools::observation::{NodePoolObservation, failed_validation, read_pool};
+use crate::hosted::pools::hold::{HeldPool, rolls_with_control_plane};
+use crate::hosted::pools::observation::{
+    NodePoolObservation, failed_validation, is_held, read_pool,
+};
 use crate::hosted::state::{PREREQUISITES, condition_text, read_plane};
 use crate::hosted::target::HostedRef;
 use crate::text::requests::patch_line;
@@ -24,6 +27,10 @@ pub struct ReleaseChange {
     /// The image in the spec before the change.
     pub from: String,
     pub to: Release,
+    /// The request ends this hold in the same write, and its withdrawal restores it. Otherwise the
+    /// nodes would roll for the control plane's release alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<HeldPool>,
 }
 
 /// The spec, and the HyperShift operator's answer to it.
@@ -60,7 +67,7 @@ impl ReleaseChange {
             None => format!("hostedcluster {}", name.name),
             Some(pool) => format!("nodepool {pool}"),
         };
-        let patch = json!({"spec": {"release": {"image": self.from}}}).to_string();
+        let patch = self.old_spec().to_string();
         format!(
             "{} patch {object} --type=merge -p {}",
             self.cluster.oc_in(&name.namespace),
@@ -68,21 +75,52 @@ impl ReleaseChange {
         )
     }
 
+    fn old_spec(&self) -> Value {
+        let mut patch = self.held.as_ref().map_or(json!({}), HeldPool::hold);
+        patch["spec"]["release"]["image"] = json!(self.from);
+        patch
+    }
+
     /// Sets the image if the field at `path` still has `value`.
-    pub(super) fn patch(image: &str, (path, value): (&str, &str)) -> Patch {
+    fn patch(image: &str, (path, value): (&str, &str)) -> Patch {
         Patch::Json(json!([
             {"op": "test", "path": path, "value": value},
             {"op": "replace", "path": IMAGE, "value": image},
         ]))
     }
 
-    pub(super) fn request_lines(&self, image: &str) -> Vec<String> {
+    /// The request for an object of this resource version; a plan has none.
+    pub(super) fn request_patch(&self, version: Option<&str>) -> Patch {
+        if self.held.is_none() {
+            let from = version.map_or("", |_| &self.from);
+            return Self::patch(&self.to.image, (IMAGE, from));
+        }
+        let mut patch = HeldPool::end(None);
+        patch["spec"]["release"]["image"] = json!(self.to.image);
+        Self::merge(patch, version)
+    }
+
+    pub(super) fn withdrawal_patch(&self, version: Option<&str>) -> Patch {
+        match version {
+            _ if self.held.is_some() => Self::merge(self.old_spec(), version),
+            Some(version) => Self::patch(&self.from, ("/metadata/resourceVersion", version)),
+            None => Self::patch(&self.from, (IMAGE, "")),
+        }
+    }
+
+    fn merge(mut patch: Value, version: Option<&str>) -> Patch {
+        if let Some(version) = version {
+            patch["metadata"]["resourceVersion"] = json!(version);
+        }
+        Patch::Merge(patch)
+    }
+
+    pub(super) fn request_lines(&self, patch: &Patch) -> Vec<String> {
         let name = &self.cluster.name;
         let namespace = Some(name.namespace.as_str());
-        let patch = Self::patch(image, (IMAGE, ""));
         vec![match &self.pool {
-            None => patch_line::<HostedCluster>(namespace, &name.name, &patch),
-            Some(pool) => patch_line::<NodePool>(namespace, pool, &patch),
+            None => patch_line::<HostedCluster>(namespace, &name.name, patch),
+            Some(pool) => patch_line::<NodePool>(namespace, pool, patch),
         }]
     }
 
@@ -114,45 +152,79 @@ impl ReleaseChange {
         )
     }
 
+    /// Whether the request was made, by what the spec has.
+    fn judge(&self, image: &str, is_held: bool) -> OutcomeCheck<String> {
+        let evidence = format!("spec.release.image is {image}");
+        if image != self.to.image && image != self.from {
+            OutcomeCheck::CannotTell(self.retargeted(image))
+        } else if image != self.to.image || is_held && self.held.is_some() {
+            OutcomeCheck::DidNotHappen(evidence)
+        } else {
+            OutcomeCheck::Happened {
+                output: evidence.clone(),
+                evidence,
+            }
+        }
+    }
+
+    /// The outcome, and the resource version that it is true of.
+    async fn observe(
+        &self,
+        management: &Cluster,
+    ) -> Result<(OutcomeCheck<String>, String), ActivityError> {
+        let Some(pool) = &self.pool else {
+            let hosted = self.cluster.read(management).await?;
+            let outcome = self.judge(&hosted.spec.release.image, false);
+            return Ok((outcome, hosted.meta_version().to_owned()));
+        };
+        let pool = read_pool(&self.cluster, management, pool).await?;
+        let outcome = self.judge(&pool.spec.release.image, is_held(&pool));
+        Ok((outcome, pool.meta_version().to_owned()))
+    }
+
     pub(super) async fn outcome(
         &self,
         world: &Cluster,
     ) -> Result<OutcomeCheck<String>, ActivityError> {
         let management = self.cluster.management(world).await?;
-        let image = match &self.pool {
-            None => self.cluster.read(&management).await?.spec.release.image,
-            Some(pool) => {
-                read_pool(&self.cluster, &management, pool)
-                    .await?
-                    .spec
-                    .release
-                    .image
-            }
-        };
-        let evidence = format!("spec.release.image is {image}");
-        Ok(if image == self.to.image {
-            OutcomeCheck::Happened {
-                output: evidence.clone(),
-                evidence,
-            }
-        } else if image == self.from {
-            OutcomeCheck::DidNotHappen(evidence)
-        } else {
-            OutcomeCheck::CannotTell(self.retargeted(&image))
-        })
+        Ok(self.observe(&management).await?.0)
     }
 
     pub(super) async fn request(&self, world: &Cluster) -> Result<String, ActivityError> {
-        match self.outcome(world).await? {
-            OutcomeCheck::Happened { output, .. } => Ok(output),
-            OutcomeCheck::CannotTell(why) => Err(ActivityError::permanent("retargeted", why)),
-            OutcomeCheck::DidNotHappen(_) => {
-                let management = self.cluster.management(world).await?;
-                let patch = Self::patch(&self.to.image, (IMAGE, &self.from));
+        let management = self.cluster.management(world).await?;
+        match self.observe(&management).await? {
+            (OutcomeCheck::Happened { output, .. }, _) => Ok(output),
+            (OutcomeCheck::CannotTell(why), _) => Err(ActivityError::permanent("retargeted", why)),
+            (OutcomeCheck::DidNotHappen(_), version) => {
+                if self.pool.is_none() {
+                    self.require_pools_at_rest(&management).await?;
+                }
+                let patch = self.request_patch(Some(&version));
                 self.send(&management, &patch).await?;
                 Ok(format!("spec.release.image is {}", self.to.image))
             }
         }
+    }
+
+    /// A proxy or a pool may have been added since the preflight.
+    async fn require_pools_at_rest(&self, management: &Cluster) -> Result<(), ActivityError> {
+        let hosted = self.cluster.read(management).await?;
+        if !hosted.has_proxied_nodes() {
+            return Ok(());
+        }
+        let mut pools = self.cluster.pools(management).await?;
+        pools.retain(|pool| rolls_with_control_plane(&hosted, pool));
+        let names: Vec<&str> = pools.iter().map(NodePool::name).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "behind spec.configuration.proxy, {} for the control plane would roll the nodes of {} \
+             at once; end this run and start a new one, which pauses those pools first",
+            self.to.version,
+            names.join(", ")
+        );
+        Err(ActivityError::permanent("pools-would-roll", message))
     }
 
     pub(super) async fn status(
@@ -201,6 +273,47 @@ impl ReleaseChange {
             image: pool.spec.release.image.clone(),
             resource_version: pool.meta_version().to_owned(),
             answer,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosted::testing::shop;
+
+    #[test]
+    fn a_held_pool_has_its_request_only_once_it_is_unpaused() {
+        let held = HeldPool {
+            name: "a".to_owned(),
+            paused_at: "old".to_owned(),
+            is_inherited: false,
+            prior: None,
+        };
+        let cases = [
+            (None, "old", false, Some(false)),
+            (None, "new", false, Some(true)),
+            (None, "other", false, None),
+            (Some(&held), "old", true, Some(false)),
+            (Some(&held), "old", false, Some(false)),
+            (Some(&held), "new", true, Some(false)),
+            (Some(&held), "new", false, Some(true)),
+            (Some(&held), "other", true, None),
+        ];
+        for (held, image, is_held, expected) in cases {
+            let change = ReleaseChange {
+                cluster: shop(),
+                pool: Some("a".to_owned()),
+                from: "old".to_owned(),
+                to: Release::unnamed("new"),
+                held: held.cloned(),
+            };
+            let has_happened = match change.judge(image, is_held) {
+                OutcomeCheck::Happened { .. } => Some(true),
+                OutcomeCheck::DidNotHappen(_) => Some(false),
+                OutcomeCheck::CannotTell(_) => None,
+            };
+            assert_eq!(has_happened, expected, "{image} {is_held}");
         }
     }
 }

@@ -15,11 +15,11 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
 use crate::condition::{Concern, Reason, Verdict};
-use crate::hosted::pools::observation::{GET_POOL, NodePoolObservation, READ_POOL};
-use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, PATCH_HOSTED};
+use crate::hosted::pools::observation::{GET_POOL, NodePoolObservation, PATCH_POOL, READ_POOL};
+use crate::hosted::rbac::{GET_CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS, PATCH_HOSTED};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::wait::poll;
-use crate::rbac::{Permission, within};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 /// A registry that misses one request causes a refusal that ends by itself.
@@ -29,12 +29,12 @@ const USUAL_ANSWER: Duration = Duration::from_secs(2 * 60);
 const LONGEST_ANSWER: Duration = Duration::from_secs(10 * 60);
 const BETWEEN_READS: Duration = Duration::from_secs(5);
 
-const PATCH_POOL: Permission = within(HOSTED, "patch", HYPERSHIFT, "nodepools");
 const READ_ANSWER: &[Permission] = &[GET_HOSTED, GET_CONTROL_PLANE];
 
 fn request_summary(change: &ReleaseChange) -> String {
+    let unpause = change.held.as_ref().map_or("", |_| ", and unpause it");
     format!(
-        "ask {} to update to {} ({})",
+        "ask {} to update to {} ({}){unpause}",
         change.subject(),
         change.to.version,
         change.to.short_digest()
@@ -56,7 +56,7 @@ impl Activity for RequestHostedRelease {
     }
 
     fn requests(&self) -> Vec<String> {
-        self.0.request_lines(&self.0.to.image)
+        self.0.request_lines(&self.0.request_patch(None))
     }
 
     fn assumed(&self) -> Option<String> {
@@ -80,7 +80,7 @@ impl ClusterActivity for RequestHostedRelease {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![GET_HOSTED, PATCH_HOSTED]
+        vec![GET_HOSTED, PATCH_HOSTED, LIST_NODE_POOLS]
     }
 }
 
@@ -100,7 +100,7 @@ impl Activity for RequestPoolRelease {
     }
 
     fn requests(&self) -> Vec<String> {
-        self.0.request_lines(&self.0.to.image)
+        self.0.request_lines(&self.0.request_patch(None))
     }
 
     fn assumed(&self) -> Option<String> {
@@ -293,7 +293,7 @@ impl Activity for WithdrawHostedRelease {
     }
 
     fn requests(&self) -> Vec<String> {
-        self.0.request_lines(&self.0.from)
+        self.0.request_lines(&self.0.withdrawal_patch(None))
     }
 
     fn assumed(&self) -> Option<ReleaseWithdrawal> {
@@ -319,11 +319,7 @@ impl Activity for WithdrawHostedRelease {
                 OperatorAnswer::Refused(_) | OperatorAnswer::Pending | OperatorAnswer::Silent => {
                     // The operator updates a HostedCluster's status before it passes a release on,
                     // so either that write or this one meets a conflict.
-                    let unchanged = (
-                        "/metadata/resourceVersion",
-                        status.resource_version.as_str(),
-                    );
-                    let patch = ReleaseChange::patch(&change.from, unchanged);
+                    let patch = change.withdrawal_patch(Some(&status.resource_version));
                     change.send(&management, &patch).await?;
                     return Self::confirm(&cx, change, &management).await;
                 }

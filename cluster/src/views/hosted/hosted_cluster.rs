@@ -153,7 +153,8 @@ impl HostedCluster {
         access.filter(|access| *access != "Public")
     }
 
-    /// Whether the nodes reach the API through the cluster-wide proxy.
+    /// Whether the nodes reach the API through the cluster-wide proxy. Older operators do not exempt
+    /// the API's own host name.
     pub fn has_proxied_nodes(&self) -> bool {
         let proxy = &self.spec.configuration.proxy;
         let networking = &self.spec.networking;
@@ -161,9 +162,7 @@ impl HostedCluster {
         let mut exceptions = proxy.no_proxy.split(',').map(str::trim);
         let exempts_api = |entry: &str| {
             let mut first = networks.iter().filter_map(|all| all.first());
-            entry.contains("kubernetes")
-                || first.any(|network| network.cidr == entry)
-                || !entry.is_empty() && entry == self.status.control_plane_endpoint.host
+            entry.contains("kubernetes") || first.any(|network| network.cidr == entry)
         };
         !proxy.https_proxy.is_empty()
             && self.private_access().is_none()

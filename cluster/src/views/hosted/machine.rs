@@ -30,6 +30,17 @@ pub struct CapiMachineSpec {
     #[serde(deserialize_with = "nullable")]
     pub version: String,
     pub infrastructure_ref: LocalReference,
+    pub bootstrap: MachineBootstrap,
+    /// A Go duration; zero or absent means no limit.
+    pub node_volume_detach_timeout: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MachineBootstrap {
+    /// Ends with the hash of the pool's release and configuration.
+    #[serde(deserialize_with = "nullable")]
+    pub data_secret_name: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -37,6 +48,8 @@ pub struct CapiMachineSpec {
 pub struct CapiMachineStatus {
     pub phase: String,
     pub node_ref: Option<LocalReference>,
+    /// Set if its provider has given up.
+    pub failure_message: Option<String>,
     #[serde(deserialize_with = "nullable")]
     pub conditions: Vec<Condition>,
 }
@@ -114,6 +127,8 @@ pub struct MachineTemplate {
 #[serde(rename_all = "camelCase", default)]
 pub struct MachineGroupStatus {
     pub observed_generation: i64,
+    #[serde(deserialize_with = "nullable")]
+    pub conditions: Vec<Condition>,
 }
 
 /// Has the name of its pool. The `cluster.x-k8s.io/paused` annotation pauses it.

@@ -1,6 +1,7 @@
 //! The objects of hosted control planes (HyperShift) on a management cluster.
 
 mod agent;
+mod delays;
 mod etcd;
 mod hosted_cluster;
 mod machine;
@@ -8,6 +9,7 @@ mod node_pool;
 mod velero;
 
 pub use agent::*;
+pub use delays::*;
 pub use etcd::*;
 pub use hosted_cluster::*;
 pub use machine::*;

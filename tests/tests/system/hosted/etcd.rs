@@ -2,10 +2,10 @@
 
 mod command;
 mod files;
-mod guard;
 mod hazards;
 mod proofs;
 mod real;
+mod repairs;
 mod replace;
 mod restore;
 mod snapshot;

@@ -106,3 +106,17 @@ async fn a_pause_or_a_stopped_operator_refuses_the_restart() {
     let blockers = trial.cluster.blockers(&input("shop")).await.unwrap();
     assert_has(&blockers.concat(), &["clusters/shop is paused"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn f108_an_operator_that_stays_degraded_is_reported_and_not_awaited() {
+    let trial = HostedTrial::new(RESTART, staged(108)).await;
+    trial.start(&input("shop"), &[]).await;
+    assert_has(
+        &trial.completed(),
+        &[
+            "is available; not cured so far",
+            "ClusterVersionSucceeding=False",
+        ],
+    );
+    assert_restarted(&trial.cluster, "shop");
+}

@@ -1,8 +1,10 @@
 //! `hosted-update` on each platform, and through crashes, repeats, failures and lost replies.
 
+mod causes;
 mod command;
 mod hazards;
 mod paths;
+mod proxy;
 pub(super) mod support;
 
 use futures::FutureExt as _;

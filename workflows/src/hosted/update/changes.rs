@@ -10,6 +10,7 @@ use windlass_activities::hosted::update::{
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
+use super::holds::{hold_key, record_hold};
 use super::run::Update;
 use crate::run::{Change, Disruption, Rank, Reverted, Run};
 
@@ -65,8 +66,25 @@ impl Update<'_> {
         self.run.revert(Rank::HostedNode).await
     }
 
-    /// Waits for the disruption, pauses the health checks, and requests the release. Returns once it
-    /// is accepted. Otherwise both are taken back, before the gate `retry-NAME` opens.
+    /// What must be paused before a release is requested.
+    pub(super) async fn safeguard(&self, release: &ReleaseChange) -> WorkflowResult<()> {
+        if release.pool.is_none() {
+            self.hold_pools().await?;
+        }
+        self.pause_health_checks(release.pool.as_deref()).await
+    }
+
+    /// Those of its changes that can be reverted while the request has to wait.
+    pub(super) fn safeguards(&self, release: &ReleaseChange) -> &'static [Rank] {
+        if release.pool.is_none() && self.holds_can_end(&release.from) {
+            &[Rank::HostedNode, Rank::HostedPause]
+        } else {
+            &[Rank::HostedNode]
+        }
+    }
+
+    /// Waits for the disruption, makes the safeguards, and requests the release. Returns once it is
+    /// accepted. Otherwise both are taken back, before the gate `retry-NAME` opens.
     pub(super) async fn start(
         &self,
         name: &str,
@@ -79,13 +97,18 @@ impl Update<'_> {
             if let Some(disruption) = disruption {
                 disruption.ready().await?;
             }
-            self.pause_health_checks(release.pool.as_deref()).await?;
+            self.safeguard(release).await?;
             let error = match request(self.run, release, approval, disruption).await {
                 Err(error @ WorkflowError::Activity { .. }) => error,
                 outcome => return outcome,
             };
             self.run.revert(Rank::Request).await?;
-            self.run.revert(Rank::HostedNode).await?;
+            for rank in self.safeguards(release) {
+                self.run.revert(*rank).await?;
+            }
+            if let Some(pool) = &release.held {
+                self.hold(pool).await?;
+            }
             self.run.ask_to_retry(name, &mut asked, error).await?;
         }
     }
@@ -120,6 +143,22 @@ fn is_accepted(run: &Run, release: &ReleaseChange) {
     is_under_way(run, format!("The update of {subject} to {version}"));
 }
 
+/// A pool that was held is paused again by the same write.
+async fn withdraw(run: Run, step: WithdrawHostedRelease) -> WorkflowResult<Reverted> {
+    let release = step.0.clone();
+    let ReleaseChange { cluster, held, .. } = &release;
+    if let Some(pool) = held {
+        record_hold(&run, cluster, pool)?;
+    }
+    if run.step(step).await? == ReleaseWithdrawal::TooLate {
+        is_accepted(&run, &release);
+        if let Some(pool) = held {
+            run.settle(&hold_key(cluster, pool));
+        }
+    }
+    Ok(Reverted::Done)
+}
+
 /// A pool needs its approval.
 async fn request(
     run: &Run,
@@ -133,7 +172,8 @@ async fn request(
         Some(pool) => format!("hosted/{cluster}/node-pool/{pool}/release"),
     };
     // Otherwise an earlier run has requested it.
-    let is_new = release.from != release.to.image;
+    let is_new = release.from != release.to.image || release.held.is_some();
+    let hold = release.held.as_ref().map(|pool| hold_key(cluster, pool));
     if is_new {
         let text = format!(
             "the request of {} for {} of {cluster}, if the operator does not accept it. Such a \
@@ -143,13 +183,8 @@ async fn request(
             release.withdraw_command()
         );
         let change = Change::new(&key, text, Rank::Request).with_prior(&release.from);
-        let withdraw = WithdrawHostedRelease(release.clone());
-        run.change(change, |run| async move {
-            if run.step(withdraw.clone()).await? == ReleaseWithdrawal::TooLate {
-                is_accepted(&run, &withdraw.0);
-            }
-            Ok(Reverted::Done)
-        })?;
+        let withdrawal = WithdrawHostedRelease(release.clone());
+        run.change(change, |run| withdraw(run, withdrawal))?;
     }
     let accepted = async {
         match approval {
@@ -159,7 +194,10 @@ async fn request(
                 step.starts_if(disruption).await?;
             }
             Some(approval) => {
-                let step = run.step(RequestPoolRelease(release.clone()));
+                let mut step = run.step(RequestPoolRelease(release.clone()));
+                if let Some(hold) = hold {
+                    step = step.ends(hold);
+                }
                 step.approved(approval).starts_if(disruption).await?;
             }
         }

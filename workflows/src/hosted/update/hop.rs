@@ -16,7 +16,6 @@ use super::run::Update;
 use crate::hosted::etcd_snapshot::take_snapshot;
 use crate::hosted::etcd_steps::await_whole;
 use crate::hosted::steps::{Latest, p90};
-use crate::run::Rank;
 use crate::steps::control_plane::confirm_gates;
 
 struct Hop {
@@ -82,7 +81,7 @@ impl Update<'_> {
         let disruption = run
             .disruption(&hop.name, &what, needs)
             .checking(|_| self.prepare(&hop, &acknowledged, &snapshots))
-            .relying_on(&[Rank::HostedNode], || self.pause_health_checks(None));
+            .relying_on(self.safeguards(&hop.change), || self.safeguard(&hop.change));
         self.start(&hop.name, &hop.change, None, Some(&disruption))
             .await?;
         let mut evidence = snapshots.get();
@@ -101,6 +100,7 @@ impl Update<'_> {
                 pool: None,
                 from: previous.map_or(&self.found.image, |hop| &hop.image).clone(),
                 to: release.clone(),
+                held: None,
             },
             is_first: number == 1,
             leaves_minor: Minor::of(&from.version) != Minor::of(&release.version),

@@ -1,6 +1,7 @@
 //! `hosted-update`: the control plane minor by minor, then each node pool once.
 
 mod changes;
+mod holds;
 mod hop;
 mod pool;
 mod run;
@@ -52,7 +53,8 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
                 InHosted<ResumeNodeHealthCheck>
             }),
             Activities::Conditional(cards! {
-                hosted::pools::{DeletePoolMachine, ListPoolMachines},
+                hosted::pools::{AwaitPoolsPaused, DeletePoolMachine, HoldNodePool, ListPoolMachines,
+                    UnpauseUnchangedPool},
             }),
         ],
     ],
@@ -68,6 +70,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     let path = update.path;
     let mut evidence = Vec::new();
 
+    update.take_over_holds().await?;
     if let Some(release) = &path.under_way {
         evidence.push(update.take_over_hop(release).await?);
     }
@@ -87,6 +90,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     evidence.push(verify.await?);
 
     evidence.extend(update.left_behind());
+    evidence.extend(update.leave_holds());
     Ok(HostedUpdateReport {
         cluster: input.terms.cluster.clone(),
         from: path.from.clone(),

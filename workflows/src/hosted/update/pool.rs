@@ -40,6 +40,7 @@ impl Update<'_> {
             pool: Some(pool.name.clone()),
             from: pool.image.clone(),
             to: target.clone(),
+            held: self.held(&pool.name).cloned(),
         };
         // An OnDelete pool can stop between two machines, so each needs its own window.
         let on_delete = pool.style == RolloutStyle::OnDelete;
@@ -48,7 +49,7 @@ impl Update<'_> {
         } else {
             pool.rollout_time(self.input.node_time)
         };
-        let is_new = pool.image != target.image;
+        let is_new = pool.image != target.image || change.held.is_some();
         let steady_pool = Latest::new(is_new.then(|| pool.name.clone()));
         let health = || AwaitHostedHealthy {
             steady_pool: steady_pool.get(),
@@ -161,6 +162,10 @@ impl Update<'_> {
             }
             .to_owned(),
         );
+        let is_held = self.held(&pool.name).is_some();
+        if is_held {
+            lines.push("It is paused until then, and gets no new machines.".to_owned());
+        }
         let mut hanging = Vec::new();
         if self.found.with_api {
             let check = CheckPoolDrains {
@@ -174,7 +179,9 @@ impl Update<'_> {
             lines.extend(hanging.iter().map(|line| format!("- {line}")));
         }
         let when = match &self.input.terms.windows {
-            _ if pool.image == target.image => "take over the update that was requested earlier",
+            _ if pool.image == target.image && !is_held => {
+                "take over the update that was requested earlier"
+            }
             Some(_) => "start in the next maintenance window that is long enough",
             None => "start",
         };

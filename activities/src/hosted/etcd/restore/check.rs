@@ -13,6 +13,7 @@ use crate::hosted::checks::HostedCheck;
 use crate::hosted::etcd::check::UNMANAGED;
 use crate::hosted::etcd::file::{EtcdFile, SnapshotOrigin};
 use crate::hosted::etcd::layout::{POD_SELECTOR, STATEFUL_SET, bytes_text, claim_name};
+use crate::hosted::etcd::next::NextRepair;
 use crate::hosted::etcd::observe::{is_paused, read_etcd};
 use crate::hosted::etcd::rbac::READ_ETCD;
 use crate::hosted::etcd::snapshot::encryption_key;
@@ -77,8 +78,8 @@ impl Activity for CheckEtcdRestore {
             Some(file) => file.origin().await,
             None => None,
         };
-        let mut obstacles = obstacles(&cluster, &hosted, &status, &set);
-        if template.is_none() && obstacles.is_empty() {
+        let mut obstacles = obstacles(&cluster, &set);
+        if template.is_none() && !status.members.is_empty() {
             obstacles.push("StatefulSet etcd has no container etcd".to_owned());
         }
         obstacles.extend(
@@ -130,58 +131,63 @@ impl CheckEtcdRestore {
         )
     }
 
-    fn etcd_check(&self, status: &EtcdStatus, obstacles: Vec<String>) -> Check {
+    /// P42. `obstacles` each say how to fix them.
+    pub(crate) fn etcd_check(&self, status: &EtcdStatus, obstacles: Vec<String>) -> Check {
+        let cluster = HostedRef::from(self.cluster.clone());
         let mut findings = CheckFindings::default();
         let problems = status.problems();
-        let has_no_data = |member: &EtcdMember| {
-            member
-                .report
-                .as_ref()
-                .is_err_and(|why| why.contains("restoreSnapshotURL"))
+        let next = status.next_repair();
+        let has_milder_repair = matches!(
+            next,
+            NextRepair::Replace(_)
+                | NextRepair::DeletePod(_)
+                | NextRepair::Unlist(_)
+                | NextRepair::Defragment
+                | NextRepair::Disarm
+        );
+        let refusal = if status.members.is_empty() {
+            Some(UNMANAGED.to_owned())
+        } else if status.sharded {
+            Some("etcd is sharded, and a snapshot has only the default shard".to_owned())
+        } else {
+            let needs_file = status.needs_file().filter(|_| self.from.is_none());
+            status.scale_problem().or(needs_file.map(str::to_owned))
         };
-        let remedy = if !obstacles.is_empty() {
+        let remedy = if let Some(refusal) = refusal {
+            findings.block([refusal]);
+            findings.warn(problems);
+            status.remedy(&cluster)
+        } else if !obstacles.is_empty() {
             findings.block(obstacles);
             "fix that, then plan again".to_owned()
-        } else if self.from.is_none() && status.members.iter().all(has_no_data) {
-            findings.block(problems);
-            "no volume has data; download the snapshot, and give it with --from".to_owned()
         } else if problems.is_empty() {
             findings.warn(["etcd is healthy".to_owned()]);
             "restore it only to go back to older data".to_owned()
-        } else if let Some(member) = status.replaceable() {
-            findings.warn([format!("etcd has its quorum, and only {member} is broken")]);
-            format!(
-                "`windlass plan hosted-etcd-replace --cluster {} --member {member}` loses no \
-                 write and causes no outage",
-                self.cluster
-            )
+        } else if has_milder_repair {
+            findings.warn(problems);
+            let milder = status.remedy(&cluster);
+            format!("etcd has its quorum, and this loses no write and causes no outage: {milder}")
         } else {
             findings.warn(problems);
             findings.warn(status.members.iter().filter_map(lost_node));
             "the restore replaces the data of all members".to_owned()
         };
+        let lost = status
+            .members
+            .iter()
+            .filter(|member| !member.keeps_volume());
+        findings.warn(lost.map(|member| {
+            let claim = claim_name(&member.name);
+            format!("volume claim {claim} is missing or being deleted, so the run makes a new one")
+        }));
         HostedCheck::ETCD.judge(findings, &remedy)
     }
 }
 
-/// What keeps the run from stopping and starting etcd.
-fn obstacles(
-    cluster: &HostedRef,
-    hosted: &HostedCluster,
-    status: &EtcdStatus,
-    set: &RawStatefulSet,
-) -> Vec<String> {
-    if status.members.is_empty() {
-        return vec![UNMANAGED.to_owned()];
-    }
+/// What keeps the run from stopping etcd.
+fn obstacles(cluster: &HostedRef, set: &RawStatefulSet) -> Vec<String> {
     let oc = cluster.oc();
-    let wanted = status.members.len();
-    let scale =
-        |problem| format!("{problem}: run `{oc} scale statefulset/etcd --replicas={wanted}`");
-    let mut found = Vec::from_iter(status.scale_problem().map(scale));
-    if !hosted.spec.etcd.managed.shards.is_empty() {
-        found.push("etcd is sharded, and a snapshot has only the default shard".to_owned());
-    }
+    let mut found = Vec::new();
     if set.spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
         found.push(format!(
             "stopping etcd would delete its volumes: pause the hosted cluster, then set \
@@ -211,13 +217,6 @@ fn volume_problem(
     file: Option<&EtcdFile>,
 ) -> Option<String> {
     let claim = claim_name(&member.name);
-    if member.claim.as_ref().is_none_or(|claim| claim.terminating) {
-        return Some(format!(
-            "volume claim {claim} is missing or being deleted: delete pod {}, so that it gets a \
-             new one",
-            member.name
-        ));
-    }
     let old = member.report.as_ref().map_or(0, |report| report.db_bytes);
     let largest = status.answering().map(|(_, report)| report.db_bytes).max();
     let new = file.map(|file| file.bytes).or(largest)?;

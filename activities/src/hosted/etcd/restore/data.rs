@@ -55,6 +55,47 @@ impl DataDirectories {
         self.existing.iter().any(|existing| existing == path)
     }
 
+    fn presence(&self) -> (bool, bool, bool) {
+        (self.has(DATA), self.has(&self.old), self.has(&self.staged))
+    }
+
+    /// The commands that are left of a swap; `None` if no attempt leaves these directories.
+    fn swap(&self) -> Option<Vec<Vec<&str>>> {
+        let restored_in = rename(&self.staged, DATA);
+        Some(match self.presence() {
+            (true, true, false) => Vec::new(),
+            (true, false, true) => vec![rename(DATA, &self.old), restored_in],
+            // The empty directory marks an empty volume as swapped.
+            (false, false, true) => vec![vec!["mkdir", &self.old], restored_in],
+            (false, true, true) => vec![restored_in],
+            _ => return None,
+        })
+    }
+
+    /// The same for putting the old data back.
+    fn revert(&self) -> Option<Vec<Vec<&str>>> {
+        let old_in = rename(&self.old, DATA);
+        let remove = vec!["rm", "-rf", &self.partial, &self.staged];
+        Some(match self.presence() {
+            (true, true, true) => return None,
+            (true, true, false) => vec![rename(DATA, &self.staged), old_in, remove],
+            (false, true, _) => vec![old_in, remove],
+            (_, false, _) => vec![remove],
+        })
+    }
+
+    async fn apply(
+        &self,
+        container: EtcdContainer<'_>,
+        commands: Option<Vec<Vec<&str>>>,
+        member: &str,
+    ) -> Result<(), ActivityError> {
+        for command in commands.ok_or_else(|| self.unexpected(member))? {
+            container.write(&command).await?;
+        }
+        container.write(&["sync"]).await
+    }
+
     fn unexpected(&self, member: &str) -> ActivityError {
         let message = format!(
             "the volume of {member} was changed outside this run: it has {}; see \"Directories on \
@@ -66,8 +107,8 @@ impl DataDirectories {
 }
 
 /// Never moves a directory into another one.
-async fn rename(container: EtcdContainer<'_>, from: &str, to: &str) -> Result<(), ActivityError> {
-    container.write(&["mv", "-T", from, to]).await
+fn rename<'a>(from: &'a str, to: &'a str) -> Vec<&'a str> {
+    vec!["mv", "-T", from, to]
 }
 
 /// Uploads a snapshot, verifies it there, and restores it into a new directory on one volume.
@@ -136,7 +177,8 @@ impl Activity for StageEtcdData {
                 .run(&words, CommandEffect::Write, TRANSFER_LIMIT)
                 .await?;
             container.write(&["sync"]).await?;
-            rename(container, &directories.partial, &directories.staged).await?;
+            let complete = rename(&directories.partial, &directories.staged);
+            container.write(&complete).await?;
         }
         Ok(StagedData { revision, bump })
     }
@@ -266,20 +308,7 @@ impl Activity for SwapEtcdData {
         let pod = self.volumes.open(&cx, &self.member).await?;
         let container = pod.container();
         let found = DataDirectories::read(container, cx.attempt().run).await?;
-        match (
-            found.has(DATA),
-            found.has(&found.old),
-            found.has(&found.staged),
-        ) {
-            (true, true, false) => return container.write(&["sync"]).await,
-            (true, false, true) => rename(container, DATA, &found.old).await?,
-            // The empty directory marks an empty volume as swapped.
-            (false, false, true) => container.write(&["mkdir", &found.old]).await?,
-            (false, true, true) => {}
-            _ => return Err(found.unexpected(&self.member)),
-        }
-        rename(container, &found.staged, DATA).await?;
-        container.write(&["sync"]).await
+        found.apply(container, found.swap(), &self.member).await
     }
 }
 
@@ -331,18 +360,7 @@ impl Activity for RevertEtcdData {
         let pod = self.volumes.open(&cx, &self.member).await?;
         let container = pod.container();
         let found = DataDirectories::read(container, cx.attempt().run).await?;
-        if found.has(&found.old) {
-            match (found.has(DATA), found.has(&found.staged)) {
-                (true, true) => return Err(found.unexpected(&self.member)),
-                (true, false) => rename(container, DATA, &found.staged).await?,
-                (false, _) => {}
-            }
-            rename(container, &found.old, DATA).await?;
-        }
-        container
-            .write(&["rm", "-rf", &found.partial, &found.staged])
-            .await?;
-        container.write(&["sync"]).await
+        found.apply(container, found.revert(), &self.member).await
     }
 }
 
@@ -360,5 +378,52 @@ impl ClusterActivity for RevertEtcdData {
 
     fn limits(&self) -> ActivityOptions {
         limits::on_disk()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_swap_and_its_revert_continue_from_any_point_and_never_delete_old_data() {
+        let remove = "rm -rf partial staged";
+        let refused = "refused";
+        let cases = [
+            ("data staged", "mv data old; mv staged data", remove),
+            (
+                "old staged",
+                "mv staged data",
+                "mv old data; rm -rf partial staged",
+            ),
+            (
+                "data old",
+                "",
+                "mv data staged; mv old data; rm -rf partial staged",
+            ),
+            ("staged", "mkdir old; mv staged data", remove),
+            ("old", refused, "mv old data; rm -rf partial staged"),
+            ("data", refused, remove),
+            ("", refused, remove),
+            ("data old staged", refused, refused),
+        ];
+        let text = |commands: Option<Vec<Vec<&str>>>| {
+            let lines = commands.map(|all| all.iter().map(|it| it.join(" ")).collect::<Vec<_>>());
+            let text = lines.map_or(refused.to_owned(), |lines| lines.join("; "));
+            text.replace(DATA, "data").replace(" -T", "")
+        };
+        for (existing, swap, revert) in cases {
+            let found = DataDirectories {
+                old: "old".to_owned(),
+                partial: "partial".to_owned(),
+                staged: "staged".to_owned(),
+                existing: existing
+                    .split(' ')
+                    .map(|it| it.replace("data", DATA))
+                    .collect(),
+            };
+            assert_eq!(text(found.swap()), swap, "{existing}");
+            assert_eq!(text(found.revert()), revert, "{existing}");
+        }
     }
 }

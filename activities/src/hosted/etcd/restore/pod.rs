@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{RawPod, RawStatefulSet, VolumeClaim};
 use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, HostedName};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::hosted::etcd::container::EtcdContainer;
 use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, STATEFUL_SET, VOLUME, claim_name};
 use crate::hosted::etcd::observe::why_down;
+use crate::hosted::pods::stuck_pods;
+use crate::hosted::target::HostedRef;
 
 /// A volume takes up to six minutes to detach from a dead node.
 const START_LIMIT: Duration = Duration::from_secs(10 * 60);
@@ -55,16 +57,37 @@ impl VolumePodTemplate {
         let inherited = INHERITED
             .into_iter()
             .filter_map(|field| Some((field.to_owned(), spec.get(field)?.clone())));
+        let affinity = own_affinity(&spec["affinity"]).map(|it| ("affinity".to_owned(), it));
         // Without this, an administrator's pod would be admitted as root.
         let scc = pod.annotation(ADMITTED_BY);
         Some(Self {
             image: container["image"].as_str()?.to_owned(),
             scc: scc.unwrap_or("restricted-v2").to_owned(),
-            pod: inherited.collect(),
+            pod: inherited.chain(affinity).collect(),
             container_security: container["securityContext"].clone(),
             claim: set.spec["volumeClaimTemplates"][0]["spec"].clone(),
         })
     }
+}
+
+/// Keeps our pods apart as the members are. A new volume is made where its first pod runs, and its
+/// member could not start on another member's node or zone.
+fn own_affinity(members: &Value) -> Option<Value> {
+    let mut affinity = members.as_object()?.clone();
+    affinity.remove("podAffinity");
+    let lists = affinity
+        .get_mut("podAntiAffinity")
+        .and_then(Value::as_object_mut);
+    let lists = lists.into_iter().flat_map(Map::values_mut);
+    for term in lists.filter_map(Value::as_array_mut).flatten() {
+        let term = match term.get("podAffinityTerm") {
+            Some(_) => &mut term["podAffinityTerm"],
+            None => term,
+        };
+        let ours = json!({"matchLabels": {OURS.0: OURS.1}});
+        *term = json!({"topologyKey": term["topologyKey"], "labelSelector": ours});
+    }
+    Some(affinity.into())
 }
 
 pub fn volume_pod_name(member: &str) -> String {
@@ -73,6 +96,7 @@ pub fn volume_pod_name(member: &str) -> String {
 
 pub(super) struct VolumePod<'a> {
     cx: &'a ActivityContext<Cluster>,
+    cluster: HostedRef,
     namespace: String,
     member: &'a str,
     name: String,
@@ -81,12 +105,13 @@ pub(super) struct VolumePod<'a> {
 impl<'a> VolumePod<'a> {
     pub(super) fn new(
         cx: &'a ActivityContext<Cluster>,
-        namespace: String,
+        cluster: &HostedName,
         member: &'a str,
     ) -> Self {
         Self {
             cx,
-            namespace,
+            cluster: cluster.clone().into(),
+            namespace: cluster.control_plane_namespace(),
             member,
             name: volume_pod_name(member),
         }
@@ -119,17 +144,38 @@ impl<'a> VolumePod<'a> {
         Ok(created.await.map(drop)?)
     }
 
-    /// Replaces the claim of a lost volume after a person has deleted it. A StatefulSet without
-    /// replicas does not.
+    async fn claim(&self) -> Result<Option<VolumeClaim>, ActivityError> {
+        let name = claim_name(self.member);
+        Ok(self.cx.world().get(Some(&self.namespace), &name).await?)
+    }
+
+    /// Whether its volume exists, and so decides where the pod runs.
+    pub(super) async fn has_volume(&self) -> Result<bool, ActivityError> {
+        let claim = self.claim().await?;
+        Ok(
+            claim
+                .is_some_and(|it| it.bytes().is_some() && it.metadata.deletion_timestamp.is_none()),
+        )
+    }
+
+    /// Replaces a claim that was deleted. A StatefulSet without replicas does not.
     async fn provide_claim(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
         let cluster = self.cx.world();
         let namespace = Some(self.namespace.as_str());
         let name = claim_name(self.member);
-        if cluster
-            .get::<VolumeClaim>(namespace, &name)
-            .await?
-            .is_none()
+        let until = self.cx.now().plus(START_LIMIT);
+        let mut found = self.claim().await?;
+        // Our own pod would keep a claim that is being deleted.
+        while found
+            .as_ref()
+            .is_some_and(|it| it.metadata.deletion_timestamp.is_some())
         {
+            self.delete().await?;
+            self.pause(until, format!("claim {name} is still being deleted"))
+                .await?;
+            found = self.claim().await?;
+        }
+        if found.is_none() {
             let claim = json!({
                 "apiVersion": "v1",
                 "kind": "PersistentVolumeClaim",
@@ -152,11 +198,14 @@ impl<'a> VolumePod<'a> {
             if pod.runs() {
                 return Ok(());
             }
-            let why = format!(
-                "pod {} is not running yet: {}",
-                self.name,
-                why_down(&pod).unwrap_or_default()
-            );
+            let down = why_down(&pod).unwrap_or_default();
+            let why = match stuck_pods(&self.cluster, self.cx.world(), &[pod])
+                .await?
+                .pop()
+            {
+                Some(stuck) => format!("{} {}", stuck.subject, stuck.what),
+                None => format!("pod {} is not running yet: {down}", self.name),
+            };
             self.pause(until, why).await?;
         }
     }
@@ -261,5 +310,33 @@ impl<'a> VolumePod<'a> {
             },
             "spec": spec,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn our_pods_keep_apart_as_the_members_do() {
+        let affinity = |labels: Value| {
+            let term = |key| json!({"topologyKey": key, "labelSelector": {"matchLabels": labels}});
+            json!({
+                "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {}},
+                "podAntiAffinity": {
+                    "requiredDuringSchedulingIgnoredDuringExecution": [term("hostname")],
+                    "preferredDuringSchedulingIgnoredDuringExecution": [
+                        {"weight": 100, "podAffinityTerm": term("zone")},
+                    ],
+                },
+            })
+        };
+        let mut members = affinity(json!({"app": "etcd"}));
+        members["podAffinity"] = json!({});
+        assert_eq!(
+            own_affinity(&members),
+            Some(affinity(json!({OURS.0: OURS.1})))
+        );
+        assert_eq!(own_affinity(&Value::Null), None);
     }
 }

@@ -1,5 +1,7 @@
 //! The point of no return of a restore: from the first write on, there are two histories.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{
@@ -57,7 +59,7 @@ impl Activity for ResumeEtcdWriter {
         if self.is_started(cx.clone()).await? {
             return Ok(self.started());
         }
-        let verdict = self.whole.observe(cx.world()).await?;
+        let verdict = self.whole.observe(cx.world(), Duration::ZERO).await?;
         if !verdict.is_met() {
             return Err(ActivityError::transient(
                 "etcd-not-whole",

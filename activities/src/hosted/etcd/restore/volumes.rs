@@ -14,6 +14,7 @@ use crate::hosted::etcd::rbac::{
     CREATE_CLAIM, CREATE_POD, DELETE_POD, EXEC, GET_CLAIM, GET_POD, LIST_PODS,
 };
 use crate::hosted::limits;
+use crate::hosted::rbac::LIST_EVENTS;
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 
@@ -30,7 +31,7 @@ pub struct EtcdVolumes {
 impl EtcdVolumes {
     pub(super) fn permissions() -> Vec<Permission> {
         let pods = [CREATE_POD, DELETE_POD, GET_POD, LIST_PODS];
-        [EXEC, &pods, &[CREATE_CLAIM, GET_CLAIM]].concat()
+        [EXEC, &pods, &[CREATE_CLAIM, GET_CLAIM, LIST_EVENTS]].concat()
     }
 
     /// Our running pod on a member's volume. Fails if a member runs: both could mount the volume.
@@ -40,10 +41,30 @@ impl EtcdVolumes {
         member: &'a str,
     ) -> Result<VolumePod<'a>, ActivityError> {
         self.require_stopped(cx.world()).await?;
-        let pod = VolumePod::new(cx, self.cluster.control_plane_namespace(), member);
+        let pod = VolumePod::new(cx, &self.cluster, member);
+        if !pod.has_volume().await? {
+            // A new volume must not take the only place where an existing one can be used.
+            for other in self.with_volumes(cx).await? {
+                other.open(&self.template).await?;
+            }
+        }
         pod.open(&self.template).await?;
         self.require_stopped(cx.world()).await?;
         Ok(pod)
+    }
+
+    async fn with_volumes<'a>(
+        &'a self,
+        cx: &'a ActivityContext<Cluster>,
+    ) -> Result<Vec<VolumePod<'a>>, ActivityError> {
+        let mut pods = Vec::new();
+        for member in &self.members {
+            let pod = VolumePod::new(cx, &self.cluster, member);
+            if pod.has_volume().await? {
+                pods.push(pod);
+            }
+        }
+        Ok(pods)
     }
 
     async fn require_stopped(&self, cluster: &Cluster) -> Result<(), ActivityError> {
@@ -86,6 +107,12 @@ pub struct MemberVolume {
 }
 
 impl MemberVolume {
+    /// The first of those with the highest revision.
+    pub fn best(all: &[Self]) -> Option<&Self> {
+        let usable = all.iter().rev().filter(|volume| volume.revision.is_ok());
+        usable.max_by_key(|volume| volume.revision.as_ref().ok())
+    }
+
     pub fn describe(&self) -> String {
         match &self.revision {
             Ok(revision) => format!("{} had revision {revision}", self.member),
@@ -121,8 +148,7 @@ impl Activity for InspectEtcdVolumes {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let volumes = &self.volumes;
         volumes.require_stopped(cx.world()).await?;
-        for member in &volumes.members {
-            let pod = VolumePod::new(&cx, volumes.cluster.control_plane_namespace(), member);
+        for pod in volumes.with_volumes(&cx).await? {
             pod.create(&volumes.template).await?;
         }
         let mut found = Vec::new();
@@ -242,7 +268,7 @@ impl Activity for RemoveEtcdVolumePods {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let pod = |member| VolumePod::new(&cx, self.cluster.control_plane_namespace(), member);
+        let pod = |member| VolumePod::new(&cx, &self.cluster, member);
         for member in &self.members {
             pod(member).delete().await?;
         }
@@ -267,5 +293,28 @@ impl ClusterActivity for RemoveEtcdVolumePods {
 
     fn limits(&self) -> ActivityOptions {
         limits::on_disk()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_source_is_the_readable_volume_with_the_highest_revision() {
+        let cases = [
+            ([Some(5), Some(9), Some(7)], Some("1")),
+            ([Some(9), Some(9), Some(9)], Some("0")),
+            ([None, None, Some(1)], Some("2")),
+            ([None, None, None], None),
+        ];
+        for (revisions, expected) in cases {
+            let volume = |(index, revision): (usize, Option<u64>)| MemberVolume {
+                member: index.to_string(),
+                revision: revision.ok_or_else(String::new),
+            };
+            let all: Vec<MemberVolume> = revisions.into_iter().enumerate().map(volume).collect();
+            assert_eq!(MemberVolume::best(&all).map(|it| &*it.member), expected);
+        }
     }
 }

@@ -146,6 +146,7 @@ async fn f75_a_pool_is_never_sent_ahead_of_the_control_plane_or_back() {
             version: PATCH.parse().unwrap(),
             image: image(PATCH),
         },
+        held: None,
     });
     let error = trial.cluster.run_alone(ahead, drop).await.unwrap_err();
     assert_eq!(

@@ -26,6 +26,8 @@ const ETCD: &str = "etcd";
 const OPENSHIFT_APISERVER: &str = "openshift-apiserver";
 /// The first minor release that does not require different zones on KubeVirt.
 const KUBEVIRT_SHARES_ZONES_SINCE: u64 = 18;
+/// The first minor release whose budgets hold no pod that is not ready.
+const EVICTS_UNHEALTHY_SINCE: u64 = 20;
 
 pub(super) struct Component {
     pub(super) name: &'static str,
@@ -238,18 +240,24 @@ fn apply(cx: &HostedContext<'_>, plane: &Value, release: &Release, component: &C
     let spec = wanted()["spec"].take();
     cx.edit(r, &stored, |stored| stored["spec"] = spec);
     if component.is_critical {
-        let rule = if is_single(plane) {
-            "minAvailable"
-        } else {
-            "maxUnavailable"
-        };
-        let spec = json!({
-            rule: 1,
-            "selector": { "matchLabels": { "app": component.name } },
-            "unhealthyPodEvictionPolicy": "AlwaysAllow",
-        });
+        let spec = budget(plane, release, component.name);
         cx.ensure(&PDBS, ns, component.name, || json!({ "spec": spec }));
+        cx.modify(&PDBS, ns, component.name, |budget| budget["spec"] = spec);
     }
+}
+
+fn budget(plane: &Value, release: &Release, app: &str) -> Value {
+    let (rule, pods) = match (release.ordinal(), is_single(plane)) {
+        (..=14, true) => ("minAvailable", 0),
+        (..=14, false) if app == ETCD => ("minAvailable", 2),
+        (..=14, false) | (_, true) => ("minAvailable", 1),
+        (_, false) => ("maxUnavailable", 1),
+    };
+    let mut spec = json!({ rule: pods, "selector": { "matchLabels": { "app": app } } });
+    if release.ordinal() >= EVICTS_UNHEALTHY_SINCE {
+        spec["unhealthyPodEvictionPolicy"] = json!("AlwaysAllow");
+    }
+    spec
 }
 
 fn is_single(plane: &Value) -> bool {

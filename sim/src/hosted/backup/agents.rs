@@ -9,12 +9,13 @@ use crate::hosted::context::{
     HostedChanges, HostedContext, HostedController, is_deleting, owned_by, unannotate,
 };
 use crate::store::resources::{
-    AGENTCLUSTERS, AGENTMACHINES, AGENTS, CAPI_MACHINES, CLUSTERDEPLOYMENTS,
+    AGENTCLUSTERS, AGENTMACHINES, AGENTS, CAPI_MACHINES, CLUSTERDEPLOYMENTS, INFRAENVS,
 };
-use crate::world::json::{annotate, has_annotation, name, namespace, put, text};
+use crate::world::json::{annotate, has_annotation, label, name, namespace, put, text};
 
 const DEPROVISION: &str = "clusterdeployments.agent-install.openshift.io/ai-deprovision";
 const HOOK: &str = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/agentmachine";
+const INFRA_ENV: &str = "infraenvs.agent-install.openshift.io";
 
 pub(super) struct AgentBindings;
 
@@ -100,7 +101,7 @@ fn release_agents(cx: &HostedContext<'_>, deployment: &Value) {
         if bound["namespace"] != namespace(deployment) || bound["name"] != name(deployment) {
             continue;
         }
-        if deployment["spec"]["preserveOnDelete"] == true {
+        if goes_with(cx, &agent, deployment) {
             cx.delete(&AGENTS, namespace(&agent), name(&agent));
         } else {
             cx.edit(&AGENTS, &agent, |agent| {
@@ -108,4 +109,17 @@ fn release_agents(cx: &HostedContext<'_>, deployment: &Value) {
             });
         }
     }
+}
+
+/// Whether an Agent is deleted. `preserveOnDelete` counts only for an InfraEnv of no cluster.
+fn goes_with(cx: &HostedContext<'_>, agent: &Value, deployment: &Value) -> bool {
+    let found = label(agent, INFRA_ENV).and_then(|env| cx.get(&INFRAENVS, namespace(agent), env));
+    found.is_some_and(|env| {
+        let cluster = &env["spec"]["clusterRef"];
+        if cluster.is_null() {
+            deployment["spec"]["preserveOnDelete"] == true
+        } else {
+            cluster["namespace"] == namespace(deployment) && cluster["name"] == name(deployment)
+        }
+    })
 }

@@ -18,6 +18,9 @@ use crate::store::resources::{
 };
 use crate::world::json::{condition_is, name, namespace};
 
+/// The first release of the hypershift operator that repairs a member.
+const REPAIRS_SINCE: u64 = 18;
+
 pub(super) struct EtcdController {
     key: ClusterKey,
     namespace: String,
@@ -51,6 +54,7 @@ impl EtcdController {
                 && cluster["spec"]["etcd"]["managementType"] == "Managed"
                 && !is_paused(cluster, cx.now)
                 && cx.operator_runs()
+                && cx.state.operator_release(cx.site) >= REPAIRS_SINCE
         };
         if let Some(cluster) = cluster.filter(is_supervised) {
             due = earlier(due, plane.supervise_recovery(&cluster, cx.now)?);

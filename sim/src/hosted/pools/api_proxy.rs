@@ -11,6 +11,8 @@ use crate::world::json::{annotation, has_annotation, name, text};
 const OPERATOR_IMAGE: &str = "hypershift.openshift.io/control-plane-operator-image";
 /// The address at which pods reach the API on their own node.
 const ADVERTISED: &str = "172.20.0.1";
+/// The first release of the operator that looks for the API's host in `noProxy`.
+const EXEMPTS_HOST_SINCE: u64 = 17;
 
 /// The pod's image and the API's host, for a pool of this version; `None` while one is unknown.
 pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> Option<Value> {
@@ -20,7 +22,8 @@ pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> 
     } else {
         format!("api.{}.example.com", name(cluster))
     };
-    let image = if !is_behind_proxy(&cluster["spec"], &host) {
+    let exempt = (cx.state.operator_release(cx.site) >= EXEMPTS_HOST_SINCE).then_some(&*host);
+    let image = if !is_behind_proxy(&cluster["spec"], exempt) {
         format!("haproxy-router {version}")
     } else if has_annotation(cluster, OPERATOR_IMAGE) {
         annotation(cluster, OPERATOR_IMAGE).to_owned()
@@ -32,9 +35,8 @@ pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> 
     Some(json!([image, host]))
 }
 
-fn is_behind_proxy(spec: &Value, host: &str) -> bool {
+fn is_behind_proxy(spec: &Value, host: Option<&str>) -> bool {
     let direct = [
-        host,
         ADVERTISED,
         "kubernetes",
         text(spec, "/networking/serviceNetwork/0/cidr"),
@@ -43,5 +45,8 @@ fn is_behind_proxy(spec: &Value, host: &str) -> bool {
     let exceptions = text(spec, "/configuration/proxy/noProxy");
     !text(spec, "/configuration/proxy/httpsProxy").is_empty()
         && matches!(text(spec, "/platform/aws/endpointAccess"), "" | "Public")
-        && !direct.iter().any(|one| exceptions.contains(one))
+        && !direct
+            .into_iter()
+            .chain(host)
+            .any(|one| exceptions.contains(one))
 }

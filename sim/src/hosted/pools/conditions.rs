@@ -17,6 +17,8 @@ use crate::world::json::{
 
 /// How many minor releases a pool may be behind before a condition says so.
 const MAX_SKEW: u64 = 3;
+/// The first release of the operator that has that condition.
+const REPORTS_SKEW_SINCE: u64 = 21;
 
 pub(super) type PoolConditions = Vec<(&'static str, ConditionValue)>;
 
@@ -86,7 +88,6 @@ pub(super) fn late(
             "ReconciliationActive",
             reconciliation_active(pool, "ReconciliationActive", cx.now),
         ),
-        ("SupportedVersionSkew", skew(cluster, &target.version)),
         ("ValidMachineConfig", yes("")),
         (
             "UpdatingConfig",
@@ -115,6 +116,9 @@ pub(super) fn late(
         ),
         ("ValidPlatformConfig", yes("All is well")),
     ];
+    if cx.state.operator_release(cx.site) >= REPORTS_SKEW_SINCE {
+        all.push(("SupportedVersionSkew", skew(cluster, &target.version)));
+    }
     if pool["spec"]["platform"]["type"] == "KubeVirt" {
         all.push((
             "KubeVirtNodesLiveMigratable",

@@ -8,7 +8,7 @@ use windlass_sim::check::{HostedBaseline, pools_updated};
 use windlass_sim::hazards::{self, Faults};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::store::resources::PODS;
+use windlass_sim::store::resources::{JOBS, PDBS, PODS};
 use windlass_sim::{ClusterShape, Sim};
 
 use super::support::{
@@ -122,4 +122,42 @@ async fn a_pool_that_cannot_be_migrated_shows_on_its_cluster() {
             shown
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn budgets_differ_between_releases() {
+    for (version, single, expected) in [
+        ("4.14.21", true, json!([0, null, null])),
+        ("4.14.21", false, json!([2, null, null])),
+        ("4.19.21", true, json!([1, null, null])),
+        ("4.20.21", false, json!([null, 1, "AlwaysAllow"])),
+    ] {
+        let mut shape = HostedShape::only("lab");
+        shape.cluster_mut("lab").single_replica = single;
+        let sim = start(
+            ClusterShape::management(shape).with_version(version),
+            vec![],
+        );
+        let budget = object(&sim, &PDBS, "clusters-lab", "etcd");
+        let fields = [
+            "minAvailable",
+            "maxUnavailable",
+            "unhealthyPodEvictionPolicy",
+        ];
+        let found = fields.map(|field| &budget["spec"][field]);
+        assert_eq!(json!(found), expected, "{version}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn before_4_18_the_operator_repairs_no_member_of_etcd() {
+    let sim = managing(HostedShape {
+        newest_supported: Some(17),
+        ..HostedShape::only("lab")
+    });
+    let etcd = hosted(&sim).etcd().cluster("lab");
+    etcd.corrupt("etcd-2").expect("a member");
+    pass(&sim, 60).await;
+    assert_eq!(etcd.members().len(), 2);
+    assert!(sim.store().list(&JOBS).is_empty());
 }

@@ -63,6 +63,30 @@ async fn nodes_that_bypass_the_proxy_stay_through_a_control_plane_update() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_from_4_17_the_operator_exempts_the_host_of_the_api_from_the_proxy() {
+    for (operator, rolls) in [(16, true), (17, false)] {
+        let mut shape = HostedShape::only("lab");
+        shape.newest_supported = Some(operator);
+        let sim = managing(shape);
+        let proxy = json!({
+            "httpsProxy": "http://proxy.example.com:3128",
+            "noProxy": "api.lab.example.com",
+        });
+        set(
+            &sim,
+            "hostedclusters/lab",
+            json!({ "configuration": { "proxy": proxy } }),
+        )
+        .await;
+        pass(&sim, 30).await;
+        let before = hosted(&sim).instances("lab");
+        update(&sim, "lab", "4.16.25").await;
+        pass(&sim, 30).await;
+        assert_eq!(hosted(&sim).instances("lab") != before, rolls);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_ordinary_update_of_a_pool_changes_its_configuration() {
     for (sim, changes) in [(only("lab"), true), (staged(103, "lab"), false)] {
         update(&sim, "lab", "4.16.25").await;

@@ -119,7 +119,12 @@ async fn each_node_rolls_once_on_every_platform_and_workloads_stay_available() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pool_may_overtake_by_a_patch_release_but_not_by_a_minor_one() {
-    let sim = staged(75, "shop");
+    let older = staged(75, "shop");
+    assert_eq!(state(&pool(&older, "shop-a"), "SupportedVersionSkew"), "");
+    let mut shape = HostedShape::only("shop");
+    shape.newest_supported = Some(21);
+    shape.cluster_mut("shop").pools[0].version = Some("4.16.23".into());
+    let sim = managing(shape);
     assert_eq!(
         state(&pool(&sim, "shop-a"), "SupportedVersionSkew"),
         "False UnsupportedSkew"

@@ -6,8 +6,8 @@ use windlass_sim::Sim;
 use windlass_sim::faults::Match;
 use windlass_sim::hosted::{HostedShape, TARGET_PATH};
 use windlass_sim::store::resources::{
-    AGENTMACHINES, AGENTS, CAPI_CLUSTERS, CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, NAMESPACES,
-    NODEPOOLS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS,
+    AGENTMACHINES, AGENTS, CAPI_CLUSTERS, CLUSTERDEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS,
+    NAMESPACES, NODEPOOLS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS,
 };
 
 use super::admin::{KEEP_NAMESPACE, SHOP, SiteAdmin, WEB};
@@ -150,4 +150,16 @@ async fn rights_in_the_control_plane_namespace_go_with_it() {
     let created = attempt(&sim, Method::POST, "/api/v1/namespaces", again).await;
     assert_eq!(created.expect("a reply").0, 201);
     assert_eq!(status_of(&sim, &own).await, Some(403));
+}
+
+#[tokio::test(start_paused = true)]
+async fn preserve_on_delete_protects_no_host_whose_infra_env_is_gone() {
+    let sim = only("shop");
+    let admin = SiteAdmin::source(&sim);
+    let preserve = json!({ "spec": { "preserveOnDelete": true } });
+    admin.patch_all(&CLUSTERDEPLOYMENTS, SHOP, preserve).await;
+    admin.delete_all(&INFRAENVS, "hosts").await;
+    admin.delete_all(&CLUSTERDEPLOYMENTS, SHOP).await;
+    pass(&sim, 1).await;
+    assert_eq!(hosted(&sim).lost_machines().len(), 3);
 }

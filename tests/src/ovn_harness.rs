@@ -183,6 +183,7 @@ impl OvnHarness {
                 id,
                 short,
                 voters,
+                along: Vec::new(),
                 namespace: OvnNamespace::default(),
                 placement: MemberPlacement::default(),
             };

@@ -16,6 +16,8 @@ use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
 use crate::rbac::Permission;
 
 mod judge;
+mod lists;
+mod repair;
 mod version;
 
 /// The checks of all three membership changes.
@@ -47,6 +49,10 @@ pub struct CentralReport {
     pub central: Central,
     /// The member to remove.
     pub leaving: Option<Leaving>,
+    /// The members without a node that a damaged one takes along. Nothing could restart safely
+    /// while they have a vote.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub along: Vec<Leaving>,
     /// The address of the node to add.
     pub joining: Option<IpAddr>,
     /// How many nodes the cluster has.
@@ -75,6 +81,11 @@ impl CentralReport {
         self.blockers.iter().any(is_firm)
     }
 
+    /// Every member to remove, the named one first.
+    pub fn all_leaving(&self) -> impl Iterator<Item = &Leaving> {
+        self.leaving.iter().chain(&self.along)
+    }
+
     pub fn namespace(&self) -> OvnNamespace {
         self.installation
             .as_ref()
@@ -84,11 +95,7 @@ impl CentralReport {
 
     /// How to keep the next Kube-OVN upgrade from undoing the change.
     pub fn upgrade_advice(&self) -> Option<String> {
-        let stays = |member: &IpAddr| {
-            self.leaving
-                .as_ref()
-                .is_none_or(|leaving| leaving.address != *member)
-        };
+        let stays = |member: &IpAddr| self.all_leaving().all(|it| it.address != *member);
         let members: Vec<IpAddr> = self
             .central
             .node_ips
@@ -116,7 +123,7 @@ pub struct Leaving {
     pub gone: bool,
     /// Its ovn-central pod, if any.
     pub pod: Option<super::CentralPod>,
-    /// Its server in each database, northbound first.
+    /// Its server in each database that lists it, northbound first.
     pub servers: Vec<LeavingServer>,
 }
 

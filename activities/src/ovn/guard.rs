@@ -2,7 +2,7 @@
 //! just before the action.
 //!
 //! It uses every responding server and fails closed: an unresponsive server's vote does not count,
-//! and any problem not limited to the server being removed forbids the action.
+//! and any problem not limited to the servers being removed forbids the action.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -91,6 +91,16 @@ impl fmt::Display for DisruptiveAction {
 /// # Errors
 /// [`QuorumRefusal`] listing every blocker.
 pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefusal> {
+    allow_along(raft, act, &[])
+}
+
+/// Like [`allow`], in a run that also removes the servers at `along`. They may be broken too, and
+/// their votes don't count.
+pub(super) fn allow_along(
+    raft: &Raft,
+    act: DisruptiveAction,
+    along: &[IpAddr],
+) -> Result<Evidence, QuorumRefusal> {
     let mut why: Vec<String> = Vec::new();
     if raft.cluster.is_none() {
         why.push("no member reports the cluster ID".to_owned());
@@ -101,11 +111,11 @@ pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefus
     why.extend(
         raft.troubles
             .iter()
-            .filter(|trouble| !tolerates(raft, act, trouble))
+            .filter(|trouble| !tolerates(raft, act, along, trouble))
             .map(ToString::to_string),
     );
     let stops_writes = match act {
-        DisruptiveAction::Kick { address } => kick(raft, address, &mut why),
+        DisruptiveAction::Kick { address } => kick(raft, address, along, &mut why),
         DisruptiveAction::RestartOne { address } => restart_one(raft, address, &mut why),
         DisruptiveAction::RestartAll => restart_all(raft, &mut why),
         DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => {
@@ -135,36 +145,38 @@ pub(super) fn counts(server: &RaftMember) -> bool {
     server.is_live() && server.behind.is_none_or(|behind| behind <= MAX_BEHIND)
 }
 
-fn tolerates(raft: &Raft, act: DisruptiveAction, trouble: &RaftProblem) -> bool {
+fn tolerates(raft: &Raft, act: DisruptiveAction, along: &[IpAddr], trouble: &RaftProblem) -> bool {
+    let is_about = |address: IpAddr| trouble.is_only_about(&[along, &[address]].concat());
+    // A non-voter has nothing to lose, and a restarted server may itself be broken. A foreign or
+    // joining server must be handled first.
+    let spares_voters = || {
+        let is_spared = |at: &IpAddr| {
+            act == DisruptiveAction::RestartOne { address: *at }
+                || raft.voters().all(|server| server.address != *at)
+        };
+        let is_mild = matches!(
+            trouble.kind,
+            RaftProblemKind::Amiss | RaftProblemKind::Disagree
+        );
+        is_mild && !trouble.concerns.is_empty() && trouble.concerns.iter().all(is_spared)
+    };
     match act {
         // The server being removed may be broken in any way, but no other change may be in
         // progress.
         DisruptiveAction::Kick { address } => {
-            trouble.kind != RaftProblemKind::Changing && trouble.is_only_about(&[address])
+            trouble.kind != RaftProblemKind::Changing && is_about(address)
         }
         DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => {
-            trouble.is_only_about(&[address])
+            is_about(address) || spares_voters()
         }
-        // A non-voter has nothing to lose, and the restarted server may itself be broken. A foreign
-        // or joining server must be handled first.
-        DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => {
-            let itself = |at: IpAddr| matches!(act, DisruptiveAction::RestartOne { address } if address == at);
-            let voter = |at: IpAddr| raft.voters().any(|server| server.address == at);
-            let spared = !trouble.concerns.is_empty()
-                && trouble.concerns.iter().all(|at| itself(*at) || !voter(*at));
-            spared
-                && matches!(
-                    trouble.kind,
-                    RaftProblemKind::Amiss | RaftProblemKind::Disagree
-                )
-        }
+        DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => spares_voters(),
     }
 }
 
 /// The message when no server reports the members.
 const UNKNOWN: &str = "its members are unknown";
 
-fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
+fn kick(raft: &Raft, address: IpAddr, along: &[IpAddr], why: &mut Vec<String>) -> bool {
     let voters = raft.voters().count();
     if voters == 0 {
         why.push(UNKNOWN.to_owned());
@@ -184,7 +196,8 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     let after = voters.saturating_sub(1);
     let live = raft
         .voters()
-        .filter(|server| server.address != address && counts(server))
+        .filter(|server| server.address != address && !along.contains(&server.address))
+        .filter(|server| counts(server))
         .count();
     if voters > 1 && live < quorum(after) {
         why.push(format!(

@@ -16,7 +16,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck,
 };
 
-use super::guard::{self, DisruptiveAction, counts};
+use super::guard::{self, DisruptiveAction, Evidence, QuorumRefusal, counts};
 use super::observe::{PAUSE, POLLS, deployment, exec, look_at};
 use super::placement::{self, MemberPlacement};
 use super::{Database, OvnNamespace, Raft, RaftMember, RaftProblemKind};
@@ -44,6 +44,9 @@ pub struct KickServer {
     pub short: String,
     /// All voters before the removal, including this one.
     pub voters: Vec<IpAddr>,
+    /// The other addresses that the run removes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub along: Vec<IpAddr>,
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
     /// How the pods will be kept off its node afterwards.
@@ -229,6 +232,16 @@ impl KickServer {
         ]
     }
 
+    /// Every address that the run removes.
+    fn leaving(&self) -> Vec<IpAddr> {
+        [&[self.address], self.along.as_slice()].concat()
+    }
+
+    fn guard(&self, raft: &Raft) -> Result<Evidence, QuorumRefusal> {
+        let address = self.address;
+        guard::allow_along(raft, DisruptiveAction::Kick { address }, &self.along)
+    }
+
     /// Refuses if the steps after the kick could not keep the pods on the remaining members.
     async fn check_placement(&self, cluster: &Cluster) -> Result<(), ActivityError> {
         let template = deployment(cluster, &self.namespace)
@@ -236,14 +249,11 @@ impl KickServer {
             .spec
             .template
             .spec;
-        let rest: Vec<IpAddr> = self
-            .voters
-            .iter()
-            .copied()
-            .filter(|voter| *voter != self.address)
-            .collect();
+        let leaving = self.leaving();
+        let mut rest = self.voters.clone();
+        rest.retain(|voter| !leaving.contains(voter));
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-        let nodes = self.placement.relabelled(&nodes, &[self.address], &rest);
+        let nodes = self.placement.relabelled(&nodes, &leaving, &rest);
         placement::guard(&template, self.placement.switch_to(), &nodes, &rest)
     }
 
@@ -317,14 +327,9 @@ impl KickServer {
                 self.address
             )));
         }
-        guard::allow(
-            raft,
-            DisruptiveAction::Kick {
-                address: self.address,
-            },
-        )?;
+        self.guard(raft)?;
         let teller = |server: &&RaftMember| {
-            server.address != self.address && counts(server) && server.pod.is_some()
+            !self.leaving().contains(&server.address) && counts(server) && server.pod.is_some()
         };
         // Prefer the leader, then the most up-to-date follower.
         let teller = raft
@@ -366,12 +371,7 @@ impl KickServer {
     }
 
     fn refused(&self, raft: &Raft) -> ActivityError {
-        match guard::allow(
-            raft,
-            DisruptiveAction::Kick {
-                address: self.address,
-            },
-        ) {
+        match self.guard(raft) {
             Err(refusal) => refusal.into(),
             Ok(_) => ActivityError::transient(
                 "nobody-to-tell",

@@ -173,6 +173,7 @@ impl Harness {
             .find(|server| server.database == database)
             .context("a server leaves")?;
         Ok(KickServer {
+            along: Vec::new(),
             database,
             cluster: server.cluster,
             address: leaving.address,

@@ -52,6 +52,7 @@ mod ovn_directory;
 mod ovn_endings;
 mod ovn_hazards;
 mod ovn_objects;
+mod ovn_repairs;
 mod plans;
 mod probes;
 mod raft_backend;

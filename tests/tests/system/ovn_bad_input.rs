@@ -152,8 +152,8 @@ fn invalid_removals(out: &str, new: &str) -> Vec<BadInput> {
             ..remove("the only member", "control-plane-0", |_| ())
         },
         remove(
-            "an address that is in one database and not in the other",
-            out,
+            "a healthy member while another is in one database only",
+            "control-plane-1",
             kick_from_one,
         ),
     ]
@@ -197,7 +197,7 @@ fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
                     cluster,
                     "kube-ovn-controller",
                     "OVN_DB_IPS",
-                    "172.18.0.3,172.18.0.4",
+                    "172.18.0.3,172.18.0.5",
                 );
             },
         ),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use uuid::Uuid;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
-use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
 use windlass_activities::ovn::clients::OvnClient;
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{Database, MemberPlacement};
@@ -55,7 +55,7 @@ impl<'a> Central<'a> {
             run,
             terms,
             checked_at: run.now(),
-            clients: list_clients(run, found.namespace(), &node_ips).await?,
+            clients: list_clients(run, &found).await?,
             placement: installation
                 .map(|it| it.placement.clone())
                 .unwrap_or_default(),
@@ -123,8 +123,20 @@ impl<'a> Central<'a> {
     }
 
     async fn check_again(&self) -> WorkflowResult<()> {
-        let found = refuse_blockers(self.run, self.terms, &self.wanted);
-        found.await.map(drop)
+        let now = refuse_blockers(self.run, self.terms, &self.wanted).await?;
+        let leaving = |report: &CentralReport| {
+            let each: Vec<String> = report.all_leaving().map(Leaving::describe).collect();
+            each.join(", ")
+        };
+        let approved = leaving(&self.found);
+        let now = leaving(&now);
+        if approved == now {
+            return Ok(());
+        }
+        Err(WorkflowError::Failed(format!(
+            "ovn-central has changed: the approval was to remove {approved}, and now it would be \
+             {now}; plan again"
+        )))
     }
 
     pub(super) async fn back_up_databases(&self) -> WorkflowResult<()> {

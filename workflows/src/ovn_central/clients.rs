@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::clients::{
-    AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
+    AwaitClient, ClientKind, ListClients, ListStalePods, OvnClient, RestartOvsPod,
+    SetDatabaseAddresses,
 };
-use windlass_activities::ovn::{OvnNamespace, list};
+use windlass_activities::ovn::list;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
@@ -58,27 +60,44 @@ async fn update_client(
     Ok(())
 }
 
-/// Lists the client workloads. All must have the same addresses as ovn-central.
+/// Lists the client workloads. All must have the addresses of ovn-central, but for those that leave.
 pub(super) async fn list_clients(
     run: &Run,
-    namespace: OvnNamespace,
-    node_ips: &[IpAddr],
+    found: &CentralReport,
 ) -> WorkflowResult<Vec<OvnClient>> {
-    let sorted = |addresses: &[IpAddr]| addresses.iter().copied().collect::<BTreeSet<_>>();
+    let staying = |addresses: &[IpAddr]| {
+        let stays = |address: &IpAddr| found.all_leaving().all(|it| it.address != *address);
+        addresses
+            .iter()
+            .copied()
+            .filter(stays)
+            .collect::<BTreeSet<_>>()
+    };
+    let node_ips = &found.central.node_ips;
+    let namespace = found.namespace();
     let clients = run.step(ListClients { namespace }).await?;
-    let other = clients
-        .iter()
-        .filter(|client| sorted(&client.addresses) != sorted(node_ips));
-    let other: Vec<String> = other
-        .map(|client| format!("{} {}", client.name, list(&client.addresses)))
-        .collect();
+    let fix = |client: &OvnClient| {
+        let kind = match client.kind {
+            ClientKind::Deployment => "deployment",
+            ClientKind::DaemonSet => "daemonset",
+        };
+        format!(
+            "{} has {}: run `kubectl set env -n {} {kind}/{} -c {} OVN_DB_IPS={}`",
+            client.name,
+            list(&client.addresses),
+            client.namespace,
+            client.name,
+            client.container,
+            list(node_ips)
+        )
+    };
+    let other = (clients.iter()).filter(|client| staying(&client.addresses) != staying(node_ips));
+    let other: Vec<String> = other.map(fix).collect();
     if other.is_empty() {
         return Ok(clients);
     }
     Err(WorkflowError::Failed(format!(
-        "OVN_DB_IPS and NODE_IPS differ: ovn-central {}, {}. Make them the same, then plan again. \
-         Nothing was changed",
-        list(node_ips),
-        other.join(", "),
+        "OVN_DB_IPS and NODE_IPS differ: {}; then plan again. Nothing was changed",
+        other.join("; "),
     )))
 }

@@ -9,6 +9,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::WorkflowResult;
 
 use super::central::Central;
+use crate::run::Disruption;
 
 impl Central<'_> {
     /// Asks for approval if the Deployment's selector has to be replaced.
@@ -35,6 +36,16 @@ impl Central<'_> {
     }
 
     pub(super) async fn label(&self, node: &NodeName, central: bool) -> WorkflowResult<()> {
+        self.label_first(node, central, &mut None).await
+    }
+
+    /// If there is a label to change, that write starts the change and takes its decision.
+    pub(super) async fn label_first(
+        &self,
+        node: &NodeName,
+        central: bool,
+        change: &mut Option<Disruption<'_>>,
+    ) -> WorkflowResult<()> {
         let Some(label) = self.placement.label().cloned() else {
             return Ok(());
         };
@@ -44,7 +55,10 @@ impl Central<'_> {
             label,
         });
         let verb = if central { "label" } else { "unlabel" };
-        step.or_ask(format!("{verb}-{node}")).await.map(drop)
+        let change = change.take();
+        let step = step.or_ask(format!("{verb}-{node}"));
+        step.starts_if(change.as_ref()).await?;
+        Ok(())
     }
 
     /// After a rollout the monitor follows the members, and a switch is complete.

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::ovn::Database;
 use windlass_activities::ovn::central::RemoveCentralPod;
 use windlass_activities::ovn::check::{CheckCentral, Leaving};
 use windlass_activities::ovn::kick::KickServer;
@@ -13,7 +14,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::central::Central;
 use super::{CentralChanged, CentralTerms};
 use crate::declaration::{Declaration, RoleScope};
-use crate::run::Run;
+use crate::run::{Disruption, Run};
 
 /// Removes a member.
 pub async fn ovn_central_remove(
@@ -41,10 +42,16 @@ impl Central<'_> {
     pub(super) async fn remove_member(&mut self, old: &Leaving) -> WorkflowResult<()> {
         let name = format!("without-{}", old.node);
         let mut rest = self.node_ips.clone();
-        rest.retain(|member| *member != old.address);
+        rest.retain(|member| self.stays(*member));
         let shrinks = rest.len() < self.node_ips.len();
-        self.kick_from_databases(&name, old, &rest).await?;
-        self.unlabel_and_delete_pod(old).await?;
+        let is_untouched = self.changes_made == 0 && self.placement.switch_to().is_none();
+        // The first write takes the decision: a kick, unless no database lists the member.
+        let mut change = Some(self.await_time_for_change(is_untouched).await?);
+        self.kick_from_databases(&name, &rest, &mut change).await?;
+        for member in self.found.all_leaving() {
+            self.unlabel_and_delete_pod(member, &mut change).await?;
+        }
+        drop(change);
         self.set_members(&name, &rest).await?;
         self.await_rollout(&name, rest).await?;
         self.move_monitor(&name, shrinks).await?;
@@ -53,33 +60,44 @@ impl Central<'_> {
         self.move_files_of_former_member(old).await
     }
 
+    fn stays(&self, member: IpAddr) -> bool {
+        self.found.all_leaving().all(|it| it.address != member)
+    }
+
     async fn kick_from_databases(
         &self,
         name: &str,
-        old: &Leaving,
         rest: &[IpAddr],
+        change: &mut Option<Disruption<'_>>,
     ) -> WorkflowResult<()> {
         let run = self.run;
-        let node = &old.node;
-        let is_untouched = self.changes_made == 0 && self.placement.switch_to().is_none();
-        let mut change = Some(self.await_time_for_change(is_untouched).await?);
         self.label_before_switch(rest).await?;
-        for server in &old.servers {
-            let database = server.database;
-            run.status(format!("removing {node} from the {database} database"));
-            let kick = run.step(KickServer {
-                database,
-                cluster: server.cluster,
-                address: old.address,
-                id: server.id,
-                short: server.short.clone(),
+        for database in Database::BOTH {
+            let servers: Vec<_> = (self.found.all_leaving())
+                .filter_map(|old| {
+                    Some((old, old.servers.iter().find(|it| it.database == database)?))
+                })
+                .collect();
+            for (done, (old, server)) in servers.iter().enumerate() {
+                let node = &old.node;
+                run.status(format!("removing {node} from the {database} database"));
                 // A member whose node is gone may have been removed from NODE_IPS manually.
-                voters: [rest, &[old.address]].concat(),
-                namespace: self.found.namespace(),
-                placement: self.placement.clone(),
-            });
-            let kick = kick.or_ask(format!("kick-{database}-{node}"));
-            kick.starts_if(change.take().as_ref()).await?;
+                let listed = servers.iter().skip(done).map(|(old, _)| old.address);
+                let all = self.found.all_leaving().map(|it| it.address);
+                let kick = run.step(KickServer {
+                    database,
+                    cluster: server.cluster,
+                    address: old.address,
+                    id: server.id,
+                    short: server.short.clone(),
+                    voters: rest.iter().copied().chain(listed).collect(),
+                    along: all.filter(|other| *other != old.address).collect(),
+                    namespace: self.found.namespace(),
+                    placement: self.placement.clone(),
+                });
+                let kick = kick.or_ask(format!("kick-{database}-{node}"));
+                kick.starts_if(change.take().as_ref()).await?;
+            }
             // Confirm this database before the next: never two changes at a time.
             self.await_members(name, &[database], rest).await?;
         }
@@ -87,25 +105,37 @@ impl Central<'_> {
     }
 
     /// Deletes its pod by name: a scaled-down ReplicaSet might pick a healthy one.
-    async fn unlabel_and_delete_pod(&self, old: &Leaving) -> WorkflowResult<()> {
+    async fn unlabel_and_delete_pod(
+        &self,
+        old: &Leaving,
+        change: &mut Option<Disruption<'_>>,
+    ) -> WorkflowResult<()> {
         let run = self.run;
         let node = &old.node;
         run.status(format!("removing {node} from the deployment"));
         if !old.gone {
-            self.label(node, false).await?;
+            self.label_first(node, false, change).await?;
         }
         let delete = run.step(RemoveCentralPod {
             node: node.clone(),
             address: old.address,
             namespace: self.found.namespace(),
         });
-        delete.or_ask(format!("pod-{node}")).await.map(drop)
+        let delete = delete.or_ask(format!("pod-{node}"));
+        delete.starts_if(change.take().as_ref()).await?;
+        Ok(())
     }
 
     pub(super) async fn approve_removal(&self, old: &Leaving) -> WorkflowResult<()> {
         let gate = format!("kick-{}", old.node);
-        let members = self.node_ips.len();
-        self.run.ask(gate, question(old, members)).await.map(drop)
+        let mut rest = self.node_ips.iter().filter(|it| self.stays(**it)).count();
+        // Earlier runs took for granted that `NODE_IPS` has the one member that leaves.
+        let assumed = self.node_ips.len().saturating_sub(1);
+        if rest != assumed && !self.run.patched("count-staying-members") {
+            rest = assumed;
+        }
+        let question = question(old, &self.found.along, rest);
+        self.run.ask(gate, question).await.map(drop)
     }
 
     pub(super) fn leaving(&self) -> WorkflowResult<Leaving> {
@@ -132,7 +162,7 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };
 
-fn question(leaving: &Leaving, members: usize) -> String {
+fn question(leaving: &Leaving, along: &[Leaving], rest: usize) -> String {
     let each = leaving.servers.iter().map(|server| {
         let part = if server.leads { ", its leader" } else { "" };
         format!(
@@ -144,7 +174,13 @@ fn question(leaving: &Leaving, members: usize) -> String {
         )
     });
     let each: Vec<String> = each.collect();
-    let rest = members.saturating_sub(1);
+    let servers = if each.is_empty() {
+        "Neither database lists it any more.".to_owned()
+    } else {
+        format!("It is server {}.", each.join(" and "))
+    };
+    let all = std::iter::once(leaving).chain(along);
+    let all: Vec<String> = all.map(Leaving::describe).collect();
     let outage = if rest == 2 {
         " Only two members are left: while either of them restarts, the databases are read-only; \
          existing traffic continues."
@@ -152,9 +188,8 @@ fn question(leaving: &Leaving, members: usize) -> String {
         ""
     };
     format!(
-        "Remove {} from ovn-central?\nIt is server {}. A server that was removed can't come back \
+        "Remove {} from ovn-central?\n{servers} A server that was removed can't come back \
          under its old id.{outage}\nRejecting ends the run; nothing was changed yet.",
-        leaving.describe(),
-        each.join(" and "),
+        all.join(", and with it "),
     )
 }

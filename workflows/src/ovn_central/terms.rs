@@ -72,8 +72,7 @@ impl Pins {
             node_ips: central.node_ips.clone(),
             databases: databases.collect(),
             leaving: report
-                .leaving
-                .iter()
+                .all_leaving()
                 .flat_map(|leaving| &leaving.servers)
                 .map(|server| server.short.clone())
                 .collect(),

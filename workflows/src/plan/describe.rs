@@ -322,8 +322,7 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
     }
     lines.extend(
         report
-            .leaving
-            .iter()
+            .all_leaving()
             .map(|leaving| format!("leaves: {}", leaving.describe())),
     );
     lines.extend(

@@ -13,7 +13,10 @@ use super::super::placement::{self, MemberPlacement, selects};
 use super::super::{
     Central, Database, Installation, Installer, Raft, RaftMember, RaftMemberState, list,
 };
-use super::{CentralReport, CheckCentral, Leaving, LeavingServer, UNKNOWN_VERSION, version};
+use super::lists::{is_known, labelled, named, set, sets_side_by_side, voter, voters};
+use super::{
+    CentralReport, CheckCentral, Leaving, LeavingServer, UNKNOWN_VERSION, repair, version,
+};
 use crate::parse::find_node;
 use crate::preflight::CheckIds;
 
@@ -22,7 +25,24 @@ pub(super) fn judge(
     look: &CentralObservation,
     directory: &DatabaseDirectory,
 ) -> CentralReport {
-    let stages = stages(check, look);
+    let mut report = assess(check, look, directory);
+    let central = &look.central;
+    // Such a version forbids every change, and its blocker says what to do.
+    let of_version = version::judge(central.version.as_ref(), &central.image, false);
+    if report.is_firmly_blocked() && of_version.blocker.is_none() {
+        let accepts = |other: &CheckCentral| !assess(other, look, directory).is_firmly_blocked();
+        report.blockers.extend(repair::advice(look, accepts));
+    }
+    report
+}
+
+fn assess(
+    check: &CheckCentral,
+    look: &CentralObservation,
+    directory: &DatabaseDirectory,
+) -> CentralReport {
+    let leavers = leavers(check, look);
+    let stages = stages(check, look, &leavers);
     let joining = check.add.as_ref().and_then(|name| node_named(name, look));
     let installation = Installation {
         namespace: look.namespace.clone(),
@@ -34,6 +54,7 @@ pub(super) fn judge(
     let mut report = CentralReport {
         central: look.central.clone(),
         leaving: None,
+        along: Vec::new(),
         joining: None,
         nodes: u32::try_from(look.nodes.len()).unwrap_or(u32::MAX),
         blockers: Vec::new(),
@@ -53,10 +74,11 @@ pub(super) fn judge(
     }
     report.blockers.extend(verdict.blocker);
     report.warnings.extend(verdict.warning);
-    let gone = check.remove.as_ref().and_then(|name| gone(name, look));
-    report.sets(look, gone, &installation);
+    // Adding restarts every member, so the lists must match first.
+    let excused = if check.add_first { &[] } else { &leavers[..] };
+    report.sets(look, excused, &installation);
     if let Some(node) = &check.remove {
-        report.remove(node, look, directory);
+        report.remove(node, &leavers, look, directory);
     }
     if let Some(node) = &check.add {
         report.add(node, check, look, &installation.placement);
@@ -76,27 +98,36 @@ fn node_named<'a>(name: &NodeName, look: &'a CentralObservation) -> Option<&'a N
     look.nodes.iter().find(|node| node.name() == name.as_str())
 }
 
+/// The addresses that leave, the named one first. A damaged member takes those without a node
+/// along.
+fn leavers(check: &CheckCentral, look: &CentralObservation) -> Vec<IpAddr> {
+    let address = |name: &NodeName| match node_named(name, look) {
+        Some(node) => member_address(node, &look.central),
+        None => gone(name, look),
+    };
+    let Some(first) = check.remove.as_ref().and_then(address) else {
+        return Vec::new();
+    };
+    let is_damaged =
+        repair::listed(&look.central).contains(&first) && !repair::is_sound(&look.central, first);
+    let lost = repair::lost(look).into_iter();
+    let along = lost.filter(|other| is_damaged && *other != first);
+    std::iter::once(first).chain(along).collect()
+}
+
 /// The members after each rollout of the change.
-fn stages(check: &CheckCentral, look: &CentralObservation) -> Vec<Vec<IpAddr>> {
+fn stages(check: &CheckCentral, look: &CentralObservation, leavers: &[IpAddr]) -> Vec<Vec<IpAddr>> {
     let now = &look.central.node_ips;
-    let address = |name| {
-        node_named(name, look)
-            .and_then(|node| address_of(node, now))
-            .or_else(|| gone(name, look))
-    };
-    let leaving = check.remove.as_ref().and_then(address);
+    let address = |name| address_of(node_named(name, look)?, now);
     let joining = check.add.as_ref().and_then(address);
-    let rest = || {
-        now.iter()
-            .copied()
-            .filter(|member| Some(*member) != leaving)
-    };
+    let rest = || now.iter().copied().filter(|it| !leavers.contains(it));
     let between = if check.add_first {
         now.iter().copied().chain(joining).collect()
     } else {
         rest().collect()
     };
-    leaving
+    leavers
+        .first()
         .and(joining)
         .map(|_| between)
         .into_iter()
@@ -112,7 +143,8 @@ impl CentralReport {
         placement: &MemberPlacement,
         stages: &[Vec<IpAddr>],
     ) {
-        let changing = [look.central.node_ips.clone(), stages.concat()].concat();
+        let listed = repair::listed(&look.central).into_iter();
+        let changing: Vec<IpAddr> = listed.chain(stages.concat()).collect();
         for members in stages {
             let nodes = placement.relabelled(&look.nodes, &changing, members);
             let verdict = placement::guard(look.template(), placement.switch_to(), &nodes, members);
@@ -121,15 +153,9 @@ impl CentralReport {
         }
     }
 
-    /// `NODE_IPS`, labels and both databases must list the same addresses. The exception is a
-    /// leaving member whose node is gone: its label went with the node, and it may have been
-    /// removed from `NODE_IPS` manually.
-    fn sets(
-        &mut self,
-        look: &CentralObservation,
-        gone: Option<IpAddr>,
-        installation: &Installation,
-    ) {
+    /// `NODE_IPS`, labels and both databases must list the same addresses. Those that leave are
+    /// excused: the run takes them out of whichever list still has them.
+    fn sets(&mut self, look: &CentralObservation, excused: &[IpAddr], installation: &Installation) {
         let central = &look.central;
         for node in look.nodes.iter().filter(|node| {
             selects(look.template(), node) && address_of(node, &central.node_ips).is_none()
@@ -141,7 +167,7 @@ impl CentralReport {
             ));
         }
         let staying = |mut addresses: BTreeSet<IpAddr>| {
-            addresses.retain(|address| Some(*address) != gone);
+            addresses.retain(|address| !excused.contains(address));
             addresses
         };
         let given = set(&central.node_ips);
@@ -162,12 +188,9 @@ impl CentralReport {
         let differ =
             known().any(|raft| staying(voters(raft)) != given) || (by_label && labelled != given);
         if differ || twice {
-            let help = by_address(look)
-                .map(|help| format!("; {help}"))
-                .unwrap_or_default();
             let sets = sets_side_by_side(central);
             self.blockers.push(format!(
-                "the lists of members do not match; fix that first{help}:\n{sets}"
+                "the lists of members do not match; fix that first:\n{sets}"
             ));
         }
         if usize::try_from(central.replicas).ok() != Some(central.node_ips.len()) {
@@ -190,106 +213,92 @@ impl CentralReport {
     fn remove(
         &mut self,
         name: &NodeName,
+        leavers: &[IpAddr],
         look: &CentralObservation,
         directory: &DatabaseDirectory,
     ) {
         let central = &look.central;
-        let (address, gone) = match (node_named(name, look), gone(name, look)) {
-            (Some(node), _) => {
-                let Some(address) = member_address(node, central) else {
-                    self.blockers.push(format!("node {name} has no address"));
-                    return;
-                };
-                (address, false)
-            }
-            (None, Some(address)) => (address, true),
-            (None, None) => {
-                let text = self.unknown(name, look);
-                self.blockers.push(text);
-                return;
-            }
+        let has_node = node_named(name, look).is_some();
+        let Some((&address, along)) = leavers.split_first() else {
+            let text = if has_node {
+                format!("node {name} has no address")
+            } else {
+                self.unknown(name, look)
+            };
+            self.blockers.push(text);
+            return;
         };
-        let who = if gone {
-            address.to_string()
-        } else {
-            format!("{name} ({address})")
-        };
-        self.require_membership(&who, address);
-        let servers = self.leaving_servers(central, address);
-        if servers.len() == Database::BOTH.len() {
-            // Prefer the running pod on its node; others are leftovers.
-            let pods = central
-                .pods
-                .iter()
-                .filter(|pod| pod.node.as_ref() == Some(name) || pod.address == Some(address));
-            let pod = pods.max_by_key(|pod| (pod.runs, pod.ready)).cloned();
-            self.leaving = Some(Leaving {
-                node: name.clone(),
-                address,
-                gone,
-                pod,
-                servers,
-            });
+        if Database::BOTH
+            .iter()
+            .any(|it| !central.raft(*it).is_some_and(is_known))
+        {
+            return;
         }
-        if gone && self.leaving.is_some() {
+        if !repair::listed(central).contains(&address) {
+            let who = if has_node {
+                format!("{name} ({address})")
+            } else {
+                address.to_string()
+            };
+            let text = format!("{who} is not a member of the northbound and southbound databases");
+            self.blockers.push(self.with_sets(text));
+            return;
+        }
+        for raft in &central.databases {
+            self.check_removals(raft, address, leavers);
+        }
+        self.leaving = Some(leaving(central, name.clone(), address, !has_node));
+        for &other in along {
+            let name = NodeName::new(other.to_string());
+            self.along.push(leaving(central, name, other, true));
+            self.warnings.push(format!(
+                "{other} has no node either, and is removed too: no member could restart safely \
+                 while it has a vote"
+            ));
+        }
+        for address in leavers.iter().filter(|it| named(**it, look).is_none()) {
             self.warnings.push(format!(
                 "no node has the address {address} any more, so its disk is left as it is; move \
                  {directory} aside there before that machine joins again"
             ));
         }
-        if central.node_ips.first() == Some(&address) {
+        if let Some(first) = central.node_ips.first().filter(|it| leavers.contains(it)) {
             self.warnings.push(format!(
-                "{address} is the first in NODE_IPS: the next address becomes the one that may \
+                "{first} is the first in NODE_IPS: the next address becomes the one that may \
                  create a new cluster when no leader can be reached"
             ));
         }
     }
 
-    /// Adds a blocker unless `address` is a member of both databases.
-    fn require_membership(&mut self, who: &str, address: IpAddr) {
-        let absent: Vec<String> = self
-            .absent(address)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        if !absent.is_empty() {
-            let databases = if absent.len() == 1 {
-                "database"
-            } else {
-                "databases"
-            };
-            let absent = absent.join(" and ");
-            let text = self.with_sets(format!("{who} is not a member of the {absent} {databases}"));
-            self.blockers.push(text);
+    /// Checks the removals from one database. That covers the restart of the remaining servers,
+    /// since the guard allows no removal while one of those is unhealthy.
+    fn check_removals(&mut self, raft: &Raft, named: IpAddr, leavers: &[IpAddr]) {
+        let servers: Vec<_> = leavers.iter().filter_map(|it| voter(raft, *it)).collect();
+        // Later removals only leave fewer dead votes.
+        let act = match servers.first() {
+            Some(&&RaftMember { address, .. }) => DisruptiveAction::Kick { address },
+            None => DisruptiveAction::Delete { address: named },
+        };
+        let database = raft.database;
+        let left = raft.voters().count().saturating_sub(servers.len());
+        if let Err(refusal) = guard::allow_along(raft, act, leavers) {
+            self.blockers.push(refusal.to_string());
+        } else if left <= 2 {
+            self.warnings.push(format!(
+                "{left} members of the {database} database will be left: each time one of them \
+                 restarts, nothing can be written to it for 10 to 60 s; existing traffic is not \
+                 affected"
+            ));
         }
-    }
-
-    /// Returns the servers at `address`, and reports the effects of removing each.
-    fn leaving_servers(&mut self, central: &Central, address: IpAddr) -> Vec<LeavingServer> {
-        let mut servers = Vec::new();
-        for raft in &central.databases {
-            let (Some(server), Some(cluster)) = (voter(raft, address), raft.cluster) else {
-                continue;
-            };
-            self.leaves(raft, server);
-            servers.push(LeavingServer {
-                database: raft.database,
-                cluster,
-                id: server.id,
-                short: server.short.clone(),
-                leads: raft.leader == Some(address),
-            });
+        for server in servers {
+            self.warn_of_removal(raft, server);
         }
-        servers
-    }
-
-    fn absent(&self, address: IpAddr) -> Vec<Database> {
-        let absent = self
-            .central
-            .databases
-            .iter()
-            .filter(|raft| is_known(raft) && voter(raft, address).is_none());
-        absent.map(|raft| raft.database).collect()
+        if left == 1 {
+            self.warnings.push(format!(
+                "only one member of the {database} database will be left: if its disk is lost, so \
+                 is the database"
+            ));
+        }
     }
 
     /// The error for an unknown node.
@@ -319,21 +328,9 @@ impl CentralReport {
         }
     }
 
-    /// Checks the removal. That covers the restart of the remaining servers, since the guard allows
-    /// no removal while another is unhealthy.
-    fn leaves(&mut self, raft: &Raft, server: &RaftMember) {
+    fn warn_of_removal(&mut self, raft: &Raft, server: &RaftMember) {
         let database = raft.database;
         let address = server.address;
-        let left = raft.voters().count().saturating_sub(1);
-        if let Err(refusal) = guard::allow(raft, DisruptiveAction::Kick { address }) {
-            self.blockers.push(refusal.to_string());
-        } else if left <= 2 {
-            self.warnings.push(format!(
-                "{left} members of the {database} database will be left: each time one of them \
-                 restarts, nothing can be written to it for 10 to 60 s; existing traffic is not \
-                 affected"
-            ));
-        }
         match &server.standing {
             RaftMemberState::Leader => self.warnings.push(format!(
                 "{address} leads the {database} database: once it is removed, nothing can be \
@@ -356,12 +353,6 @@ impl CentralReport {
             | RaftMemberState::Joining
             | RaftMemberState::Leaving
             | RaftMemberState::Left => {}
-        }
-        if left == 1 {
-            self.warnings.push(format!(
-                "only one member of the {database} database will be left: if its disk is lost, so \
-                 is the database"
-            ));
         }
     }
 
@@ -448,7 +439,7 @@ impl CentralReport {
                 };
                 self.blockers.push(format!(
                     "{name} ({address}), which should join, {is} in the {} database, {}: remove \
-                     it first (`windlass start ovn-central-remove --node {name}`)",
+                     it first",
                     raft.database,
                     server.describe()
                 ));
@@ -492,19 +483,33 @@ impl CentralReport {
     }
 }
 
+fn leaving(central: &Central, node: NodeName, address: IpAddr, gone: bool) -> Leaving {
+    let server = |raft: &Raft| {
+        let server = voter(raft, address)?;
+        Some(LeavingServer {
+            database: raft.database,
+            cluster: raft.cluster?,
+            id: server.id,
+            short: server.short.clone(),
+            leads: raft.leader == Some(address),
+        })
+    };
+    // Prefer the running pod on its node; others are leftovers.
+    let pods = (central.pods.iter())
+        .filter(|pod| pod.node.as_ref() == Some(&node) || pod.address == Some(address));
+    Leaving {
+        pod: pods.max_by_key(|pod| (pod.runs, pod.ready)).cloned(),
+        servers: central.databases.iter().filter_map(server).collect(),
+        node,
+        address,
+        gone,
+    }
+}
+
 /// Suggests a node with a similar name.
 fn meant(name: &NodeName, look: &CentralObservation) -> String {
     let found = find_node(name.as_str(), look.nodes.iter().map(View::name));
     found.map_or_else(|_| String::new(), |node| format!("; did you mean {node}?"))
-}
-
-/// Whether any server reports the member list.
-fn is_known(raft: &Raft) -> bool {
-    raft.voters().next().is_some()
-}
-
-fn voter(raft: &Raft, address: IpAddr) -> Option<&RaftMember> {
-    raft.voters().find(|server| server.address == address)
 }
 
 /// The address of a node, preferring one that a Raft member uses.
@@ -520,90 +525,10 @@ fn member_address(node: &Node, central: &Central) -> Option<IpAddr> {
         .or_else(|| address_of(node, &central.node_ips))
 }
 
-fn voters(raft: &Raft) -> BTreeSet<IpAddr> {
-    raft.voters().map(|server| server.address).collect()
-}
-
-fn labelled(central: &Central) -> BTreeSet<IpAddr> {
-    central
-        .nodes
-        .iter()
-        .filter(|node| node.labelled)
-        .map(|node| node.address)
-        .collect()
-}
-
-fn set(addresses: &[IpAddr]) -> BTreeSet<IpAddr> {
-    addresses.iter().copied().collect()
-}
-
-/// Formats the sets that must match as a table, one column per address, to show differences.
-fn sets_side_by_side(central: &Central) -> String {
-    let unknown = |raft: &Raft| if is_known(raft) { "" } else { " (unknown)" };
-    let rafts = central.databases.iter().map(|raft| {
-        (
-            format!("{} servers{}", raft.database, unknown(raft)),
-            voters(raft),
-        )
-    });
-    let mut sets = vec![
-        ("NODE_IPS".to_owned(), set(&central.node_ips)),
-        ("labelled nodes".to_owned(), labelled(central)),
-    ];
-    sets.extend(rafts);
-    let all: BTreeSet<IpAddr> = sets.iter().flat_map(|(_, set)| set).copied().collect();
-    let width = sets
-        .iter()
-        .map(|(name, _)| name.len())
-        .max()
-        .unwrap_or_default();
-    let column = all
-        .iter()
-        .map(|address| address.to_string().len())
-        .max()
-        .unwrap_or_default();
-    let cell = |set: &BTreeSet<IpAddr>, address: &IpAddr| {
-        let text = if set.contains(address) {
-            address.to_string()
-        } else {
-            "-".to_owned()
-        };
-        format!("  {text:column$}")
-    };
-    let row = |(name, set): &(String, BTreeSet<IpAddr>)| {
-        let cells: String = all.iter().map(|address| cell(set, address)).collect();
-        format!("  {name:width$}{}", cells.trim_end())
-    };
-    sets.iter().map(row).collect::<Vec<_>>().join("\n")
-}
-
 /// The address of a member without a node, if `name` is that address.
 fn gone(name: &NodeName, look: &CentralObservation) -> Option<IpAddr> {
     let address = name.as_str().parse().ok()?;
     named(address, look).is_none().then_some(address)
-}
-
-/// The node with this address.
-fn named(address: IpAddr, look: &CentralObservation) -> Option<&Node> {
-    look.nodes
-        .iter()
-        .find(|node| node.internal_addresses().any(|known| known == address))
-}
-
-/// Explains how to remove members without a node, if there are any.
-fn by_address(look: &CentralObservation) -> Option<String> {
-    let members: BTreeSet<IpAddr> = look.central.databases.iter().flat_map(voters).collect();
-    let lost: Vec<IpAddr> = members
-        .into_iter()
-        .filter(|member| named(*member, look).is_none())
-        .collect();
-    let first = lost.first()?;
-    let verb = if lost.len() == 1 { "has" } else { "have" };
-    let names = list(&lost);
-    Some(format!(
-        "{names} {verb} no node any more: `windlass start ovn-central-remove --node {first}` \
-         removes such a member"
-    ))
 }
 
 fn distinct(lines: Vec<String>) -> Vec<String> {

@@ -170,6 +170,19 @@ fn necessary_actions_are_allowed() {
 }
 
 #[test]
+fn servers_that_leave_together_may_be_broken_but_have_no_vote() {
+    use MemberFixture::{Following as F, Leading as L, Silent};
+    let allows = |states: &[MemberFixture], along: &[IpAddr]| {
+        let address = address(5);
+        allow_along(&raft(states), DisruptiveAction::Kick { address }, along).is_ok()
+    };
+    assert!(allows(&[L, F, F, Silent, Silent], &[address(4)]));
+    assert!(!allows(&[L, F, F, Silent, Silent], &[]));
+    assert!(!allows(&[L, F, Silent, F, Silent], &[address(4)]));
+    assert!(!allows(&[L, F, F, F, F], &[address(3), address(4)]));
+}
+
+#[test]
 fn removed_server_blocks_nothing_and_may_be_cleaned_up() {
     use MemberFixture::{Following as F, Leading as L};
     // A removed server's pod keeps running without serving; that does not affect the members.

@@ -39,7 +39,7 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     }
     let under_way = raft.troubles.iter().find(|trouble| match trouble.kind {
         RaftProblemKind::Changing | RaftProblemKind::Busy => true,
-        RaftProblemKind::Disagree => !trouble.is_only_about(&[kick.address]),
+        RaftProblemKind::Disagree => !trouble.is_only_about(&kick.leaving()),
         RaftProblemKind::Foreign | RaftProblemKind::Amiss => false,
     });
     if let Some(trouble) = under_way {
@@ -53,7 +53,7 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     }
     let unheard = raft
         .voters()
-        .find(|server| server.address != kick.address && !server.is_live());
+        .find(|server| !kick.leaving().contains(&server.address) && !server.is_live());
     match unheard {
         Some(unheard) => KickOutcome::NotYet(format!(
             "{} may have received the request, and {}",

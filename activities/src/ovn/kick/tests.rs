@@ -9,6 +9,7 @@ use super::*;
 
 fn kick(member: u8, of: u8) -> KickServer {
     KickServer {
+        along: Vec::new(),
         database: Database::Northbound,
         cluster: CLUSTER,
         address: address(member),

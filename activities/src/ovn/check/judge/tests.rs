@@ -64,7 +64,7 @@ fn scene(states: &[MemberFixture]) -> CentralObservation {
 }
 
 fn judge(check: &CheckCentral, look: &CentralObservation) -> CentralReport {
-    super::judge(check, look, &DatabaseDirectory::default())
+    assess(check, look, &DatabaseDirectory::default())
 }
 
 fn node(member: u8, labelled: bool) -> Node {
@@ -267,15 +267,11 @@ fn everything_that_forbids_a_change_is_named() {
             .databases
             .remove(1);
     });
-    assert_blockers(
-        &remove_3,
-        &only_one,
-        &[
-            sets,
-            "node-3 (172.18.0.5) is not a member of the southbound database",
-        ],
-    );
-    assert!(judge(&remove_3, &only_one).leaving.is_none());
+    assert_blockers(&replace("node-2", "node-2"), &only_one, &[sets]);
+    // The repair of a removal that stopped halfway.
+    let report = judge(&remove_3, &only_one);
+    lines(&report.blockers, &[]);
+    assert_eq!(report.leaving.unwrap().servers.len(), 1);
 }
 
 #[test]
@@ -297,7 +293,7 @@ fn mismatched_members_or_unsafe_version_forbid_a_change() {
   southbound servers  172.18.0.3  172.18.0.4  172.18.0.5"],
     );
     assert_blockers(
-        &remove_3,
+        &remove("node-2"),
         &edited(&|look| look.central.node_ips.truncate(2)),
         &[
             "NODE_IPS            172.18.0.3  172.18.0.4  -\n  labelled",
@@ -461,10 +457,11 @@ fn member_without_a_node_is_removed_by_address() {
     look.central
         .nodes
         .retain(|node| node.name.as_str() != "node-3");
-    let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node \
-         172.18.0.5` removes such a member";
-    let report = judge(&remove("node-3"), &look);
-    lines(&report.blockers, &[help, "node node-3 does not exist"]);
+    let help = "172.18.0.5 has no node any more; `windlass start ovn-central-remove --node \
+         172.18.0.5` removes it";
+    let report = super::judge(&remove("node-3"), &look, &DatabaseDirectory::default());
+    let refusals = ["do not match", "node node-3 does not exist", help];
+    lines(&report.blockers, &refusals);
     for node_ips in [3, 2] {
         look.central.node_ips.truncate(node_ips);
         look.central.replicas = u32::try_from(node_ips).unwrap();
@@ -489,4 +486,17 @@ fn member_without_a_node_is_removed_by_address() {
     look.central.databases.truncate(1);
     let report = judge(&remove("172.18.0.5"), &look);
     assert!(report.leaving.is_none() && !report.blockers.is_empty());
+}
+
+#[test]
+fn a_member_that_is_leaving_is_waited_for_and_a_foreign_one_rejoins() {
+    let advice = |state: MemberFixture| {
+        let look = scene(&[MemberFixture::Leading, MemberFixture::Following, state]);
+        let report = super::judge(&add("node-4"), &look, &DatabaseDirectory::default());
+        report.blockers.last().cloned().unwrap()
+    };
+    assert!(advice(MemberFixture::Leaving).contains("a change is in progress; wait"));
+    for state in [MemberFixture::Foreign, MemberFixture::Lagging(5000)] {
+        assert!(advice(state).contains("replace --node node-3 --with node-3`"));
+    }
 }

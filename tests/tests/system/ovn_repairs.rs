@@ -1,0 +1,299 @@
+//! For each state of a damaged ovn-central, a refusal names a command that is accepted, and
+//! following the advice ends healthy. Or it says that there is none.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use chrono::Timelike as _;
+use serde_json::{Value, json};
+use windlass_activities::ovn::label::LabelNode;
+use windlass_engine::control::Action;
+use windlass_engine::{Activity as _, ActivityError, AttemptHook, AttemptInfo, Before};
+use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
+use windlass_sim::scenario::{When, WorldFault};
+use windlass_sim::store::Preconditions;
+use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
+
+use Damage::{Foreign, Frozen, Ghost, Gone, Kicked, Label, Off, Replicas, Unlabel};
+
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    /// Only the databases list a member.
+    Ghost,
+    /// Its machine has no power.
+    Off(&'static str),
+    /// Its machine has no power, and its Node was deleted.
+    Gone(&'static str),
+    /// Its servers stand still.
+    Frozen(&'static str),
+    /// It was removed from these databases, and from nothing else.
+    Kicked(&'static str, &'static [Database]),
+    /// It has the files of another cluster.
+    Foreign(&'static str),
+    Unlabel(&'static str),
+    Label(&'static str),
+    Replicas(u32),
+}
+
+const SECOND: &str = "control-plane-1";
+const THIRD: &str = "control-plane-2";
+const REMOVE: &str = "windlass start ovn-central-remove";
+const REJOIN: &str = "windlass start ovn-central-replace --node control-plane-2 --with";
+const LABEL: &str = "kube-ovn/role";
+
+/// The members, the damage, and how each suggested command starts.
+const REPAIRABLE: &[(usize, &[Damage], &[&str])] = &[
+    (3, &[Ghost], &[REMOVE]),
+    (3, &[Gone(THIRD)], &[REMOVE]),
+    (4, &[Ghost, Gone(THIRD)], &[REMOVE]),
+    (5, &[Gone(SECOND), Gone(THIRD)], &[REMOVE]),
+    (3, &[Off(THIRD)], &[REMOVE]),
+    (4, &[Ghost, Off(THIRD)], &[REMOVE]),
+    (5, &[Off(SECOND), Off(THIRD)], &["kubectl delete", REMOVE]),
+    (3, &[Frozen(THIRD)], &[REJOIN]),
+    (4, &[Ghost, Frozen(THIRD)], &[REJOIN]),
+    (3, &[Kicked(THIRD, &[Database::Northbound])], &[REJOIN]),
+    (3, &[Kicked(THIRD, &[Database::Southbound])], &[REJOIN]),
+    (3, &[Kicked(THIRD, &Database::BOTH)], &[REJOIN]),
+    (3, &[Foreign(THIRD)], &[REJOIN]),
+    (3, &[Unlabel(THIRD)], &["kubectl label"]),
+    (3, &[Label("worker-1")], &["kubectl label"]),
+    (3, &[Ghost, Unlabel(THIRD)], &["kubectl label", REMOVE]),
+    (3, &[Replicas(2)], &["kubectl scale"]),
+];
+
+/// The members, the damage, and what the refusal says instead of a command.
+const BEYOND_REPAIR: &[(usize, &[Damage], &str)] = &[
+    (3, &[Off(SECOND), Off(THIRD)], "without a leader"),
+    (3, &[Ghost, Gone(THIRD)], "without a leader"),
+    (5, &[Frozen(SECOND), Frozen(THIRD)], "in this state"),
+];
+
+fn ovn(cluster: &TestCluster) -> &KubeOvn {
+    cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
+}
+
+async fn settle() {
+    tokio::time::sleep(Duration::from_secs(120)).await;
+}
+
+async fn damaged(members: usize, damage: &[Damage]) -> TestCluster {
+    let kube_ovn = KubeOvnShape {
+        ghost: damage.iter().any(|it| matches!(it, Ghost)),
+        ..KubeOvnShape::default()
+    };
+    let shape = ClusterShape {
+        kube_ovn: Some(kube_ovn),
+        ..ClusterShape::default()
+    };
+    let mut shape = shape.with_nodes("3+2").expect("node counts");
+    shape.control_plane = members;
+    let cluster = TestCluster::new("ovn-central-add", shape, Scenario::calm());
+    settle().await;
+    for one in damage {
+        apply(&cluster, *one).await;
+    }
+    settle().await;
+    cluster
+}
+
+async fn apply(cluster: &TestCluster, damage: Damage) {
+    let store = cluster.sim.store();
+    let relabel = |node, edit: &dyn Fn(&mut serde_json::Map<String, Value>)| {
+        let labels = |it: &mut Value| edit(it["metadata"]["labels"].as_object_mut().unwrap());
+        store.modify(&NODES, None, node, labels).unwrap();
+    };
+    match damage {
+        Ghost => {}
+        Off(node) | Gone(node) => {
+            cluster.sim.disturb(WorldFault::NodeOff {
+                when: When::default(),
+                node: node.to_owned(),
+                minutes: None,
+            });
+            settle().await;
+            if matches!(damage, Gone(_)) {
+                delete_node(cluster, node);
+            }
+        }
+        Frozen(node) => ovn(cluster).suspend(node, true),
+        Kicked(node, databases) => kick(ovn(cluster), node, databases).await,
+        Foreign(node) => {
+            let ovn = ovn(cluster);
+            ovn.kill(node);
+            let files = ovn.directory(node).unwrap();
+            let address = "172.18.0.5".parse().unwrap();
+            ovn.model().unwrap().leave_files(&files, address);
+        }
+        Unlabel(node) => relabel(node, &|all| drop(all.remove(LABEL))),
+        Label(node) => relabel(node, &|all| drop(all.insert(LABEL.into(), json!("master")))),
+        Replicas(count) => {
+            let scale = |it: &mut Value| it["spec"]["replicas"] = json!(count);
+            let scaled = store.modify(&DEPLOYMENTS, Some("kube-system"), "ovn-central", scale);
+            scaled.unwrap();
+        }
+    }
+}
+
+fn delete_node(cluster: &TestCluster, node: &str) {
+    let store = cluster.sim.store();
+    let deleted = store.delete(&NODES, None, node, &Preconditions::default());
+    deleted.expect("the node is there");
+}
+
+async fn kick(ovn: &KubeOvn, node: &str, databases: &[Database]) {
+    for database in databases {
+        let status = ovn.status(node, *database).await.expect("a status");
+        let address = status.lines().find_map(|it| it.strip_prefix("Address: "));
+        let (control, schema) = (database.control(), database.schema());
+        let address = address.expect("an address");
+        let words = ["ovn-appctl", "-t", control, "cluster/kick", schema, address];
+        let answer = ovn.exec("control-plane-0", &words).await;
+        assert_eq!(answer.expect("an answer").code, 0);
+    }
+}
+
+/// The advice in the refusal to add a member; `None` if that is accepted.
+async fn advice(cluster: &TestCluster) -> Option<String> {
+    let blockers = cluster.blockers(&json!({"node": "worker-0"})).await;
+    let blockers = blockers.expect("a plan");
+    let advice = blockers.iter().find(|it| it.starts_with("to repair"));
+    assert!(advice.is_some() || blockers.is_empty(), "{blockers:#?}");
+    advice.cloned()
+}
+
+/// Carries out a suggested command.
+async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
+    let name = |node: &str| {
+        let mut known = [SECOND, THIRD, "worker-1"].into_iter();
+        known.find(|it| *it == node).expect("a damaged node")
+    };
+    match command.split(' ').collect::<Vec<_>>()[..] {
+        ["windlass", "start", "ovn-central-remove", "--node", node] => {
+            return run(
+                cluster.next_run("ovn-central-remove"),
+                json!({"node": node}),
+            )
+            .await;
+        }
+        ["windlass", "start", _, "--node", node, "--with", with] => {
+            let input = json!({"node": node, "with": with});
+            return run(cluster.next_run("ovn-central-replace"), input).await;
+        }
+        ["kubectl", "delete", "node", node] => delete_node(&cluster, node),
+        ["kubectl", "label", "node", node, "kube-ovn/role-", _] => {
+            apply(&cluster, Unlabel(name(node))).await;
+        }
+        ["kubectl", "label", "node", node, "kube-ovn/role=master", _] => {
+            apply(&cluster, Label(name(node))).await;
+        }
+        ["kubectl", "scale", .., "--replicas=3"] => apply(&cluster, Replicas(3)).await,
+        _ => panic!("an unknown command: {command}"),
+    }
+    cluster
+}
+
+async fn run(cluster: TestCluster, input: Value) -> TestCluster {
+    let plan = cluster.plan(&input).await.expect("a plan");
+    assert_eq!(plan.blockers, [""; 0], "the advice is refused");
+    let started = cluster.start(&input, &plan.gates(), None, None).await;
+    started.expect("the run starts");
+    if matches!(cluster.ending(), RunOutcome::Parked(_)) {
+        // The disk of a machine without power is out of reach.
+        let step = "move-ovn-directory-aside".to_owned();
+        let skipped = cluster.send_with_reason(Action::Skip { step }, "no power");
+        let skipped = skipped.await.expect("a journal");
+        assert!(skipped.is_ok(), "{}", cluster.last_failure());
+        cluster.resume(None).await.expect("the run resumes");
+    }
+    let failure = cluster.last_failure();
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    cluster.next_run("ovn-central-add")
+}
+
+#[test]
+fn following_the_advice_repairs_ovn_central() {
+    for (members, damage, commands) in REPAIRABLE {
+        println!("{members} members, {damage:?}");
+        on_paused_time(async {
+            let mut cluster = damaged(*members, damage).await;
+            for expected in *commands {
+                let advice = advice(&cluster).await.expect("a refusal");
+                let command = advice.split('`').nth(1).unwrap_or(&advice);
+                assert!(command.starts_with(expected), "{advice}");
+                cluster = Box::pin(follow(cluster, command)).await;
+                settle().await;
+            }
+            assert_eq!(advice(&cluster).await, None);
+            assert_eq!(ovn(&cluster).violations().await, [""; 0]);
+        });
+    }
+}
+
+#[test]
+fn a_state_without_a_safe_command_gets_none() {
+    for (members, damage, expected) in BEYOND_REPAIR {
+        on_paused_time(async {
+            let cluster = damaged(*members, damage).await;
+            let advice = advice(&cluster).await.expect("a refusal");
+            assert!(advice.contains("no command of windlass"), "{advice}");
+            assert!(advice.contains(expected), "{advice}");
+            let cluster = cluster.next_run("ovn-central-remove");
+            for node in [THIRD, "172.18.0.5", "172.18.255.250"] {
+                let blockers = cluster.blockers(&json!({"node": node})).await.unwrap();
+                assert_ne!(blockers, [""; 0], "{node} with {damage:?}");
+            }
+        });
+    }
+}
+
+struct RefuseLabel;
+
+impl AttemptHook for RefuseLabel {
+    fn before(&self, info: &AttemptInfo) -> Before {
+        if info.activity == LabelNode::NAME.as_str() {
+            return Before::Fail(ActivityError::permanent("refused", "not now"));
+        }
+        Before::Proceed
+    }
+}
+
+#[test]
+fn a_delayed_removal_without_a_kick_waits_for_the_next_window() {
+    on_paused_time(async {
+        let cluster = damaged(3, &[Kicked(THIRD, &Database::BOTH)]).await;
+        let cluster = cluster.next_run("ovn-central-remove");
+        let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+        let slots = json!([{"days": days, "from": "20:00", "until": "23:00"}]);
+        let input = json!({"node": THIRD, "terms": {"windows": {"zone": "UTC", "slots": slots}}});
+        let gates = [format!("kick-{THIRD}")];
+        let started = cluster.start(&input, &gates, None, Some(Arc::new(RefuseLabel)));
+        started.await.unwrap();
+        tokio::time::sleep(Duration::from_secs(4 * 3600)).await;
+        let retry = format!("retry-unlabel-{THIRD}");
+        cluster.approve(&retry).await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        let mut patches = cluster.sim.audit().records();
+        patches.retain(|it| it.verb == "patch");
+        assert!(!patches.is_empty());
+        assert!(patches.iter().all(|it| it.at.hour() >= 20), "{patches:?}");
+    });
+}
+
+#[test]
+fn a_removal_stops_if_other_members_would_leave_than_were_approved() {
+    on_paused_time(async {
+        let cluster = damaged(5, &[Off(THIRD)]).await;
+        let cluster = cluster.next_run("ovn-central-remove");
+        let input = json!({"node": THIRD});
+        cluster.start(&input, &[], None, None).await.unwrap();
+        apply(&cluster, Gone(SECOND)).await;
+        tokio::time::sleep(Duration::from_secs(20 * 60)).await;
+        cluster.approve(&format!("kick-{THIRD}")).await.unwrap();
+        let ending = format!("{:?}", cluster.ending());
+        assert!(ending.contains("the approval was to remove"), "{ending}");
+        assert!(ovn(&cluster).kicks().is_empty());
+    });
+}

@@ -82,8 +82,12 @@ impl Audit {
         self.lock().dry_runs.clone()
     }
 
-    pub(crate) fn tried(&self, record: AuditRecord) {
-        self.lock().dry_runs.push(record);
+    pub(crate) fn sent(&self, record: AuditRecord, is_dry_run: bool) {
+        if is_dry_run {
+            self.lock().dry_runs.push(record);
+        } else {
+            self.wrote(record);
+        }
     }
 
     /// Every access that required a permission.

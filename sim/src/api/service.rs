@@ -539,26 +539,16 @@ impl ApiService {
                 .uri
                 .path_and_query()
                 .map_or_else(|| incoming.path.clone(), ToString::to_string);
-            let body = if body.is_empty() {
-                Value::Null
-            } else {
-                super::request::parse_body(body).unwrap_or(Value::Null)
-            };
-            let who = format!("{} {}", review::USER, incoming.agent);
-            let at = self.inner.store.clock().now();
+            let body = super::request::parse_body(body).unwrap_or(Value::Null);
             let record = AuditRecord {
-                at,
-                who,
+                at: self.inner.store.clock().now(),
+                who: format!("{} {}", review::USER, incoming.agent),
                 verb: incoming.verb.to_string(),
                 path: format!("{}{path}", self.inner.prefix),
                 body,
                 code,
             };
-            if incoming.dry_run {
-                self.inner.audit.tried(record);
-            } else {
-                self.inner.audit.wrote(record);
-            }
+            self.inner.audit.sent(record, incoming.dry_run);
         } else {
             let resource = if incoming.target.is_some() {
                 incoming.label.clone()

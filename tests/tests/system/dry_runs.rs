@@ -38,7 +38,8 @@ async fn eus_plan(part: &'static str, code: u16, message: &str, terms: Value) ->
     let service = test_cluster.sim.service();
     let status = json!({"kind": "Status", "code": code, "message": message}).to_string();
     let server = tower::service_fn(move |request: Request<Body>| {
-        let (service, status) = (service.clone(), status.clone());
+        let service = service.clone();
+        let status = status.clone();
         async move {
             let uri = request.uri().to_string();
             if uri.contains("dryRun=All") && uri.contains(part) {

@@ -147,7 +147,8 @@ async fn kick(ovn: &KubeOvn, node: &str, databases: &[Database]) {
     for database in databases {
         let status = ovn.status(node, *database).await.expect("a status");
         let address = status.lines().find_map(|it| it.strip_prefix("Address: "));
-        let (control, schema) = (database.control(), database.schema());
+        let control = database.control();
+        let schema = database.schema();
         let address = address.expect("an address");
         let words = ["ovn-appctl", "-t", control, "cluster/kick", schema, address];
         let answer = ovn.exec("control-plane-0", &words).await;

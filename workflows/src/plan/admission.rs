@@ -74,7 +74,8 @@ impl Draft {
 /// One trial for each activity and object. One node stands for all, and so does one pod.
 fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'a>> {
     let mut trials = Vec::new();
-    let (mut kinds, mut written) = (BTreeSet::new(), BTreeSet::new());
+    let mut kinds = BTreeSet::new();
+    let mut written = BTreeSet::new();
     let mut is_under_way = false;
     for step in steps.iter().filter(|step| step.class != Effect::Observe) {
         let is_sendable = !step.summary.ends_with(UNKNOWN_UNTIL_HOP)

@@ -26,6 +26,9 @@ const CONNECT: Permission = on("get", "config.openshift.io", "clusterversions").
 /// A non-OpenShift cluster is identified by its `kube-system` namespace.
 const IDENTIFY: Permission = on("get", "", "namespaces").named("kube-system");
 
+/// A plan names the cluster. Workflows on the cluster itself have steps that read this too.
+const READ_NAME: Permission = on("get", "config.openshift.io", "infrastructures").named("cluster");
+
 pub type Roles = BTreeMap<Purpose, BTreeSet<Permission>>;
 
 /// All roles that a workflow may need; none if there is no such workflow. Without `hosted`, the
@@ -55,6 +58,7 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) 
         always.insert(IDENTIFY);
     }
     always.extend(LEASE);
+    always.extend(workflow.is_hosted().then_some(READ_NAME));
     let mut roles = complete(always, roles);
     if workflow.is_hosted() {
         let secrets = roles.remove(&Purpose::Secrets);

@@ -70,7 +70,7 @@ fn object(sim: &Sim) {
     written.expect("a write");
 }
 
-/// upstream: observed-generation-lags
+/// upstream: observed-generation-first
 #[tokio::test(start_paused = true)]
 async fn a_new_channel_shows_minutes_before_its_generation_is_observed() {
     let sim = calm();
@@ -162,7 +162,7 @@ async fn only_the_event_tells_an_outage_from_a_missing_signature() {
     assert!(messages[0].ends_with("verifier-public-key-redhat"));
 }
 
-/// upstream: refusal-retried
+/// upstream: request-is-retried
 #[tokio::test(start_paused = true)]
 async fn a_retry_leaves_no_trace_and_notices_a_fix_late() {
     let (sim, _) = asked(PayloadFailure::SignatureStoreDown, Some(5.0)).await;

@@ -226,7 +226,6 @@ fn last_cordon(audit: &[AuditRecord], node: &str) -> Option<bool> {
         .iter()
         .rev()
         .filter(of_node)
-        .filter(|r| !r.path.contains("dryRun="))
         .find_map(|r| cordon_in(&r.body))
 }
 
@@ -286,9 +285,6 @@ pub fn requested_targets(audit: &[AuditRecord]) -> Vec<String> {
         .iter()
         .filter(|r| (200..300).contains(&r.code) && r.path.contains("/clusterversions/version"))
     {
-        if record.path.contains("dryRun=") {
-            continue;
-        }
         let Some(target) = target_of(&record.body) else {
             continue;
         };

@@ -1,7 +1,7 @@
 //! An incoming request's attributes, before it is handled.
 
-use http::header;
 use http::request::Parts;
+use http::{Method, header};
 
 use super::request::{RequestedResource, Verb, header_text};
 use crate::faults::Subject;
@@ -25,7 +25,7 @@ pub(super) struct IncomingRequest {
 }
 
 impl IncomingRequest {
-    pub(super) fn of(parts: &Parts) -> Self {
+    pub(super) fn of(parts: &Parts, body: &[u8]) -> Self {
         let path = parts.uri.path().to_owned();
         let target = RequestedResource::parse(&path);
         let query = super::query::QueryParams::parse(parts.uri.query());
@@ -44,7 +44,17 @@ impl IncomingRequest {
             .unwrap_or_default();
         let paged = query.get("limit").is_some() || query.get("continue").is_some();
         let agent = header_text(&parts.headers, header::USER_AGENT);
-        let dry_run = query.get("dryRun") == Some("All") && !target.as_ref().is_some_and(is_exec);
+        let in_query = query.get("dryRun") == Some("All");
+        let in_body = |at: &str| {
+            let body = super::request::parse_body(body).unwrap_or_default();
+            body.pointer(at).is_some_and(|value| value == "All")
+        };
+        let dry_run = match target.as_ref().and_then(|t| t.subresource.as_deref()) {
+            Some("exec") => false,
+            Some("eviction") => in_query || in_body("/deleteOptions/dryRun/0"),
+            _ if parts.method == Method::DELETE && !body.is_empty() => in_body("/dryRun/0"),
+            _ => in_query,
+        };
         Self {
             dry_run,
             path,

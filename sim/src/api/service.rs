@@ -346,7 +346,7 @@ impl ApiService {
                 .answer(&parts, &body)
                 .map(|reply| self.stamped(reply));
         }
-        let mut incoming = IncomingRequest::of(&parts);
+        let mut incoming = IncomingRequest::of(&parts, &body);
         if is_host {
             return self
                 .host(&parts, &body, incoming)

@@ -278,6 +278,8 @@ pub(super) fn delete_collection(store: &Store, request: &ApiRequest) -> Result<R
 
 /// How to delete, from the query and a `DeleteOptions` body.
 pub(super) fn removal(request: &ApiRequest, options: Option<&Value>) -> Result<Removal, ApiError> {
+    // A deletion with a body ignores a dry run in its query. An eviction takes either.
+    let reads_query = options.is_none() || request.verb == Verb::Create;
     let none = Value::Null;
     let options = options.unwrap_or(&none);
     let text = |key: &str| options["preconditions"][key].as_str().map(str::to_owned);
@@ -304,7 +306,7 @@ pub(super) fn removal(request: &ApiRequest, options: Option<&Value>) -> Result<R
             resource_version: text("resourceVersion"),
         },
         grace_seconds: options["gracePeriodSeconds"].as_i64().or(grace),
-        dry_run: dry_run_in_body || request.query.dry_run()?,
+        dry_run: dry_run_in_body || (reads_query && request.query.dry_run()?),
     })
 }
 

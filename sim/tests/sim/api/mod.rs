@@ -2,6 +2,7 @@
 
 mod conformance;
 mod discovery;
+mod dry_runs;
 mod evictions;
 mod faults;
 mod frozen;

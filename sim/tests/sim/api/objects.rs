@@ -398,45 +398,6 @@ async fn an_update_needs_the_newest_version() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_dry_run_changes_nothing() -> Result<()> {
-    let harness = ApiHarness::new()?;
-    harness.store.create(&NODES, node("n"))?;
-    let before = harness.store.revision();
-    ensure!(
-        harness
-            .post(&format!("{MAPS}?dryRun=All"), &config_map("a", &json!({})))
-            .await?
-            .code
-            == 201
-    );
-    let patched = harness
-        .patch(
-            MERGE,
-            "/api/v1/nodes/n?dryRun=All",
-            &json!({ "spec": { "unschedulable": true } }),
-        )
-        .await?;
-    ensure!(patched.body["spec"]["unschedulable"] == true);
-    ensure!(
-        harness
-            .delete("/api/v1/nodes/n", &json!({ "dryRun": ["All"] }))
-            .await?
-            .code
-            == 200
-    );
-    let applied = harness
-        .patch(
-            APPLY,
-            &format!("{MAPS}/b?fieldManager=m&dryRun=All"),
-            &config_map("b", &json!({})),
-        )
-        .await?;
-    ensure!(applied.code == 201, "{}", applied.body);
-    ensure!(harness.store.revision() == before);
-    Ok(())
-}
-
 async fn check_finalizer_delays_deletion(harness: &ApiHarness) -> Result<()> {
     let mut held = config_map("a", &json!({}));
     held["metadata"]["finalizers"] = json!(["windlass/held"]);

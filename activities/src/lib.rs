@@ -13,6 +13,7 @@ pub mod hosted;
 pub mod kuryr;
 pub mod network;
 pub mod ovn;
+mod owner;
 pub mod parse;
 pub mod preflight;
 pub mod rbac;

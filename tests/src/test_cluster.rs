@@ -9,6 +9,7 @@ use chrono::{DateTime, TimeZone, Utc};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::sync::watch;
+use windlass_activities::preflight::Check;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_cluster::openstack::{CloudAccess, Secret};
@@ -476,6 +477,17 @@ impl TestCluster {
                 Arc::new(progress),
             ))
             .await
+    }
+
+    /// Every check that the plan of a run with this input makes.
+    pub async fn checks(&self, input: &Value) -> anyhow::Result<Vec<Check>> {
+        let client = kube::Client::new(self.sim.service(), "default");
+        let cluster = Arc::new(Cluster::from_client(client, self.settings()).await?);
+        let input = Json::of(input)?;
+        let estimates = Estimates::default();
+        let draft = draft(&cluster, &self.clock, self.workflow, &input, &estimates).await;
+        let draft = draft.map_err(|error| anyhow::anyhow!("there can be no plan: {error}"))?;
+        Ok(draft.preflight.checks)
     }
 
     /// The plan of a run with this input.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use windlass_activities::card::Card;
 use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::interference::{FindChangingMachines, FindHostedInterference};
 use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
 use windlass_activities::hosted::restore::DeleteHosted;
 use windlass_activities::network::narrowed;
@@ -138,15 +139,10 @@ pub async fn missing(
     } else {
         String::new()
     };
-    let elsewhere = if *kube_ovn == OvnNamespace::default() {
-        String::new()
-    } else {
-        format!(" --kube-ovn-namespace {kube_ovn}")
-    };
     let blocker = format!(
-        "permissions: this login may not {}; `windlass rbac {workflow}{with}{elsewhere}` prints \
-         the roles",
-        lacking.join(", ")
+        "permissions: this login may not {}; {} prints the roles",
+        lacking.join(", "),
+        rbac_command(workflow, &with, kube_ovn)
     );
     Ok((!lacking.is_empty()).then_some(blocker))
 }
@@ -166,7 +162,12 @@ pub(crate) async fn check_hosted_steps(
     steps: Vec<Card>,
 ) -> Check {
     let hosted = &input.terms.cluster;
-    let permissions = steps.iter().flat_map(Card::permissions);
+    let is_optional = |step: &&Card| {
+        let optional = [FindChangingMachines::NAME, FindHostedInterference::NAME];
+        optional.iter().any(|name| name.as_str() == step.name())
+    };
+    let required = steps.iter().filter(|step| !is_optional(step));
+    let permissions = required.flat_map(Card::permissions);
     let required = permissions.filter(|one| !(one.is_on_secrets() && one.verb == "get"));
     let required = required.filter(|one| !OPTIONAL.contains(one));
     let mut required: BTreeSet<Permission> = required.chain(LEASE).collect();
@@ -200,6 +201,40 @@ pub(crate) async fn check_hosted_steps(
         both.unwrap_or_default()
     );
     HostedCheck::PERMISSIONS.judge(found, &remedy)
+}
+
+/// The same for the writes of a migration, or of a change of ovn-central; `None` for other
+/// workflows. [`missing`] checks the optional roles.
+pub(crate) async fn check_writes(
+    cluster: &Cluster,
+    workflow: &str,
+    kube_ovn: &OvnNamespace,
+    steps: &[Card],
+) -> Option<Check> {
+    let scope = CATALOGUE.iter().find(|known| known.name == workflow)?.scope;
+    if !matches!(scope, RoleScope::KubeOvn | RoleScope::Migration { .. }) {
+        return None;
+    }
+    let main = of(workflow, kube_ovn, None)?.remove(&Purpose::Always)?;
+    let permissions = steps.iter().flat_map(Card::permissions).collect();
+    let mut needed = scoped(permissions, scope, Purpose::Always, kube_ovn, None);
+    needed.retain(|one| main.contains(one) && !matches!(one.verb, "get" | "list" | "watch"));
+    let mut found = CheckFindings::default();
+    match lacking(cluster, &needed).await {
+        Ok(lacking) => found.block(lacking.iter().map(|one| format!("may not {one}"))),
+        Err(error) => found.unknown(error.to_string(), "run the preflight again"),
+    }
+    found.fine(format!("all {} that the writes need", needed.len()));
+    let remedy = format!("{} prints the roles", rbac_command(workflow, "", kube_ovn));
+    Some(HostedCheck::PERMISSIONS.judge(found, &remedy))
+}
+
+fn rbac_command(workflow: &str, with: &str, kube_ovn: &OvnNamespace) -> String {
+    if *kube_ovn == OvnNamespace::default() {
+        format!("`windlass rbac {workflow}{with}`")
+    } else {
+        format!("`windlass rbac {workflow}{with} --kube-ovn-namespace {kube_ovn}`")
+    }
 }
 
 /// The permissions that the login lacks, here or in another context.

@@ -2,7 +2,6 @@
 //! drain rules of the machine-config operator, which reports nothing for an hour and then retries
 //! indefinitely.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -12,10 +11,15 @@ use windlass_cluster::views::{Budget, Pod, View};
 use windlass_engine::Timestamp;
 
 use super::{Concern, Reason};
+pub use crate::drain::BlockedEvictions;
+use crate::drain::{blocked, full_name};
 use crate::text::list;
 
 /// Longer drains are reported as slow even without a known blocker; most take two to four minutes.
 const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
+
+/// How long an operator may take to lift its PDB, or to move its pod.
+const LIFTING: Duration = Duration::from_secs(5 * 60);
 
 /// How long a pod may outlive its grace period.
 const STUCK: Duration = Duration::from_secs(5 * 60);
@@ -30,21 +34,8 @@ pub struct Evictions {
     pub reasons: Vec<Reason>,
     /// The PDBs and pods, if nothing else blocks the drain.
     pub held: Option<BlockedEvictions>,
-    /// When a currently terminating pod would count as stuck.
+    /// When a terminating pod, or one that its operator should move, would count as stuck.
     pub look_again_at: Option<Timestamp>,
-}
-
-/// Pods covered by the same PDBs. Two PDBs on one pod make every eviction fail.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BlockedEvictions {
-    /// As `namespace/name`.
-    pub budgets: Vec<String>,
-    /// As `namespace/name`.
-    pub pods: Vec<String>,
-    /// The PDB's counts, or why they cannot be computed.
-    state: String,
-    /// How to unblock the eviction.
-    remedy: String,
 }
 
 impl fmt::Display for BlockedEvictions {
@@ -112,19 +103,22 @@ pub fn evictions(
         |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
     let ending = left.iter().filter_map(|pod| deadline(pod));
-    let look_again_at = ending.filter(|at| *at > now).min();
+    let mut held = blocked(node, pods, budgets).held;
+    let lifted_by = since.plus(LIFTING);
+    let lifting = held.iter().any(|held| held.is_lifted).then_some(lifted_by);
+    held.retain(|held| !held.is_lifted || lifted_by <= now);
+    let look_again_at = ending.chain(lifting).filter(|at| *at > now).min();
     let subject = || format!("node {node}");
-    let mut held = held(&left, budgets);
     let causes = held
         .iter()
         .map(|held| held.reason(subject(), "does"))
         .chain(stuck(subject(), &left, now));
-    let blocked = |reason: Reason| {
+    let graded = |reason: Reason| {
         reason
             .since(Some(since))
             .graded(Concern::BlockedDrain(node.clone()))
     };
-    let mut reasons: Vec<Reason> = causes.map(blocked).collect();
+    let mut reasons: Vec<Reason> = causes.map(graded).collect();
     let held = held.pop().filter(|_| reasons.len() == 1);
     if reasons.is_empty() && !left.is_empty() && now.since(since) >= SLOW_DRAIN {
         let names: Vec<String> = left.iter().map(|pod| full_name(*pod)).collect();
@@ -153,69 +147,6 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     namespaces.sort_unstable();
     namespaces.dedup();
     namespaces
-}
-
-/// PDBs covering some of the pods; two on one pod make every eviction fail.
-fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
-    let mut held: BTreeMap<Vec<String>, BlockedEvictions> = BTreeMap::new();
-    for pod in left {
-        let on_it = budgets
-            .iter()
-            .filter(|budget| budget.namespace_name() == pod.namespace_name());
-        let on_it: Vec<&Budget> = on_it
-            .filter(|budget| budget.covers(pod.metadata.labels.as_ref()))
-            .collect();
-        if on_it.len() > 1 || on_it.iter().any(|budget| budget.blocks_now()) {
-            let budgets: Vec<String> = on_it.iter().map(|budget| full_name(*budget)).collect();
-            let new = || {
-                let (state, remedy) = described(&on_it);
-                BlockedEvictions {
-                    budgets: budgets.clone(),
-                    pods: Vec::new(),
-                    state,
-                    remedy,
-                }
-            };
-            held.entry(budgets.clone())
-                .or_insert_with(new)
-                .pods
-                .push(full_name(*pod));
-        }
-    }
-    held.into_values().collect()
-}
-
-/// Describes a PDB's state and the remedy.
-fn described(budgets: &[&Budget]) -> (String, String) {
-    let [budget] = budgets else {
-        return (
-            String::new(),
-            "keep only one PDB for these pods: a pod with two can't be evicted".to_owned(),
-        );
-    };
-    if let Some(why) = budget.sync_failure() {
-        let remedy = "correct the PDB's selector, or the workload that it covers".to_owned();
-        return (format!("it can't count its pods: {why}"), remedy);
-    }
-    let status = &budget.status;
-    let state = format!(
-        "{} healthy, {} required",
-        status.current_healthy, status.desired_healthy
-    );
-    let relax = format!(
-        "relax the PDB (oc -n {} edit pdb {})",
-        quote(budget.namespace_name()),
-        quote(budget.name())
-    );
-    let remedy = if budget.blocks_indefinitely() {
-        format!(
-            "{relax}, or add a replica that can run on another node: as it is, the PDB never \
-             allows an eviction"
-        )
-    } else {
-        format!("get the PDB's other pods healthy, or {relax}")
-    };
-    (state, remedy)
 }
 
 /// Pods stuck terminating.
@@ -267,10 +198,6 @@ fn named(kind: &str, names: &[String]) -> String {
     format!("{kind}{plural} {first}")
 }
 
-fn full_name<K: View>(object: &K) -> String {
-    format!("{}/{}", object.namespace_name(), object.name())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -288,7 +215,7 @@ mod tests {
                 "ownerReferences": owners,
             },
             "spec": {"nodeName": "worker-0"},
-            "status": {"phase": "Running"},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
         }))
         .unwrap()
     }
@@ -401,6 +328,40 @@ mod tests {
             told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
             "{told}"
         );
+    }
+
+    /// upstream: pdb-expects-no-pods
+    #[test]
+    fn a_budget_that_expects_no_pods_is_named() {
+        let mut limitless = budget("cart", 0, 1);
+        limitless.spec.min_available = None;
+        limitless.status.expected_pods = 0;
+        limitless.status.desired_healthy = 0;
+        assert_reasons(
+            &[pod("cart-1", "cart", "ReplicaSet")],
+            &[limitless],
+            1,
+            &[
+                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (it can't count its pods: expectedPods is 0) (since 2026-03-01 \
+                 11:59:00Z)",
+            ],
+        );
+    }
+
+    #[test]
+    fn an_operator_has_time_to_lift_its_budget_and_is_then_named() {
+        let mut of_rook = budget("osd", 0, 3);
+        let owner = json!([
+            {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "name": "main", "uid": "u"},
+        ]);
+        of_rook.metadata.owner_references = serde_json::from_value(owner).unwrap();
+        let pods = [pod("osd-0", "cart", "ReplicaSet")];
+        let budgets = [of_rook];
+        let early = look(&pods, &budgets, 1);
+        assert_eq!((early.reasons.len(), early.look_again_at), (0, Some(at(4))));
+        let remedy = look(&pods, &budgets, 6).reasons.remove(0).remedy.unwrap();
+        assert!(remedy.starts_with("Rook manages the PDB for CephCluster main"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{Allowance, BudgetIndex};
+use super::{Allowance, BudgetIndex, full_name};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
@@ -135,29 +135,22 @@ fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
         else {
             continue;
         };
-        let on_it = all.on(pod);
-        let names: Vec<String> = on_it
-            .iter()
-            .map(|budget| format!("{}/{}", budget.namespace_name(), budget.name()))
-            .collect();
-        let names = names.join(" and ");
-        let why = match on_it.as_slice() {
-            [] => continue,
-            [budget] => match all.judge(budget) {
-                Allowance::Never => format!("PDB {names} never allows an eviction"),
-                Allowance::Failed(_) => {
-                    format!("PDB {names} can't count its pods and allows no eviction")
-                }
-                Allowance::Allowed | Allowance::NotNow => continue,
-            },
-            _ => format!("PDBs {names} cover the same pods, so every eviction fails"),
+        let Some(hold) = all.hold(pod) else { continue };
+        let names = hold.names().join(" and ");
+        let why = match hold.allowance {
+            Allowance::Allowed | Allowance::NotNow => continue,
+            Allowance::Never => format!("PDB {names} never allows an eviction"),
+            Allowance::Failed(_) | Allowance::Uncounted => {
+                format!("PDB {names} can't count its pods and allows no eviction")
+            }
+            Allowance::Several => {
+                format!("PDBs {names} cover the same pods, so every eviction fails")
+            }
         };
         found.entry(names).or_insert_with(|| {
-            format!(
-                "node {node}: {why} (pod {}/{})",
-                pod.namespace_name(),
-                pod.name()
-            )
+            let advice = all.advice_on(&hold).map(|advice| format!("; {advice}"));
+            let advice = advice.unwrap_or_default();
+            format!("node {node}: {why} (pod {}){advice}", full_name(pod))
         });
     }
     let more = found.len().saturating_sub(MAX_LISTED);
@@ -185,7 +178,7 @@ mod tests {
                     "ownerReferences": owners,
                 },
                 "spec": {"nodeName": node},
-                "status": {"phase": "Running"},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
             }))
             .unwrap()
         };

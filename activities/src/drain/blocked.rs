@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use windlass_cluster::views::{Budget, Pod, View as _};
+use windlass_cluster::views::{Budget, Pod};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 
+use super::budgets::{Allowance, BudgetIndex, EvictionHold, full_name};
 use crate::text::list;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,18 +15,49 @@ pub struct BlockedDrain {
     /// Pods still to be evicted.
     pub left: usize,
     /// Blocking PDBs, each with its pods.
-    pub held: Vec<BlockedPods>,
+    pub held: Vec<BlockedEvictions>,
     /// Pods stuck terminating.
     pub terminating: Vec<String>,
 }
 
 /// Pods on a node that are blocked by one or more PDBs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BlockedPods {
+pub struct BlockedEvictions {
     /// As `namespace/name`. Two PDBs on one pod make every eviction fail.
     pub budgets: Vec<String>,
     /// As `namespace/name`.
     pub pods: Vec<String>,
+    /// The PDB's counts, or why it has none.
+    pub state: String,
+    /// How to let the pods go.
+    pub remedy: String,
+    /// Whether it lasts until someone acts.
+    pub for_ever: bool,
+    /// Whether the PDB's operator may lift it, or move the pods itself.
+    pub is_lifted: bool,
+}
+
+impl BlockedEvictions {
+    fn of<'a>(hold: &EvictionHold<'a>, index: &BudgetIndex<'a>) -> Self {
+        let state = match (hold.allowance, hold.budgets.as_slice()) {
+            (Allowance::Failed(why), _) => format!("it can't count its pods: {why}"),
+            (Allowance::Uncounted, _) => "it can't count its pods: expectedPods is 0".to_owned(),
+            (_, [one]) => format!(
+                "{} healthy, {} required",
+                one.status.current_healthy, one.status.desired_healthy
+            ),
+            _ => String::new(),
+        };
+        let is_lifted = hold.budgets.iter().all(|one| index.may_be_lifted(one));
+        Self {
+            budgets: hold.names(),
+            pods: Vec::new(),
+            state,
+            remedy: index.remedy(hold),
+            for_ever: hold.is_lasting() && !is_lifted,
+            is_lifted,
+        }
+    }
 }
 
 /// Maximum pods listed per line.
@@ -81,16 +113,13 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
     let here =
         |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
-    let mut held: BTreeMap<Vec<String>, Vec<String>> = BTreeMap::new();
+    let index = BudgetIndex::new(budgets, pods);
+    let mut held: BTreeMap<Vec<String>, BlockedEvictions> = BTreeMap::new();
     for pod in &left {
-        let on_it: Vec<&Budget> = budgets
-            .iter()
-            .filter(|budget| budget.namespace_name() == pod.namespace_name())
-            .filter(|budget| budget.covers(pod.metadata.labels.as_ref()))
-            .collect();
-        if on_it.len() > 1 || on_it.iter().any(|budget| budget.blocks_now()) {
-            let names = on_it.iter().map(|budget| full_name(*budget)).collect();
-            held.entry(names).or_default().push(full_name(*pod));
+        if let Some(hold) = index.refusal(pod) {
+            let entry = held.entry(hold.names());
+            let entry = entry.or_insert_with(|| BlockedEvictions::of(&hold, &index));
+            entry.pods.push(full_name(*pod));
         }
     }
     let terminating = left
@@ -99,16 +128,9 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
     BlockedDrain {
         node: node.clone(),
         left: left.len(),
-        held: held
-            .into_iter()
-            .map(|(budgets, pods)| BlockedPods { budgets, pods })
-            .collect(),
+        held: held.into_values().collect(),
         terminating: terminating.map(|pod| full_name(*pod)).collect(),
     }
-}
-
-fn full_name<K: windlass_cluster::views::View>(object: &K) -> String {
-    format!("{}/{}", object.namespace_name(), object.name())
 }
 
 #[cfg(test)]
@@ -127,7 +149,7 @@ mod tests {
                 "ownerReferences": owners,
             },
             "spec": {"nodeName": "worker-0"},
-            "status": {"phase": "Running"},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
         }))
         .unwrap()
     }
@@ -138,9 +160,9 @@ mod tests {
             "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}},
             "status": {
                 "disruptionsAllowed": allowed,
-                "currentHealthy": 1,
+                "currentHealthy": 1 + allowed,
                 "desiredHealthy": 1,
-                "expectedPods": 1,
+                "expectedPods": 1 + allowed,
             },
         }))
         .unwrap()

@@ -40,6 +40,9 @@ pub struct Blocker {
     pub budget: Option<String>,
     /// Whether it blocks the drain until manual intervention.
     pub for_ever: bool,
+    /// What to do, if the PDB must not simply be relaxed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -199,7 +202,9 @@ impl<'a> DrainPredictor<'a> {
         let lacking = self.places.lacking(&BTreeSet::from([node.name()]), pods);
         let mut found: Vec<Blocker> = pods.iter().filter_map(|pod| self.held(pod)).collect();
         found.extend(self.without_place(&lacking));
-        let is_lost = |pod: &&&Pod| !pod.has_controller() && !is_guard(pod);
+        let stays = |pod: &Pod| self.budgets.hold(pod).is_some_and(|hold| hold.is_lasting());
+        let is_lost =
+            |pod: &&&Pod| !pod.has_controller() && !self.budgets.is_guard(pod) && !stays(pod);
         found.extend(
             pods.iter()
                 .filter(is_lost)
@@ -241,21 +246,19 @@ impl<'a> DrainPredictor<'a> {
             // A migratable VM is migrated regardless of its PDB.
             return fixed.then(|| blocker(pod, BlockCause::VirtualMachine, true));
         }
-        let budgets = self.budgets.on(pod);
-        let (cause, for_ever) = match budgets.as_slice() {
-            [] => return None,
-            [one] => match self.budgets.judge(one) {
-                Allowance::Allowed => return None,
-                Allowance::NotNow => (BlockCause::BudgetShort, false),
-                Allowance::Never => (BlockCause::BudgetForbids, true),
-                Allowance::Failed(_) => (BlockCause::BudgetFailed, true),
-            },
-            _ => (BlockCause::SeveralBudgets, true),
+        let hold = self.budgets.hold(pod)?;
+        let cause = match hold.allowance {
+            Allowance::Allowed => return None,
+            Allowance::NotNow => BlockCause::BudgetShort,
+            Allowance::Never => BlockCause::BudgetForbids,
+            Allowance::Failed(_) | Allowance::Uncounted => BlockCause::BudgetFailed,
+            Allowance::Several => BlockCause::SeveralBudgets,
         };
-        let names: Vec<&str> = budgets.iter().map(|budget| budget.name()).collect();
+        let names: Vec<&str> = hold.budgets.iter().map(|budget| budget.name()).collect();
         Some(Blocker {
             budget: Some(names.join(", ")),
-            ..blocker(pod, cause, for_ever)
+            advice: self.budgets.advice_on(&hold),
+            ..blocker(pod, cause, hold.is_lasting())
         })
     }
 
@@ -263,7 +266,9 @@ impl<'a> DrainPredictor<'a> {
     fn without_place(&self, lacking: &[(&Pod, SchedulingFailure)]) -> Vec<Blocker> {
         let mut under: BTreeMap<(&str, &str), i32> = BTreeMap::new();
         let one_budget = |pod: &Pod| match self.budgets.on(pod).as_slice() {
-            [one] if !one.blocks_now() => Some(*one),
+            [one] if pod.skips_budgets() || one.lets_go_unready(pod) => None,
+            [one] if self.budgets.yields_whole_node(one) => None,
+            [one] if one.status.disruptions_allowed > 0 => Some(*one),
             _ => None,
         };
         for budget in lacking.iter().filter_map(|(pod, _)| one_budget(pod)) {
@@ -285,6 +290,7 @@ impl<'a> DrainPredictor<'a> {
             match holding {
                 Some(budget) => Blocker {
                     budget: Some(budget.name().to_owned()),
+                    advice: self.budgets.advice(budget),
                     ..blocker(pod, BlockCause::BudgetWithoutPlace, true)
                 },
                 None => blocker(pod, cause, false),
@@ -325,12 +331,6 @@ impl<'a> DrainPredictor<'a> {
     }
 }
 
-/// Whether this is a guard for a control-plane static pod. It has no controller, but its operator
-/// recreates it.
-fn is_guard(pod: &Pod) -> bool {
-    pod.namespace_name().starts_with("openshift-") && pod.label("app") == Some("guard")
-}
-
 fn blocker(pod: &Pod, cause: BlockCause, for_ever: bool) -> Blocker {
     Blocker {
         pod: pod.name().to_owned(),
@@ -338,6 +338,7 @@ fn blocker(pod: &Pod, cause: BlockCause, for_ever: bool) -> Blocker {
         cause,
         budget: None,
         for_ever,
+        advice: None,
     }
 }
 

@@ -99,7 +99,16 @@ impl HostedCheck {
     )
     .firm("the deletion would hang, and could not be taken back");
 
-    const ALL: &[Self] = &[
+    pub const ALL: &[Self] = &[
+        // The checks of the updates that can also block here.
+        Self::new(
+            "P15",
+            "installed-operators",
+            "operators support the release",
+        ),
+        Self::new("P29", "reconcilers", "no GitOps tool reverts the changes"),
+        Self::new("P30", "storage", "storage survives a drain").firm("a reboot could lose data"),
+        Self::new("P31", "webhooks", "webhooks admit new pods"),
         Self::PERMISSIONS,
         Self::SUPPORTED,
         Self::ACCESS,

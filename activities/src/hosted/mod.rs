@@ -5,6 +5,7 @@ pub mod checks;
 pub mod etcd;
 pub mod guest;
 pub mod health;
+pub mod interference;
 mod limits;
 pub mod pause;
 pub(crate) mod pods;

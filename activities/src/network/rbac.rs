@@ -63,6 +63,7 @@ pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) 
             permission.named(to.namespace()),
         ],
         ("get", "daemonsets", None) => vec![daemons(from), daemons(to)],
+        ("list", "namespaces", None) => vec![permission],
         // Kuryr has no egress objects to compare.
         _ if from == NetworkPlugin::Kuryr && LIST_EGRESS.contains(&permission) => Vec::new(),
         _ if from == NetworkPlugin::Kuryr && permission == FEATURE_GATES => Vec::new(),

@@ -25,7 +25,7 @@ pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
     id: "ovn-central",
     title: "ovn-central and both of its databases",
     why_firm: "a database could lose its quorum or its data",
-    others: &[UNKNOWN_VERSION],
+    others: &["reconcilers", "webhooks", UNKNOWN_VERSION],
 };
 
 /// The user may know the version that the image does not show.

@@ -14,6 +14,7 @@ mod facts;
 pub(crate) mod fixtures;
 mod guard;
 mod installation;
+pub mod interference;
 pub mod kick;
 pub mod label;
 pub mod members;

@@ -73,21 +73,26 @@ impl fmt::Display for NotAcceptable {
     }
 }
 
-/// Resolves a check ID or number to IDs; a number may cover two checks.
-pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
+/// Every check of an update, as it judges an empty cluster.
+pub fn catalogue() -> Vec<Check> {
     // IDs are defined in the check functions, which also return them for an empty cluster.
     let facts = Facts {
         hosted: OptionalRead::Seen(vec![HostedCluster::default()]),
         ..Facts::default()
     };
-    let all = judge(
+    judge(
         &facts,
         &Preflight {
             enforce_pause: true,
             ..Preflight::new(crate::update::release::Minor::new(4, 18), 0)
         },
     )
-    .checks;
+    .checks
+}
+
+/// Resolves a check ID or number to IDs; a number may cover two checks.
+pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
+    let all = catalogue();
     let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);
     let named: Vec<String> = all
         .iter()

@@ -23,10 +23,10 @@ impl CheckFamily {
     pub fn acceptable(&self, name: &str) -> Result<Vec<String>, NotAcceptable> {
         if self.others.contains(&name) {
             Ok(vec![name.to_owned()])
-        } else if name == self.id {
+        } else if let Some(why) = super::why_firm(name) {
             Err(NotAcceptable::Firm {
                 check: name.to_owned(),
-                why: self.why_firm,
+                why,
             })
         } else {
             Err(NotAcceptable::Unknown {

@@ -13,19 +13,22 @@ mod others;
 mod platform;
 mod pools;
 mod quorum;
-mod rbac;
+pub(crate) mod rbac;
 pub(crate) mod reconcilers;
 mod releases;
 mod report;
 mod services;
+pub(crate) mod shared;
+mod systems;
 mod tenants;
 mod time;
 mod upgradeable;
+pub(crate) mod webhooks;
 mod workloads;
 
-pub use accept::{NotAcceptable, acceptable, why_firm};
+pub use accept::{NotAcceptable, acceptable, catalogue, why_firm};
 pub use check::{AcceptedCheck, Check, CheckVerdict};
-pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
+pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage, SignatureStatus};
 pub use family::{CheckFamily, CheckIds};
 pub use findings::PlanFindings;
 pub use input::{LongestStep, Preflight};
@@ -41,7 +44,7 @@ use windlass_engine::{
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::drain::predict;
-use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS};
+use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS, before_reboots};
 use crate::rbac::{Permission, READ_GATES};
 use crate::text::list;
 use crate::text::plural::count;
@@ -50,8 +53,8 @@ use crate::update::release::Minor;
 
 type CheckFn = fn(&Facts, &Preflight) -> Check;
 
-/// The catalogue: every check with its number, in the order of the numbers. P24 and P26 are unused.
-const CHECKS: [(&str, CheckFn); 35] = [
+/// The catalogue: every check with its number, in the order of the numbers.
+const CHECKS: [(&str, CheckFn); 37] = [
     ("P01", platform::platform),
     ("P02", others::access),
     ("P03", platform::clock),
@@ -79,12 +82,14 @@ const CHECKS: [(&str, CheckFn); 35] = [
     ("P21", releases::path),
     ("P22", releases::risks),
     ("P23", others::leftovers),
+    ("P24", systems::os_images),
     ("P25", quorum::out_of_band),
+    ("P26", systems::kernel_modules),
     ("P27", others::lock),
     ("P28", time::window),
     ("P29", reconcilers::reconcilers),
     ("P30", quorum::storage),
-    ("P31", services::webhooks),
+    ("P31", webhooks::webhooks),
     ("P32", services::single_replicas),
     ("P33", time::freeze),
 ];
@@ -221,6 +226,7 @@ impl ClusterActivity for Preflight {
         [
             REQUIRED_READS,
             OPTIONAL_READS,
+            &before_reboots(),
             READ_GATES,
             &signer_permissions(),
         ]

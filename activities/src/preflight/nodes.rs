@@ -5,6 +5,10 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningR
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
+use crate::update::release::Minor;
+
+/// The first minor release without package-based nodes.
+const ONLY_COREOS: Minor = Minor::new(4, 19);
 
 /// Every node is ready, free of pressure and on its desired config. None is in two custom pools
 /// (F12), has a kubelet too old for the target (F27), or is updated manually (F10).
@@ -24,7 +28,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
         // Windows nodes are updated separately.
         if !node.is_windows() {
             found.block(outdated(node, plan));
-            found.warn(unmanaged(node));
+            unmanaged(node, plan, &mut found);
         }
     }
     found.fine.push(format!(
@@ -78,10 +82,21 @@ fn torn(node: &Node, facts: &Facts) -> Option<String> {
 }
 
 /// Nodes with a plain operating system are updated with a playbook and stay not ready until then.
-fn unmanaged(node: &Node) -> Option<String> {
+fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
     let system = &node.status.node_info.os_image;
-    let plain = system.starts_with("Red Hat Enterprise Linux") && !system.contains("CoreOS");
-    plain.then(|| format!("node {} runs {system}: update it with the vendor's playbook after its pool is unpaused", node.name()))
+    if !system.starts_with("Red Hat Enterprise Linux") || system.contains("CoreOS") {
+        return;
+    }
+    let runs = format!("node {} runs {system}", node.name());
+    if plan.last_hop() >= ONLY_COREOS {
+        found.block([format!(
+            "{runs}, which {ONLY_COREOS} no longer supports: replace it with a CoreOS node"
+        )]);
+    } else {
+        found.warn([format!(
+            "{runs}: update it with the vendor's playbook after its pool is unpaused"
+        )]);
+    }
 }
 
 /// Only the machine-config operator has cordoned nodes; other cordons use up a pool's

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::views::{Node, Status, View};
 
-use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count};
+use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count, named};
+use crate::update::release::Minor;
 
 /// Losing one of three members leaves two, which is enough; losing one of two does not.
 const VOTERS: usize = 3;
@@ -58,6 +59,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
     {
         found.fine("all members of etcd are available");
     }
+    found.warn(reboots_together(facts, control_plane));
     found.unread("the operator of etcd", &facts.etcd);
     found.unread("the members of etcd", &facts.etcd_endpoints);
     if found.fine.is_empty() && found.unchecked.is_empty() {
@@ -73,6 +75,17 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
+/// The vendor warns against it: only the guards' PDB then keeps the quorum.
+fn reboots_together(facts: &Facts, control_plane: usize) -> Option<String> {
+    let pool = facts.pools.iter().find(|pool| pool.name() == "master")?;
+    let at_once = pool.at_once(control_plane).min(control_plane);
+    (at_once > 1).then(|| {
+        format!(
+            "pool master updates {at_once} control-plane nodes at once; set its maxUnavailable to 1"
+        )
+    })
+}
+
 /// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups,
 /// through 4.14.
 pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
@@ -85,8 +98,24 @@ pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
     )
 }
 
+/// From this minor release on, the CSI driver serves all in-tree vSphere volumes.
+const VSPHERE_MIGRATED: Minor = Minor::new(4, 14);
+
+fn migrated_volumes(facts: &Facts, plan: &Preflight) -> Option<String> {
+    let volumes = facts.volumes.all().iter();
+    let in_tree = volumes.filter(|volume| volume.spec.vsphere_volume.is_some());
+    let names: Vec<&str> = in_tree.map(View::name).collect();
+    let is_before = facts.minor().is_some_and(|here| here < VSPHERE_MIGRATED);
+    (is_before && plan.leaves_minor(facts) && !names.is_empty()).then(|| {
+        format!(
+            "in-tree vSphere volumes need vSphere 7.0u3L or 8.0u2 before this update: {}",
+            named(&names)
+        )
+    })
+}
+
 /// Storage clusters are healthy, and no volume in use is node-local.
-pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn storage(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for ceph in facts.storage.all() {
         let name = format!("{}/{}", ceph.namespace_name(), ceph.name());
@@ -113,6 +142,7 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
         (!local.is_empty())
             .then(|| format!("local volumes, each on one node's disk, are in use in {names}")),
     );
+    found.warn(migrated_volumes(facts, plan));
     found.unread("storage clusters", &facts.storage);
     found.unread("volumes", &facts.volumes);
     if found.fine.is_empty() {
@@ -167,7 +197,7 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
         if !lost.is_empty() {
             found.warn([format!(
                 "no management address (BMC) is known for {}",
-                super::named(&lost)
+                named(&lost)
             )]);
         }
         found.fine(format!(

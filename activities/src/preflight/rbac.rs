@@ -14,41 +14,39 @@ pub(super) const REQUIRED_READS: &[Permission] = &[
     on("list", CONFIG, "clusteroperators"),
     LIST_POOLS,
     on("list", "", "nodes"),
+    on("list", "apiserver.openshift.io", "apirequestcounts"),
+];
+
+/// What the checks of any run that drains nodes need. The updates require it.
+const DRAIN_READS: &[Permission] = &[
     on("list", "", "pods"),
     on("list", "policy", "poddisruptionbudgets"),
     on("list", "certificates.k8s.io", "certificatesigningrequests"),
-    on("list", "apiserver.openshift.io", "apirequestcounts"),
     LIST_HEALTH_CHECKS,
 ];
 
-/// Optional preflight reads. A check without its input reports the missing permission.
+/// Optional preflight reads, like the next two lists. A check without its input reports the missing
+/// permission.
 pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", CONFIG, "imagedigestmirrorsets"),
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
     LIST_OS_CONFIGS,
     LIST_HOSTED,
     crate::rbac::LIST_SIGNING_REQUESTS,
-    on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", CONFIG, "networks").named("cluster"),
     on("get", CONFIG, "proxies").named("cluster"),
+    on("list", "operators.coreos.com", "clusterserviceversions"),
+    LEASE[0],
+];
+
+const REBOOT_READS: &[Permission] = &[
+    on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", "operator.openshift.io", "etcds").named("cluster"),
     on("get", MACHINE_CONFIG, "machineconfigs"),
     on("list", "", "persistentvolumes"),
-    on("list", "", "services"),
-    on(
-        "list",
-        "admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations",
-    ),
-    on(
-        "list",
-        "admissionregistration.k8s.io",
-        "validatingwebhookconfigurations",
-    ),
     on("list", "ceph.rook.io", "cephclusters"),
     on("list", "kubevirt.io", "virtualmachineinstances"),
     on("list", "metal3.io", "baremetalhosts"),
-    on("list", "operators.coreos.com", "clusterserviceversions"),
     on("list", "remediation.medik8s.io", "nodehealthchecks"),
     within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
     within("openshift-image-registry", "list", "apps", "deployments"),
@@ -57,8 +55,26 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     within("openshift-monitoring", "list", "apps", "statefulsets"),
     within("openshift-image-registry", "list", "apps", "statefulsets"),
     within("openshift-ingress", "list", "apps", "statefulsets"),
-    LEASE[0],
 ];
+
+const WEBHOOK_READS: &[Permission] = &[
+    on("list", ADMISSION, "mutatingwebhookconfigurations"),
+    on("list", ADMISSION, "validatingwebhookconfigurations"),
+    on("list", "", "namespaces"),
+    on("list", "", "services"),
+];
+
+const ADMISSION: &str = "admissionregistration.k8s.io";
+
+/// For `shared::before_reboots`.
+pub(crate) fn before_reboots() -> Vec<Permission> {
+    [DRAIN_READS, REBOOT_READS, WEBHOOK_READS].concat()
+}
+
+/// For `shared::before_new_pods`. A webhook's pods can be in any namespace.
+pub(crate) fn before_new_pods() -> Vec<Permission> {
+    [WEBHOOK_READS, &[on("list", "", "pods")]].concat()
+}
 
 /// The activities whose permissions the preflight can check.
 pub struct RunActivities {
@@ -78,10 +94,9 @@ impl RunActivities {
             self.known.iter().filter(is_named).collect()
         };
         let permissions = cards.into_iter().flat_map(Card::permissions);
+        let optional = [OPTIONAL_READS, REBOOT_READS, WEBHOOK_READS].concat();
         permissions
-            .filter(|permission| {
-                !OPTIONAL_READS.contains(permission) && !permission.is_on_secrets()
-            })
+            .filter(|permission| !optional.contains(permission) && !permission.is_on_secrets())
             .collect()
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use windlass_cluster::views::{MachineConfigPool, NodeHealthCheck, View};
 
 use super::{Check, CheckFindings, Facts, Preflight};
+use crate::owner::{TRACKED, mark, source};
 
 /// Prefixes of the field managers that restore their fields without a person.
 const CONTROLLERS: [&str; 7] = [
@@ -19,15 +20,6 @@ const CONTROLLERS: [&str; 7] = [
 
 /// Prefixes of the field managers that belong to such tools, but may act only on request.
 const TOOLS: [&str; 5] = ["argocd", "governance-policy", "helm", "kapp", "rancher"];
-
-/// Annotations and labels that name the source of an object, each with the kind of that source.
-const TRACKED: [(&str, &str); 5] = [
-    ("argocd.argoproj.io/tracking-id", "Application"),
-    ("argocd.argoproj.io/instance", "Application"),
-    ("helm.toolkit.fluxcd.io/name", "HelmRelease"),
-    ("kustomize.toolkit.fluxcd.io/name", "Kustomization"),
-    ("meta.helm.sh/release-name", "Helm release"),
-];
 
 /// Argo CD's default before 3.0. Other tools set it too, so it proves nothing on its own.
 const INSTANCE: (&str, &str) = ("app.kubernetes.io/instance", "Application");
@@ -67,11 +59,12 @@ pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> Check {
         );
     }
     found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
-    found.judge(
-        ID,
-        "no controller (GitOps) reverts the run's changes",
-        REMEDY,
-    )
+    verdict(found, REMEDY)
+}
+
+pub(crate) fn verdict(found: CheckFindings, remedy: &str) -> Check {
+    let title = "no controller (GitOps) reverts the run's changes";
+    found.judge(ID, title, remedy).numbered("P29")
 }
 
 /// False if only pools are left to update.
@@ -91,38 +84,36 @@ pub(crate) fn owned_pause_requests(check: &NodeHealthCheck) -> Option<String> {
 
 /// A finding if a reconciler owns this field of the object's `spec`.
 pub(crate) fn owned<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
-    let pointer = format!("/f:spec/f:{field}");
+    let manager = restorer(object, &format!("/f:spec/f:{field}"))?;
+    Some(format!(
+        "spec.{field} of {kind} {} is owned by {manager}, which would revert the run's change",
+        object.name()
+    ))
+}
+
+/// The reconciler that owns a part of the object, with its source. `pointer` is a JSON pointer into
+/// `managedFields`.
+pub(crate) fn restorer<K: View>(object: &K, pointer: &str) -> Option<String> {
     let manager = object
         .meta()
         .managed_fields
         .iter()
         .flatten()
         .find_map(|entry| {
-            entry.fields_v1.as_ref()?.0.pointer(&pointer)?;
+            entry.fields_v1.as_ref()?.0.pointer(pointer)?;
             let manager = entry.manager.as_deref()?;
             is_one_of(&CONTROLLERS, manager).then_some(manager)
         })?;
     let by_label = manager.starts_with("argocd").then_some(INSTANCE);
-    let source = TRACKED
-        .into_iter()
-        .chain(by_label)
-        .find_map(|(key, source)| {
-            // A tracking id is `APPLICATION:GROUP/KIND:NAMESPACE/NAME`.
-            let name = mark(object, key)?.split(':').next()?;
-            Some(format!(" ({source} {name})"))
-        });
-    Some(format!(
-        "spec.{field} of {kind} {} is owned by {manager}{}, which would revert the run's change",
-        object.name(),
-        source.unwrap_or_default()
-    ))
+    let source = source(object.meta(), by_label).map(|source| format!(" ({source})"));
+    Some(format!("{manager}{}", source.unwrap_or_default()))
 }
 
 /// A finding if a GitOps tool has written or marked the object.
-fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
+pub(crate) fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
     let tracked = TRACKED
         .into_iter()
-        .filter_map(|(key, _)| Some(format!("{key}={}", mark(object, key)?)));
+        .filter_map(|(key, _)| Some(format!("{key}={}", mark(object.meta(), key)?)));
     let entries = object.meta().managed_fields.iter().flatten();
     let writers = entries
         .filter_map(|entry| entry.manager.clone())
@@ -139,11 +130,4 @@ fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
 
 fn is_one_of(prefixes: &[&str], manager: &str) -> bool {
     prefixes.iter().any(|prefix| manager.starts_with(prefix))
-}
-
-/// The value of an annotation or a label.
-fn mark<'a, K: View>(object: &'a K, key: &str) -> Option<&'a str> {
-    let meta = object.meta();
-    let mut maps = meta.annotations.iter().chain(&meta.labels);
-    maps.find_map(|map| map.get(key)).map(String::as_str)
 }

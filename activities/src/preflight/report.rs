@@ -75,7 +75,7 @@ impl Check {
 
 /// The remedy for a check with unreadable inputs.
 const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or \
-     for the roles of `windlass rbac eus-update` (see its --with)";
+     for the roles of `windlass rbac WORKFLOW` (see its --with)";
 
 /// A check's findings, before the verdict.
 #[derive(Default)]

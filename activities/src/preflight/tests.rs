@@ -10,7 +10,9 @@ mod catalogue;
 mod catalogue_rest;
 mod objections;
 mod reading;
+mod systems;
 mod tenants;
+mod webhooks;
 
 fn facts() -> Facts {
     let snapshot = healthy();

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use windlass_cluster::views::{Budget, View as _};
+use windlass_cluster::views::View as _;
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
-use crate::drain::{Allowance, BudgetIndex};
+use crate::drain::{Allowance, BudgetIndex, full_name};
 use crate::update::release::Minor;
 
 /// Maximum users listed per API.
@@ -23,7 +23,7 @@ pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
     found.judge(
         "budgets",
         "PodDisruptionBudgets let nodes drain",
-        "ask the owner to add a replica, or to relax the PDB during the update",
+        "ask the owner to add a replica, or to relax a PDB that protects no data",
     )
 }
 
@@ -38,33 +38,32 @@ impl CheckFindings {
             let desired = status.desired_healthy;
             let counts =
                 format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
-            match budgets.judge(budget) {
-                Allowance::Allowed => {}
-                Allowance::NotNow => {
-                    self.warn([format!("PDB {name} allows no eviction right now: {counts}")]);
+            let allowance = budgets.judge(budget);
+            let line = match allowance {
+                Allowance::Allowed | Allowance::Several => continue,
+                Allowance::NotNow if budgets.holds_none(budget) => continue,
+                Allowance::NotNow => format!("allows no eviction right now: {counts}"),
+                Allowance::Never => format!("never allows an eviction: {counts}"),
+                Allowance::Failed(why) => format!("allows no eviction: SyncFailed: {why}"),
+                Allowance::Uncounted => {
+                    "never allows an eviction: it covers pods, but expects 0".to_owned()
                 }
-                Allowance::Never => {
-                    self.block([format!("PDB {name} never allows an eviction: {counts}")]);
-                }
-                Allowance::Failed(why) => {
-                    self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")]);
-                }
+            };
+            let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
+            let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
+            if allowance == Allowance::NotNow {
+                self.warn([line]);
+            } else if budgets.holds_none(budget) {
+                self.warn([format!("{line}; its pods can go only until they are ready")]);
+            } else {
+                self.block([line]);
             }
         }
-        let evicted = facts
-            .pods
-            .iter()
-            .filter(|pod| pod.must_be_evicted())
-            .map(|pod| budgets.on(pod));
-        let crowded = evicted.filter(|budgets| budgets.len() > 1);
-        let names: BTreeSet<String> = crowded
-            .map(|budgets| {
-                budgets
-                    .into_iter()
-                    .map(full_name)
-                    .collect::<Vec<_>>()
-                    .join(" and ")
-            })
+        let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted());
+        let names: BTreeSet<String> = evicted
+            .filter_map(|pod| budgets.hold(pod))
+            .filter(|hold| hold.allowance == Allowance::Several)
+            .map(|hold| hold.names().join(" and "))
             .collect();
         self.block(names.into_iter().map(|names| {
             format!("PDBs {names} cover the same pods, which therefore can't be evicted")
@@ -74,10 +73,6 @@ impl CheckFindings {
             count(facts.budgets.len(), "PDB")
         ));
     }
-}
-
-fn full_name(budget: &Budget) -> String {
-    format!("{}/{}", budget.namespace_name(), budget.name())
 }
 
 /// No API removed in either hop is in use (F19).

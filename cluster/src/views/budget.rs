@@ -2,7 +2,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, LabelSelector, view};
+use super::{Condition, LabelSelector, Pod, view};
 
 /// A pod disruption budget: how many of a set of pods may be evicted at once.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -28,6 +28,9 @@ pub struct BudgetSpec {
     pub min_available: Option<IntOrString>,
     pub max_unavailable: Option<IntOrString>,
     pub selector: Option<LabelSelector>,
+    /// `IfHealthyBudget`, which is the default, or `AlwaysAllow`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unhealthy_pod_eviction_policy: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -59,12 +62,10 @@ impl Budget {
             .map(Condition::explanation)
     }
 
-    /// Whether it never allows an eviction: by its numbers, despite all pods being healthy, or
-    /// because its pods cannot be counted.
+    /// Whether it allows no eviction even while all its pods are healthy.
     pub fn blocks_indefinitely(&self) -> bool {
         let status = &self.status;
         self.leaves_none()
-            || self.sync_failure().is_some()
             || status.expected_pods > 0
                 && status.disruptions_allowed == 0
                 && status.current_healthy >= status.desired_healthy
@@ -72,7 +73,7 @@ impl Budget {
     }
 
     /// Whether its numbers allow no disruption, regardless of pod health.
-    pub fn leaves_none(&self) -> bool {
+    fn leaves_none(&self) -> bool {
         let pods = self.status.expected_pods;
         let none_may_go = match &self.spec.max_unavailable {
             Some(IntOrString::Int(count)) => *count == 0,
@@ -87,10 +88,12 @@ impl Budget {
         pods > 0 && (none_may_go || all_must_stay)
     }
 
-    /// Whether no pod may be evicted at this moment.
-    pub fn blocks_now(&self) -> bool {
-        let counted = self.status.expected_pods > 0 || self.sync_failure().is_some();
-        counted && self.status.disruptions_allowed == 0
+    /// Whether this pod of it is evicted without using up a disruption, because it is not ready.
+    pub fn lets_go_unready(&self, pod: &Pod) -> bool {
+        let status = &self.status;
+        let is_met = status.desired_healthy > 0 && status.current_healthy >= status.desired_healthy;
+        let policy = self.spec.unhealthy_pod_eviction_policy.as_deref();
+        !pod.is_ready() && (is_met || policy == Some("AlwaysAllow"))
     }
 
     /// Whether it covers a pod with these labels.

@@ -99,8 +99,8 @@ pub use virtual_machine::{
     VirtualMachineInstance, VirtualMachineInstanceSpec, VirtualMachineInstanceStatus,
 };
 pub use webhook::{
-    AdmissionPolicy, AdmissionPolicyBinding, MutatingWebhooks, ValidatingWebhooks, Webhook,
-    WebhookClient, WebhookRule,
+    AdmissionPolicy, AdmissionPolicyBinding, AdmissionRequest, MutatingWebhooks,
+    ValidatingWebhooks, Webhook, WebhookClient, WebhookRule,
 };
 pub use workload::{
     DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus,

@@ -254,6 +254,13 @@ view!(
 pub struct MachineConfigSpec {
     #[serde(deserialize_with = "super::nullable")]
     pub config: Ignition,
+    /// The operating system's image.
+    #[serde(
+        rename = "osImageURL",
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
+    pub os_image_url: String,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -191,14 +191,20 @@ impl Pod {
         asked.filter_map(Quantity::milli).sum()
     }
 
+    /// Whether its eviction asks no PDB: it has not started, has ended or is terminating.
+    pub fn skips_budgets(&self) -> bool {
+        self.has_ended()
+            || self.status.phase.as_deref() == Some("Pending")
+            || self.metadata.deletion_timestamp.is_some()
+    }
+
+    /// Whether it mirrors a pod that the kubelet runs from a file.
+    pub fn is_static(&self) -> bool {
+        self.annotation("kubernetes.io/config.mirror").is_some()
+    }
+
     /// Whether a drain has to evict it: not finished, not a static pod, not a daemon set's.
     pub fn must_be_evicted(&self) -> bool {
-        let fixed = self.annotation("kubernetes.io/config.mirror").is_some();
-        let owners = self
-            .metadata
-            .owner_references
-            .as_deref()
-            .unwrap_or_default();
-        !self.has_ended() && !fixed && !owners.iter().any(|owner| owner.kind == "DaemonSet")
+        !self.has_ended() && !self.is_static() && !self.is_owned_by("DaemonSet")
     }
 }

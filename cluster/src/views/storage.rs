@@ -29,6 +29,9 @@ pub struct PersistentVolumeSpec {
     pub node_affinity: Option<VolumeNodeAffinity>,
     /// Set for a node-local disk.
     pub local: Option<LocalDisk>,
+    /// Set for a volume of the in-tree vSphere driver.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vsphere_volume: Option<serde_json::Value>,
 }
 
 /// A node-local disk.

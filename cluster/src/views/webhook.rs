@@ -1,7 +1,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectReference, view};
+use super::{LabelSelector, ObjectName, ObjectReference, view};
 
 /// A validating admission webhook configuration.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -52,6 +52,14 @@ pub struct Webhook {
     pub client_config: WebhookClient,
     #[serde(deserialize_with = "super::nullable")]
     pub rules: Vec<WebhookRule>,
+    /// Does not apply to cluster-scoped objects.
+    #[serde(deserialize_with = "super::nullable")]
+    pub namespace_selector: LabelSelector,
+    #[serde(deserialize_with = "super::nullable")]
+    pub object_selector: LabelSelector,
+    /// CEL expressions that narrow it further.
+    #[serde(deserialize_with = "super::nullable")]
+    pub match_conditions: Vec<ObjectName>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -62,8 +70,16 @@ pub struct WebhookClient {
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct WebhookRule {
+    /// `CREATE`, `UPDATE`, `DELETE`, `CONNECT`, `*`.
+    #[serde(deserialize_with = "super::nullable")]
+    pub operations: Vec<String>,
+    #[serde(deserialize_with = "super::nullable")]
+    pub api_groups: Vec<String>,
+    /// `Cluster`, `Namespaced`, or `*`, which is the default.
+    #[serde(deserialize_with = "super::nullable")]
+    pub scope: String,
     /// Resources, plural: `pods`, `pods/eviction`, `*`.
     #[serde(deserialize_with = "super::nullable")]
     pub resources: Vec<String>,
@@ -75,18 +91,61 @@ impl Webhook {
         self.failure_policy != "Ignore"
     }
 
-    /// Whether it intercepts requests needed to drain a node or bring it back.
-    pub fn guards_drains(&self) -> bool {
-        let needed = |resource: &String| {
-            matches!(
-                resource.as_str(),
-                "*" | "*/*" | "pods" | "pods/*" | "pods/eviction" | "nodes" | "nodes/status"
-            )
-        };
-        self.rules
-            .iter()
-            .flat_map(|rule| &rule.resources)
-            .any(needed)
+    /// Whether a rule matches the request. The selectors may still exempt it.
+    pub fn intercepts(&self, request: AdmissionRequest) -> bool {
+        self.rules.iter().any(|rule| rule.matches(request))
+    }
+}
+
+/// A kind of request that passes admission.
+#[derive(Clone, Copy, Debug)]
+pub struct AdmissionRequest {
+    operation: &'static str,
+    group: &'static str,
+    /// With its subresource, if any: `pods/eviction`.
+    resource: &'static str,
+    scope: &'static str,
+}
+
+impl AdmissionRequest {
+    pub const fn namespaced(
+        operation: &'static str,
+        group: &'static str,
+        resource: &'static str,
+    ) -> Self {
+        Self {
+            operation,
+            group,
+            resource,
+            scope: "Namespaced",
+        }
+    }
+
+    pub const fn cluster_scoped(
+        operation: &'static str,
+        group: &'static str,
+        resource: &'static str,
+    ) -> Self {
+        Self {
+            scope: "Cluster",
+            ..Self::namespaced(operation, group, resource)
+        }
+    }
+}
+
+impl WebhookRule {
+    fn matches(&self, request: AdmissionRequest) -> bool {
+        let fits = |pattern: &str, value: &str| pattern == "*" || pattern == value;
+        let any_fits = |patterns: &[String], value| patterns.iter().any(|one| fits(one, value));
+        let whole = request.resource;
+        let (resource, part) = whole.split_once('/').unwrap_or((whole, ""));
+        (self.scope.is_empty() || fits(&self.scope, request.scope))
+            && any_fits(&self.operations, request.operation)
+            && any_fits(&self.api_groups, request.group)
+            && self.resources.iter().any(|pattern| {
+                let (first, second) = pattern.split_once('/').unwrap_or((pattern, ""));
+                fits(first, resource) && fits(second, part)
+            })
     }
 }
 

@@ -29,11 +29,23 @@ pub const BINDINGS: ResourceType = builtin(
     ],
     &[],
 );
+/// Stored and served, but never called.
+pub const WEBHOOKS: ResourceType = builtin(
+    GROUP,
+    "v1",
+    [
+        "validatingwebhookconfigurations",
+        "validatingwebhookconfiguration",
+        "ValidatingWebhookConfiguration",
+    ],
+    &[],
+);
 
 const PAUSE_POLICY: &str = "windlass-enforce-pause";
 const HELD_BY: &str = "windlass.dev/held-by";
 
-/// Whether it is one of the two kinds, on a cluster that has completed an update to 4.17 or later.
+/// Whether it is the webhooks, or one of the two kinds of policy on a cluster that has completed an
+/// update to 4.17 or later.
 pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
     let has_policies = |entry: &Value| {
         let minor = entry["version"]
@@ -41,16 +53,17 @@ pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
             .and_then(|version| version.split('.').nth(1));
         entry["state"] == "Completed" && minor.and_then(|minor| minor.parse().ok()) >= Some(17_u32)
     };
-    r.group == GROUP
-        && store
-            .get(&CLUSTERVERSIONS, None, "version")
-            .is_some_and(|version| {
-                version["status"]["history"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .any(has_policies)
-            })
+    r.plural == WEBHOOKS.plural
+        || r.group == GROUP
+            && store
+                .get(&CLUSTERVERSIONS, None, "version")
+                .is_some_and(|version| {
+                    version["status"]["history"]
+                        .as_array()
+                        .into_iter()
+                        .flatten()
+                        .any(has_policies)
+                })
 }
 
 /// Denies a write that unpauses a held pool. `exists` tells whether an object is stored.

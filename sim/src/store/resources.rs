@@ -78,7 +78,11 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
 
 /// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
-    let mut all = every().chain([&policies::POLICIES, &policies::BINDINGS]);
+    let mut all = every().chain([
+        &policies::POLICIES,
+        &policies::BINDINGS,
+        &policies::WEBHOOKS,
+    ]);
     all.find(|r| r.plural == plural && r.group == group && r.version == version)
 }
 

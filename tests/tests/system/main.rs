@@ -18,6 +18,7 @@ mod cluster_mirror;
 mod clusters;
 mod connect;
 mod continued;
+mod coverage;
 mod damage;
 mod dry_runs;
 mod egress;

@@ -56,10 +56,9 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "list mutatingwebhook",
         "every preflight; the simulated server has no such type",
     ),
-    (
-        "list validatingwebhook",
-        "every preflight; the simulated server has no such type",
-    ),
+    ("list namespaces", "a webhook with a namespace selector"),
+    ("list services", "a webhook that runs in pods"),
+    ("list pods */", "a webhook that runs in pods"),
     (
         "list featuregates",
         "the check of a migration; the simulated server has no such type",

@@ -8,6 +8,7 @@ use windlass_activities::hosted::backup::{
     BackupScope, CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope,
     object_name,
 };
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
@@ -108,6 +109,9 @@ async fn check(run: &HostedRun) -> WorkflowResult<BackupScope> {
     let cluster = run.target();
     let mut survey = run.step(CheckBackup { cluster }).await?;
     run.require_with_etcd(&mut survey.findings).await?;
+    run.terms
+        .refuse_interference(run, HostedChange::Backup)
+        .await?;
     Ok(survey.scope)
 }
 

@@ -8,6 +8,7 @@ use windlass_activities::hosted::etcd::replace::{
     AddEtcdMember, CheckEtcdReplace, DeleteEtcdClaim, DeleteEtcdPod, MemberRef,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, claim_name};
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
 use windlass_engine::{Approval, WorkflowResult};
 
@@ -73,6 +74,9 @@ async fn hosted_etcd_replace(
         .relying_on(&[Rank::HostedPause], || member.pause_operator());
 
     let first = member.check().await?;
+    run.terms
+        .refuse_interference(&run, HostedChange::EtcdRepair)
+        .await?;
     await_repair(&run).await?;
     let shown = member.check().await?;
     if shown.has_repaired(name, &first) {

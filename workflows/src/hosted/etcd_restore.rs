@@ -13,6 +13,7 @@ use windlass_activities::hosted::etcd::restore::{
     ResumeEtcdWriter, StageEtcdData, StagedData, StopEtcdRepair, SwapEtcdData,
 };
 use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile, STATEFUL_SET, WRITERS};
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -114,6 +115,9 @@ async fn check(run: &HostedRun, from: Option<&str>) -> WorkflowResult<EtcdRestor
     };
     let report = run.step(check).await?;
     run.terms.require(&report.findings)?;
+    run.terms
+        .refuse_interference(run, HostedChange::EtcdRepair)
+        .await?;
     Ok(report)
 }
 

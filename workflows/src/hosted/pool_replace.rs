@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::card::WAIT_RETRIES;
 use windlass_activities::hosted::guest::{InHosted, hosted_oc};
 use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pools::{AwaitNodePool, ListPoolMachines, NodePoolGoal};
 use windlass_activities::hosted::replace::{
     AwaitNodePoolGone, CheckPoolReplacement, CreateNodePool, DeleteNodePool, DrainHostedNodes,
@@ -117,6 +118,8 @@ async fn preflight<'a>(
         let message = "nodes can't be drained without the hosted API; make it reachable";
         return Err(WorkflowError::Failed(message.to_owned()));
     }
+    let change = HostedChange::PoolRemoval(input.pool.clone());
+    run.terms.refuse_interference(run, change).await?;
     Ok(PoolReplacement { run, input, found })
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::{UnpauseScope, object_name};
+use windlass_activities::hosted::interference::{FindChangingMachines, HostedChange};
 use windlass_activities::hosted::relocate::{
     AwaitBackupSynced, AwaitTargetAccepts, CheckCopyStopped, CheckMove, CheckSourceFence,
     DiscardCopy, ListNetworkPods, MoveSurvey, RestartNetworkPod, ResumeTarget, WithdrawRoutes,
@@ -49,6 +50,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
         &[
             Activities::Always(cards! {
                 hosted::etcd::{CheckEtcd},
+                hosted::interference::{FindChangingMachines},
                 hosted::relocate::{AwaitBackupSynced, AwaitTargetAccepts, CheckCopyStopped,
                     CheckMove, CheckSourceFence, DiscardCopy, ResumeTarget},
             }),
@@ -123,6 +125,17 @@ async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey
     };
     let mut survey = run.step(check).await?;
     run.require_with_etcd(&mut survey.findings).await?;
+    let terms = &run.terms;
+    terms
+        .refuse_interference(run, HostedChange::Removal)
+        .await?;
+    terms
+        .refuse_interference_on(run, survey.target.clone(), HostedChange::Arrival)
+        .await?;
+    if run.patched("interference") {
+        let cluster = run.target();
+        terms.require(&run.step(FindChangingMachines { cluster }).await?)?;
+    }
     Ok(survey)
 }
 

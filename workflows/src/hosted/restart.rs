@@ -1,6 +1,7 @@
 //! `hosted-restart`: restarts the pods of a hosted control plane, once.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::readiness::CheckHostedRestart;
 use windlass_activities::hosted::restart::{
     AwaitRestart, RESTART_TIME, ReadRestartValue, RestartControlPlane,
@@ -72,6 +73,9 @@ async fn check(run: &HostedRun) -> WorkflowResult<bool> {
     let cluster = run.target();
     let mut found = run.step(CheckHostedRestart { cluster }).await?;
     run.require_with_etcd(&mut found.findings).await?;
+    run.terms
+        .refuse_interference(run, HostedChange::Restart)
+        .await?;
     Ok(found.single_replica)
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::UnpauseScope;
 use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
     ApiAddress, AwaitApiAddress, AwaitOperatorPause, CheckRestore, DeleteHosted, HostedRemoval,
@@ -160,6 +161,10 @@ async fn check(run: &Run, input: &HostedRestore) -> WorkflowResult<RestoreSurvey
     };
     let survey = run.step(check).await?;
     input.terms.require(&survey.findings)?;
+    input
+        .terms
+        .refuse_interference(run, HostedChange::Removal)
+        .await?;
     Ok(survey)
 }
 

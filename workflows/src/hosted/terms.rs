@@ -6,17 +6,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::interference::{FindHostedInterference, HostedChange};
 use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
+use crate::run::Run;
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! { windows::{FindWindow, MissedWindow} }),
-    Activities::Conditional(cards! { hosted::{ResolveHosted} }),
+    Activities::Conditional(cards! {
+        hosted::{ResolveHosted},
+        hosted::interference::{FindHostedInterference},
+    }),
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -50,6 +55,29 @@ impl HostedTerms {
     /// The hosted cluster, on the run's own management cluster.
     pub fn target(&self) -> HostedRef {
         self.cluster.clone().into()
+    }
+
+    /// Fails if a GitOps tool, a webhook or the like would get in the way of this change.
+    pub(super) async fn refuse_interference(
+        &self,
+        run: &Run,
+        change: HostedChange,
+    ) -> WorkflowResult<()> {
+        self.refuse_interference_on(run, self.target(), change)
+            .await
+    }
+
+    /// The same on either management cluster.
+    pub(super) async fn refuse_interference_on(
+        &self,
+        run: &Run,
+        cluster: HostedRef,
+        change: HostedChange,
+    ) -> WorkflowResult<()> {
+        if !run.patched("interference") {
+            return Ok(());
+        }
+        self.require(&run.step(FindHostedInterference { cluster, change }).await?)
     }
 
     /// Fails if a check blocks that was not accepted, or if a pinned value has changed.

@@ -8,6 +8,7 @@ use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
 use windlass_activities::ovn::clients::OvnClient;
+use windlass_activities::ovn::interference::FindCentralInterference;
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{Database, MemberPlacement};
 use windlass_cluster::shell::quote;
@@ -266,7 +267,12 @@ async fn refuse_blockers(
 ) -> WorkflowResult<CentralReport> {
     run.status("checking ovn-central before anything is changed");
     let report = run.step(wanted.clone()).await?;
-    let blockers = report.findings().blockers(&terms.accepted_checks);
+    let mut blockers = report.findings().blockers(&terms.accepted_checks);
+    if run.patched("interference") {
+        let namespace = report.namespace();
+        let found = run.step(FindCentralInterference { namespace }).await?;
+        blockers.extend(found.blockers(&terms.accepted_checks));
+    }
     if !blockers.is_empty() {
         return Err(WorkflowError::Failed(format!(
             "ovn-central can't be changed now:\n{}",

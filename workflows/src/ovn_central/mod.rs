@@ -32,6 +32,7 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
     ovn::check::{CheckCentral},
     ovn::clients::{AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses},
     ovn::directory::{LookAtDirectory, MoveDirectoryAside, SweepHostPods},
+    ovn::interference::{FindCentralInterference},
     ovn::kick::{KickServer},
     ovn::label::{LabelNode},
     ovn::members::{AwaitMembers},

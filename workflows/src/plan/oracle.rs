@@ -29,7 +29,7 @@ use super::sources::results;
 use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
-use crate::roles::check_hosted_steps;
+use crate::roles::{check_hosted_steps, check_writes};
 use crate::terms::Terms;
 
 /// A dry run and its findings.
@@ -120,11 +120,15 @@ pub async fn draft(
         nights,
         ..
     } = oracle;
-    if let Ok(hosted) = input.to::<HostedInput>() {
-        let steps = asked.into_values().collect();
-        let access = check_hosted_steps(cluster, workflow, &hosted, steps).await;
-        findings.merge(PlanFindings::of(vec![access]));
-    }
+    let steps: Vec<Card> = asked.into_values().collect();
+    let access = if let Ok(hosted) = input.to::<HostedInput>() {
+        Some(check_hosted_steps(cluster, workflow, &hosted, steps).await)
+    } else {
+        let central = results::<CheckCentral>(&dry_run).last();
+        let kube_ovn = central.map(|found| found.namespace()).unwrap_or_default();
+        check_writes(cluster, workflow, &kube_ovn, &steps).await
+    };
+    findings.merge(PlanFindings::of(Vec::from_iter(access)));
     Ok(Draft {
         preflight: findings.report(&options.accepted_checks),
         findings,

@@ -31,7 +31,7 @@ fn pod(name: &str, patch: &Value) -> Pod {
             }],
         },
         "spec": {"nodeName": "worker-0", "containers": [{"resources": {"requests": {"cpu": "1"}}}]},
-        "status": {"phase": "Running"},
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
     });
     json_patch::merge(&mut object, patch);
     serde_json::from_value(object).unwrap()
@@ -130,11 +130,38 @@ fn guards_of_the_control_plane_are_not_lost() {
         });
         pod("etcd-guard-worker-0", &bare)
     };
-    check(&facts(vec![guard("openshift-etcd")], vec![]), &[]);
+    let mirror = json!({"kubernetes.io/config.mirror": ""});
+    let etcd = json!({"metadata": {"namespace": "openshift-etcd", "annotations": mirror}});
+    let etcd = || pod("etcd-worker-0", &etcd);
+    check(&facts(vec![guard("openshift-etcd"), etcd()], vec![]), &[]);
     check(
-        &facts(vec![guard("shop")], vec![]),
-        &["shop/etcd-guard-worker-0 has no controller to recreate it: it is lost"],
+        &facts(vec![guard("openshift-operators"), etcd()], vec![]),
+        &["openshift-operators/etcd-guard-worker-0 has no controller to recreate it: it is lost"],
     );
+}
+
+/// upstream: pdb-expects-no-pods
+#[test]
+fn a_bare_pod_whose_pdb_expects_no_pods_stays_and_is_not_lost() {
+    let bare = pod("lone", &json!({"metadata": {"ownerReferences": null}}));
+    check(
+        &facts(vec![bare], vec![budget("cart", 0, 1, 0, 0)]),
+        &["!! shop/lone [cart] its PDB can't count its pods and allows no eviction"],
+    );
+}
+
+/// upstream: operators-lift-budgets
+#[test]
+fn rook_lets_all_disks_of_one_node_go() {
+    let pinned = json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}});
+    let disks = || vec![pod("osd-0", &pinned), pod("osd-1", &pinned)];
+    let mut of_rook = budget("osd", 1, 6, 5, 6);
+    let drains = predict(&facts(disks(), vec![of_rook.clone()]));
+    assert!(drains[0].never_ends());
+    let owner =
+        json!([{"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "name": "c", "uid": "u"}]);
+    of_rook.metadata.owner_references = serde_json::from_value(owner).unwrap();
+    assert!(!predict(&facts(disks(), vec![of_rook]))[0].never_ends());
 }
 
 #[test]

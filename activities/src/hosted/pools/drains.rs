@@ -57,12 +57,7 @@ pub(crate) async fn explain_drain(
             return guest.about_node(node, what).since(since);
         }
     };
-    let mut drain = blocked(&name, &pods, &budgets);
-    // A pod that is terminating has passed its PDB.
-    for held in &mut drain.held {
-        held.pods.retain(|pod| !drain.terminating.contains(pod));
-    }
-    drain.held.retain(|held| !held.pods.is_empty());
+    let drain = blocked(&name, &pods, &budgets);
     let is_late = since.is_some_and(|since| now.since(since) > USUAL_DRAIN);
     let holds = |budget: &&Budget| {
         let full_name = format!("{}/{}", budget.namespace_name(), budget.name());
@@ -75,17 +70,12 @@ pub(crate) async fn explain_drain(
             .graded(Concern::BlockedDrain(name))
             .remedy("make room for that pod: add a node, or uncordon one");
     }
-    if budgets
-        .iter()
-        .filter(holds)
-        .any(Budget::blocks_indefinitely)
-        || is_late && !drain.held.is_empty()
-    {
+    if let Some(held) = drain.held.iter().find(|held| held.for_ever || is_late) {
         return guest
             .about_node(node, format!("does not drain: {drain}"))
             .since(since)
             .graded(Concern::BlockedDrain(name))
-            .remedy("relax the PDB, or give its pods more replicas");
+            .remedy(held.remedy.clone());
     }
     let stuck = pods
         .iter()
@@ -227,8 +217,10 @@ fn describe(node: &NodeName, blocker: &Blocker, fate: NodeFate) -> Option<String
     let Blocker { namespace, pod, .. } = blocker;
     let budget = blocker.budget.as_ref();
     let budget = budget.map_or_else(String::new, |name| format!(" (PDB {namespace}/{name})"));
+    let advice = blocker.advice.as_ref();
+    let advice = advice.map_or_else(String::new, |advice| format!("; {advice}"));
     Some(format!(
-        "node {node}, pod {namespace}/{pod}: {cause}{budget}"
+        "node {node}, pod {namespace}/{pod}: {cause}{budget}{advice}"
     ))
 }
 

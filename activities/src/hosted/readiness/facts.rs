@@ -94,7 +94,9 @@ impl PlaneFacts {
     }
 }
 
-fn optional<T>(read: Result<Option<T>, CallError>) -> Result<OptionalRead<T>, ActivityError> {
+pub(crate) fn optional<T>(
+    read: Result<Option<T>, CallError>,
+) -> Result<OptionalRead<T>, ActivityError> {
     read.transpose()
         .map_or(Ok(OptionalRead::Absent), OptionalRead::of)
 }

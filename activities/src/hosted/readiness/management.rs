@@ -1,12 +1,14 @@
 //! Checks of the management cluster.
 
 use serde::Deserialize;
+use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::pods::unschedulable;
 use crate::hosted::state::{HostedObservation, condition_text};
+use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, OptionalRead};
 use crate::text::list;
 use crate::update::release::{Minor, Release};
@@ -69,33 +71,44 @@ pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release]) -> Check {
 }
 
 pub(crate) fn operator(facts: &PlaneFacts) -> Check {
-    let hosted = &facts.state.hosted;
+    let state = &facts.state;
+    operator_for(&facts.operator, &state.cluster, Some(&state.hosted))
+}
+
+/// Without `hosted`, only whether the operator runs.
+pub(crate) fn operator_for(
+    operator: &OptionalRead<Deployment>,
+    cluster: &HostedRef,
+    hosted: Option<&HostedCluster>,
+) -> Check {
     let subject = format!("Deployment {OPERATOR_NAMESPACE}/operator");
     let mut found = CheckFindings::default();
-    match &facts.operator {
+    match operator {
         OptionalRead::Seen(operator) if operator.status.available_replicas == 0 => {
             found.block([format!("{subject} has no available pod")]);
         }
         OptionalRead::Seen(operator) => {
-            let own = hosted.annotation("hypershift.openshift.io/scope");
-            let own = own.unwrap_or_default();
-            found.warn(scope(operator).filter(|scope| *scope != own).map(|scope| {
+            let own = hosted.map(|hosted| hosted.annotation("hypershift.openshift.io/scope"));
+            let scopes = scope(operator).zip(own.map(Option::unwrap_or_default));
+            found.warn(scopes.filter(|(scope, own)| scope != own).map(|(scope, own)| {
                 format!("{subject} serves the scope {scope:?}, but the hosted cluster has {own:?}")
             }));
             found.fine(format!("{subject} is available"));
         }
         OptionalRead::Absent => found.unknown(format!("there is no {subject}"), ELSEWHERE),
-        OptionalRead::Unreadable(_) => found.unread(&subject, &facts.operator),
+        OptionalRead::Unreadable(_) => found.unread(&subject, operator),
     }
-    if hosted
-        .current("ValidReleaseImage", hosted.generation())
-        .is_none()
-    {
+    let is_unseen = |hosted: &HostedCluster| {
+        hosted
+            .current("ValidReleaseImage", hosted.generation())
+            .is_none()
+    };
+    if hosted.is_some_and(is_unseen) {
         found.warn(["no operator has seen the last change to the hosted cluster".to_owned()]);
     }
     let remedy = format!(
         "nothing moves without it; see `{} get pods`",
-        facts.state.cluster.oc_in(OPERATOR_NAMESPACE)
+        cluster.oc_in(OPERATOR_NAMESPACE)
     );
     HostedCheck::OPERATOR.judge(found, &remedy)
 }

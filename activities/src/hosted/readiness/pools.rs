@@ -72,7 +72,8 @@ pub(crate) fn drains(obstacles: Option<DrainObstacles>) -> Check {
     }
     HostedCheck::DRAINS.judge(
         found,
-        "in the hosted cluster, relax the PDB, or add replicas or nodes; move data off the nodes",
+        "in the hosted cluster, add replicas or nodes, or relax a PDB that protects no data; move \
+         data off the nodes",
     )
 }
 

@@ -26,7 +26,7 @@ use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
     READ_OPERATOR,
 };
-use crate::preflight::{CheckFamily, CheckIds, PlanFindings, reconcilers};
+use crate::preflight::{Check, CheckFamily, CheckIds, PlanFindings, reconcilers, shared};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
@@ -48,6 +48,11 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
         TOKEN,
         TUNNELS,
         reconcilers::ID,
+        "budgets",
+        "evictable",
+        "health-checks",
+        "rendered-configs",
+        "webhooks",
     ],
 };
 
@@ -91,6 +96,9 @@ pub struct MigrationReport {
     pub check_ids: CheckIds,
     /// One line each.
     pub warnings: Vec<String>,
+    /// The checks that it shares with the updates. Older reports have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
     /// Non-empty pools, sorted by name.
     pub pools: Vec<PoolState>,
     /// The UID of the old plugin's namespace.
@@ -119,7 +127,10 @@ impl MigrationReport {
             "the network can be migrated on {nodes} nodes in {} pools",
             self.pools.len()
         );
-        NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed)
+        let mut findings =
+            NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed);
+        findings.checks.extend(self.checks.iter().cloned());
+        findings
     }
 }
 
@@ -145,7 +156,12 @@ impl Activity for CheckMigration {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
         let facts = Box::pin(NetworkFacts::read(cx.world(), self.from)).await?;
-        Ok(self.judge(&facts))
+        // A rollback, or the rest of a migration, may be what brings the cluster back.
+        let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
+        Ok(MigrationReport {
+            checks: shared::before_reboots(&cx, is_repair).await?,
+            ..self.judge(&facts)
+        })
     }
 }
 
@@ -167,24 +183,14 @@ const CHECK_REQUIRED: &[Permission] = &[
 /// Without one of these, or of the next two lists, the check warns that it skipped the subject.
 const CHECK_OPTIONAL: &[Permission] = &[
     within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
-    on(
-        "list",
-        "admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations",
-    ),
-    on(
-        "list",
-        "admissionregistration.k8s.io",
-        "validatingwebhookconfigurations",
-    ),
     FEATURE_GATES,
-    on("list", "remediation.medik8s.io", "nodehealthchecks"),
 ];
 
 impl ClusterActivity for CheckMigration {
     const PLANNING: Planning<Self> = Planning::Check(|report: &mut MigrationReport| {
         let findings = report.findings();
         report.blockers.clear();
+        report.checks.clear();
         findings
     });
     card!();
@@ -196,6 +202,7 @@ impl ClusterActivity for CheckMigration {
             CHECK_OPTIONAL,
             CHECK_TO_OVN,
             CHECK_FROM_SDN,
+            &crate::preflight::rbac::before_reboots(),
         ]
         .concat()
     }
@@ -270,6 +277,7 @@ impl CheckMigration {
                 .chain(chosen.check_ids)
                 .collect(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
+            checks: Vec::new(),
             pools,
             old_namespace: facts
                 .namespace

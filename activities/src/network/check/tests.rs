@@ -415,23 +415,40 @@ fn pod_webhooks_are_reported_for_offline_migration() {
             "name": name,
             "failurePolicy": policy,
             "timeoutSeconds": seconds,
-            "rules": [{"resources": [resource]}],
+            "rules": [{"operations": ["*"], "apiGroups": ["*"], "resources": [resource]}],
             "clientConfig": {"service": {"namespace": name, "name": "hook"}},
         })
     };
+    let mut exempt = hook("exempt", "Fail", 10, "pods");
+    let run_level = json!({"key": "openshift.io/run-level", "operator": "NotIn", "values": ["0"]});
+    exempt["namespaceSelector"] = json!({"matchExpressions": [run_level]});
     let webhooks = of(json!([
-        hook("strict", "Fail", 3, "deployments"),
+        hook("openshift-policy", "Fail", 3, "deployments"),
         hook("slow", "Ignore", 10, "pods"),
         hook("quick", "Ignore", 3, "pods"),
-        hook("openshift-machine-api", "Fail", 10, "machines"),
+        hook("machines", "Fail", 10, "machines"),
+        exempt,
         {"name": "outside"},
     ]));
     let facts = NetworkFacts {
         webhooks,
+        namespace: of(json!({"metadata": {"labels": {"openshift.io/run-level": "0"}}})),
         ..on_sdn()
     };
-    expect(&offline(), &facts, &[], &[": strict, slow;"]);
+    expect(&offline(), &facts, &[], &[": openshift-policy, slow;"]);
     expect(&live(), &facts, &[], &[]);
+    let routers = json!({"matchLabels": {"network.openshift.io/policy-group": "ingress"}});
+    let rule = json!({"ingress": [{"from": [{"namespaceSelector": routers}]}]});
+    let facts = NetworkFacts {
+        network_policies: vec![object("quick", &rule), object("shop", &rule)],
+        ..facts
+    };
+    expect(
+        &live(),
+        &facts,
+        &[],
+        &["webhooks in these namespaces: quick;"],
+    );
 }
 
 #[test]
@@ -442,6 +459,9 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
             "rules": [{"verbs": [verb], "resources": ["egressnetworkpolicies"]}],
         })
     };
+    let mut of_operator = role("openshift-sdn-controller", "update");
+    of_operator["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "operator.openshift.io/v1"}]);
     let from = |name, peer: Value| object(name, &json!({"ingress": [{"from": [peer]}]}));
     let facts = NetworkFacts {
         egress_routers: vec!["pier/router".to_owned()],
@@ -449,7 +469,7 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
         cluster_roles: vec![
             role("owners", "create"),
             role("readers", "get"),
-            role("openshift-sdn-controller", "update"),
+            of_operator,
         ],
         network_policies: vec![
             from("closed", json!({"podSelector": {}})),

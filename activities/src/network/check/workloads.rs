@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize as _;
 use serde_json::Value;
-use windlass_cluster::views::{DaemonSet, LabelSelector, View, Webhook};
+use windlass_cluster::views::{AdmissionRequest, DaemonSet, LabelSelector, View, Webhook};
 
 use super::facts::{items, text};
 use super::{ByMode, CheckMigration, DAEMON_SETS, NetworkFacts};
 use crate::network::egress::named;
+use crate::preflight::webhooks::{CREATE_POD, ON_NODES};
 
 /// The vendor's limit for a webhook's timeout during the migration, and the API's default.
 const SHORT_TIMEOUT: u32 = 3;
@@ -22,6 +23,23 @@ const ROUTER_LABELS: [(&str, &str); 4] = [
     ("policy-group.network.openshift.io/host-network", ""),
 ];
 
+/// The same for the API servers, which call webhooks.
+const API_SERVER_LABELS: [(&str, &str); 2] = [
+    ("kubernetes.io/metadata.name", "openshift-kube-apiserver"),
+    ("policy-group.network.openshift.io/host-network", ""),
+];
+
+/// What the network operator creates in the new plugin's namespace.
+const PLUGIN_OBJECTS: [AdmissionRequest; 7] = [
+    CREATE_POD,
+    AdmissionRequest::namespaced("CREATE", "apps", "daemonsets"),
+    AdmissionRequest::namespaced("CREATE", "apps", "deployments"),
+    AdmissionRequest::namespaced("CREATE", "", "configmaps"),
+    AdmissionRequest::namespaced("CREATE", "", "serviceaccounts"),
+    AdmissionRequest::namespaced("CREATE", "", "services"),
+    AdmissionRequest::cluster_scoped("CREATE", "", "namespaces"),
+];
+
 pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let line = |what: &str, names: &[&str], remedy: &str| {
         (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)))
@@ -29,7 +47,7 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
     let hooks: Vec<&str> = facts
         .webhooks
         .iter()
-        .filter(|hook| holds_up(hook))
+        .filter(|hook| holds_up(hook, facts))
         .map(|hook| hook.name.as_str())
         .collect();
     found.offline.warnings.extend(line(
@@ -37,8 +55,8 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
          from being created",
         &hooks,
         &format!(
-            "remove them for the migration, or set failurePolicy Ignore and timeoutSeconds \
-             {SHORT_TIMEOUT}"
+            "ask their owners to exempt namespaces with the label openshift.io/run-level, or to \
+             set failurePolicy Ignore and timeoutSeconds {SHORT_TIMEOUT}"
         ),
     ));
 
@@ -90,26 +108,53 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
     ));
     found.both.warnings.extend(line(
         "network policies admit no traffic from openshift-ingress in these namespaces",
-        &closed_to_routers(&facts.network_policies),
+        &closed_to(&ROUTER_LABELS, &facts.network_policies),
         "where they serve routes, admit namespaces with the label \
          policy-group.network.openshift.io/ingress",
     ));
+    let mut closed = closed_to(&API_SERVER_LABELS, &facts.network_policies);
+    closed.retain(|namespace| {
+        let mut services = facts
+            .webhooks
+            .iter()
+            .flat_map(|hook| &hook.client_config.service);
+        services.any(|service| service.namespace == *namespace)
+    });
+    found.both.warnings.extend(line(
+        "network policies keep the API servers from the webhooks in these namespaces",
+        &closed,
+        "admit namespaces with the label policy-group.network.openshift.io/host-network",
+    ));
 }
 
-/// Operators that users install live in `openshift-operators`.
-fn is_platform(name: &str) -> bool {
-    (name.starts_with("openshift-") && name != "openshift-operators") || name.starts_with("system:")
+/// Whether the release, one of its operators or the API server maintains the object.
+fn is_platforms(object: &Value) -> bool {
+    let meta = &object["metadata"];
+    let annotations = meta["annotations"].as_object().into_iter();
+    let is_marked = annotations.flat_map(|all| all.keys()).any(|key| {
+        key.starts_with("include.release.openshift.io/")
+            || key == "rbac.authorization.kubernetes.io/autoupdate"
+    });
+    let mut owners = items(&meta["ownerReferences"]).iter();
+    is_marked
+        || owners.any(|owner| text(&owner["apiVersion"]).starts_with("operator.openshift.io/"))
 }
 
-fn holds_up(hook: &Webhook) -> bool {
-    let Some(service) = &hook.client_config.service else {
+/// Whether it can keep the new plugin from starting. Its namespace gets the labels of the old one.
+fn holds_up(hook: &Webhook, facts: &NetworkFacts) -> bool {
+    let labels = (facts.namespace.as_ref()).and_then(|old| old.metadata.labels.as_ref());
+    let intercepts = |requests: &[AdmissionRequest]| {
+        hook.object_selector.selects(None) && requests.iter().any(|one| hook.intercepts(*one))
+    };
+    let needed = if hook.fails_closed() {
+        &PLUGIN_OBJECTS[..]
+    } else if hook.timeout_seconds.unwrap_or(DEFAULT_TIMEOUT) > SHORT_TIMEOUT {
+        &[CREATE_POD]
+    } else {
         return false;
     };
-    if is_platform(&service.namespace) {
-        return hook.fails_closed() && hook.guards_drains();
-    }
-    hook.fails_closed()
-        || (hook.guards_drains() && hook.timeout_seconds.unwrap_or(DEFAULT_TIMEOUT) > SHORT_TIMEOUT)
+    hook.client_config.service.is_some()
+        && (intercepts(&ON_NODES) || hook.namespace_selector.selects(labels) && intercepts(needed))
 }
 
 fn is_operators(daemons: &DaemonSet) -> bool {
@@ -134,29 +179,29 @@ fn loses_egress_rights(role: &Value) -> bool {
             .flat_map(|rule| items(&rule["verbs"]))
             .any(|verb| !matches!(text(verb), "get" | "list" | "watch"))
     };
-    let is_own = !is_platform(text(&role["metadata"]["name"])) && role["aggregationRule"].is_null();
+    let is_own = !is_platforms(role) && role["aggregationRule"].is_null();
     is_own && changes("egressnetworkpolicies") && !changes("egressfirewalls")
 }
 
-/// The namespaces that restrict incoming traffic and have no rule for the routers.
-fn closed_to_routers(policies: &[Value]) -> Vec<&str> {
-    let labels = ROUTER_LABELS
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into();
-    let is_router = |peer: &Value| {
+/// The namespaces that restrict incoming traffic and have no rule for a namespace with these labels.
+fn closed_to<'a>(labels: &[(&str, &str)], policies: &'a [Value]) -> Vec<&'a str> {
+    let labels = labels
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect();
+    let is_source = |peer: &Value| {
         LabelSelector::deserialize(&peer["namespaceSelector"])
             .is_ok_and(|selector| selector.selects(Some(&labels)))
             || peer["ipBlock"]["cidr"] == "0.0.0.0/0"
     };
     let admits = |rule: &Value| {
-        items(&rule["from"]).is_empty() || items(&rule["from"]).iter().any(is_router)
+        items(&rule["from"]).is_empty() || items(&rule["from"]).iter().any(is_source)
     };
     let mut open: BTreeMap<&str, bool> = BTreeMap::new();
     for policy in policies {
         let namespace = text(&policy["metadata"]["namespace"]);
         let types = items(&policy["spec"]["policyTypes"]);
-        if !is_platform(namespace)
-            && (types.is_empty() || types.iter().any(|kind| kind == "Ingress"))
+        if !is_platforms(policy) && (types.is_empty() || types.iter().any(|kind| kind == "Ingress"))
         {
             *open.entry(namespace).or_default() |=
                 items(&policy["spec"]["ingress"]).iter().any(admits);

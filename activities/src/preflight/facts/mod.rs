@@ -1,5 +1,6 @@
 //! The input to the checks, read once.
 
+mod admission;
 mod optional;
 mod optional_read;
 mod retry;
@@ -13,8 +14,9 @@ use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{
     AdmissionPolicy, ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork,
     ClusterOperator, ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator,
-    Lease, MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck, PersistentVolume, Pod,
-    Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
+    Lease, MachineConfigPool, MachineHealthCheck, Namespace, Node, NodeHealthCheck,
+    PersistentVolume, Pod, Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance,
+    Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
@@ -22,7 +24,6 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 use super::input::Preflight;
 use crate::rbac::Permission;
 use crate::update::credentials::CredentialsState;
-use crate::update::machine_health::health_checks;
 use crate::update::release::Minor;
 use retry::patiently;
 
@@ -78,8 +79,12 @@ pub struct Facts {
     pub unrendered: OptionalRead<BTreeSet<String>>,
     /// Operators installed by OLM, metadata only.
     pub installed: OptionalRead<Vec<InstalledOperator>>,
-    /// Admission webhooks, each with the name of its configuration.
+    /// The pools that do not boot their release's image.
+    pub own_images: OptionalRead<Vec<OwnImage>>,
+    /// Admission webhooks, each with its configuration's name and owner.
     pub webhooks: OptionalRead<Vec<(String, Webhook)>>,
+    /// Read only if a webhook that fails closed selects by them.
+    pub namespaces: OptionalRead<Vec<Namespace>>,
     /// Read only for `--enforce-pause`.
     pub policies: OptionalRead<Vec<AdmissionPolicy>>,
     pub services: OptionalRead<Vec<Service>>,
@@ -101,6 +106,15 @@ pub struct ComponentReplicas {
     pub namespace: String,
     pub name: String,
     pub wished: i32,
+}
+
+/// The image that a pool boots instead of its release's.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OwnImage {
+    pub pool: String,
+    pub image: String,
+    /// The MachineConfig that names it.
+    pub config: Option<String>,
 }
 
 /// A release's missing prerequisites on a disconnected cluster.
@@ -154,6 +168,41 @@ impl Facts {
         Ok(facts)
     }
 
+    /// Reads what matters to any run that has the nodes drained and rebooted.
+    pub(super) async fn read_for_reboots(
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<Self, ActivityError> {
+        let cluster = cx.world();
+        let all = Query::default();
+        let mut facts = Self {
+            version: patiently!(cx, cluster.must_get(None, "version"))?,
+            pools: patiently!(cx, cluster.list(&all))?,
+            nodes: patiently!(cx, cluster.list(&all))?,
+            ..Self::default()
+        };
+        facts.read_workloads(cx, cluster).await?;
+        facts.read_machines(cx).await?;
+        (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
+        Ok(facts)
+    }
+
+    /// Reads what a hosted cluster has in common with any other.
+    pub(super) async fn read_hosted(
+        cx: &ActivityContext<Cluster>,
+        api: &Cluster,
+    ) -> Result<Self, ActivityError> {
+        let all = Query::default();
+        let mut facts = Self {
+            version: patiently!(cx, api.get(None, "version"))?.unwrap_or_default(),
+            nodes: patiently!(cx, api.list(&all))?,
+            ..Self::default()
+        };
+        facts.read_workloads(cx, api).await?;
+        facts.read_usage(cx, api).await?;
+        facts.now = api.time();
+        Ok(facts)
+    }
+
     /// Reads resources that every cluster has but that may be forbidden.
     async fn observe_surroundings(
         &mut self,
@@ -161,25 +210,17 @@ impl Facts {
         report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
-        let all = Query::default();
-        let checks = patiently!(cx, health_checks(cluster));
-        self.health_checks = self.kept(&["health-checks"], checks)?;
-        let requests = patiently!(cx, cluster.list(&all));
-        self.signing_requests = self.kept(&["signing-requests"], requests)?;
-        report_progress("disruption budgets");
-        let budgets = patiently!(cx, cluster.list(&all));
-        self.budgets = self.kept(&["budgets", "evictable"], budgets)?;
-        report_progress("pods");
-        let pods = patiently!(cx, cluster.list(&all));
-        self.pods = self.kept(&["budgets", "capacity", "evictable", "webhooks"], pods)?;
+        report_progress("pods, disruption budgets, volumes and webhooks");
+        self.read_workloads(cx, cluster).await?;
+        report_progress("the platform, etcd and rendered configurations");
+        self.read_machines(cx).await?;
         report_progress("certificates, API use and acknowledgements");
         for (namespace, name) in SIGNERS {
             let signer = patiently!(cx, cluster.get_metadata::<TlsSecret>(Some(namespace), name));
             let signer = self.kept(&["certificates"], signer)?;
             self.signers.extend(signer);
         }
-        let counts = patiently!(cx, cluster.list(&all));
-        self.request_counts = self.kept(&["removed-apis"], counts)?;
+        self.read_usage(cx, cluster).await?;
         let gates = patiently!(cx, crate::update::admin_ack::read(cluster));
         (self.gates, self.acks) = self.kept(&["acknowledgements"], gates)?;
         Ok(())

@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::views::{
-    ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator,
-    MutatingWebhooks, Node, RenderedConfig, StatefulSet, ValidatingWebhooks, View, Webhook,
+    ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator, MachineConfig,
+    Node, RenderedConfig, StatefulSet, View,
 };
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
-use super::{ComponentReplicas, Facts, OptionalRead, SignatureStatus, patiently};
+use super::{ComponentReplicas, Facts, OptionalRead, OwnImage, SignatureStatus, patiently};
 use crate::card::ClusterActivity as _;
 use crate::preflight::input::Preflight;
 use crate::rbac::{self, Permission};
 use crate::update::credentials::{CredentialsState, ReadCredentials};
 use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};
+use crate::update::machine_health::health_checks;
 use crate::update::node_health::PauseNodeHealthCheck;
 use crate::update::target::CheckDisconnected;
 
@@ -38,7 +39,67 @@ const CRUCIAL: [(&str, &[&str]); 3] = [
 ];
 
 impl Facts {
-    /// Adds the optional facts.
+    /// Adds the pods, and what decides whether they survive a drain.
+    pub(super) async fn read_workloads(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+        cluster: &Cluster,
+    ) -> Result<(), ActivityError> {
+        let all = Query::default();
+        let requests = patiently!(cx, cluster.list(&all));
+        self.signing_requests = self.kept(&["signing-requests"], requests)?;
+        let budgets = patiently!(cx, cluster.list(&all));
+        self.budgets = self.kept(&["budgets", "evictable"], budgets)?;
+        let pods = patiently!(cx, cluster.list(&all));
+        self.pods = self.kept(&["budgets", "capacity", "evictable", "webhooks"], pods)?;
+        self.volumes = listed(cx, cluster).await?;
+        self.virtual_machines = listed(cx, cluster).await?;
+        self.storage = listed(cx, cluster).await?;
+        self.read_webhooks(cx, cluster).await?;
+        self.services = listed(cx, cluster).await?;
+        self.replicas = OptionalRead::of(replicas(cx, cluster).await)?;
+        Ok(())
+    }
+
+    /// Adds what decides whether the nodes and etcd survive a reboot.
+    pub(super) async fn read_machines(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<(), ActivityError> {
+        let cluster = cx.world();
+        let checks = patiently!(cx, health_checks(cluster));
+        self.health_checks = self.kept(&["health-checks"], checks)?;
+        self.platform = one(cx, None, "cluster").await?;
+        self.etcd = one(cx, None, "cluster").await?;
+        self.etcd_endpoints =
+            one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await?;
+        self.hosts = listed(cx, cluster).await?;
+        self.node_health_checks = listed(cx, cluster).await?;
+        self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
+        Ok(())
+    }
+
+    /// Adds the APIs and operators in use.
+    pub(super) async fn read_usage(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+        cluster: &Cluster,
+    ) -> Result<(), ActivityError> {
+        let all = Query::default();
+        let counts = patiently!(cx, cluster.list(&all));
+        self.request_counts = self.kept(&["removed-apis"], counts)?;
+        let originals = Query {
+            labels: Some("!olm.copiedFrom".to_owned()),
+            ..all
+        };
+        self.installed = OptionalRead::of(patiently!(
+            cx,
+            cluster.list_metadata::<InstalledOperator>(&originals)
+        ))?;
+        Ok(())
+    }
+
+    /// Adds the optional facts that only an update needs.
     pub(super) async fn read_details(
         &mut self,
         cx: &ActivityContext<Cluster>,
@@ -47,39 +108,14 @@ impl Facts {
         report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
-        let all = Query::default();
-        report_progress("volumes and virtual machines");
-        self.volumes = listed(cx, &all).await?;
-        self.virtual_machines = listed(cx, &all).await?;
-        self.hosted = listed(cx, &all).await?;
-        report_progress("the platform and etcd");
-        self.platform = one(cx, None, "cluster").await?;
+        self.hosted = listed(cx, cluster).await?;
         self.network = one(cx, None, "cluster").await?;
-        self.etcd = one(cx, None, "cluster").await?;
-        self.etcd_endpoints =
-            one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await?;
-        self.hosts = listed(cx, &all).await?;
-        self.node_health_checks = listed(cx, &all).await?;
-        self.storage = listed(cx, &all).await?;
         self.lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await?;
         self.us = cluster.us().cloned();
-        report_progress("rendered configurations");
-        self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
-        report_progress("installed operators, webhooks and single replicas");
-        let originals = Query {
-            labels: Some("!olm.copiedFrom".to_owned()),
-            ..Query::default()
-        };
-        self.installed = OptionalRead::of(patiently!(
-            cx,
-            cluster.list_metadata::<InstalledOperator>(&originals)
-        ))?;
-        self.webhooks = OptionalRead::of(webhooks(cx).await)?;
+        self.own_images = OptionalRead::of(own_images(cx, self).await)?;
         if plan.enforce_pause {
-            self.policies = listed(cx, &all).await?;
+            self.policies = listed(cx, cluster).await?;
         }
-        self.services = listed(cx, &all).await?;
-        self.replicas = OptionalRead::of(replicas(cx).await)?;
         report_progress("the permissions of this login");
         if !self.node_health_checks.all().is_empty() {
             required.extend(PauseNodeHealthCheck::permissions());
@@ -94,9 +130,10 @@ impl Facts {
 
 async fn listed<K: View>(
     cx: &ActivityContext<Cluster>,
-    query: &Query,
+    cluster: &Cluster,
 ) -> Result<OptionalRead<Vec<K>>, ActivityError> {
-    OptionalRead::of(patiently!(cx, cx.world().list(query)))
+    let all = Query::default();
+    OptionalRead::of(patiently!(cx, cluster.list(&all)))
 }
 
 async fn one<K: View>(
@@ -150,34 +187,55 @@ async fn unrendered(
     Ok(gone)
 }
 
-/// The hooks of both kinds, each with the name of its configuration.
-async fn webhooks(cx: &ActivityContext<Cluster>) -> Result<Vec<(String, Webhook)>, CallError> {
-    let all = Query::default();
-    let named = |name: &str, hooks: Vec<Webhook>| {
-        hooks
-            .into_iter()
-            .map(|hook| (name.to_owned(), hook))
-            .collect::<Vec<_>>()
-    };
+/// On a rendered config whose image is not the release's.
+const OVERRIDDEN: &str = "machineconfiguration.openshift.io/os-image-url-overridden";
+/// On the configs that the operator makes, and keeps up to date.
+const GENERATED: &str = "machineconfiguration.openshift.io/generated-by-controller-version";
+
+async fn own_images(
+    cx: &ActivityContext<Cluster>,
+    facts: &Facts,
+) -> Result<Vec<OwnImage>, CallError> {
+    let cluster = cx.world();
     let mut found = Vec::new();
-    for kept in patiently!(cx, cx.world().list::<ValidatingWebhooks>(&all))? {
-        found.extend(named(kept.name(), kept.webhooks.clone()));
-    }
-    for kept in patiently!(cx, cx.world().list::<MutatingWebhooks>(&all))? {
-        found.extend(named(kept.name(), kept.webhooks.clone()));
+    for pool in &facts.pools {
+        let target = &pool.spec.configuration;
+        if target.name.is_empty() || pool.status.machine_count == 0 {
+            continue;
+        }
+        let rendered = patiently!(cx, cluster.get::<MachineConfig>(None, &target.name))?;
+        let Some(rendered) = rendered.filter(|one| one.annotation(OVERRIDDEN).is_some()) else {
+            continue;
+        };
+        let image = rendered.spec.os_image_url;
+        let mut config = None;
+        for source in &target.source {
+            let source = patiently!(cx, cluster.get::<MachineConfig>(None, &source.name))?;
+            config = (source.filter(|one| one.spec.os_image_url == image)).or(config);
+        }
+        if (config.as_ref()).is_none_or(|one| one.annotation(GENERATED).is_none()) {
+            found.push(OwnImage {
+                pool: pool.name().to_owned(),
+                image,
+                config: config.map(|one| one.name().to_owned()),
+            });
+        }
     }
     Ok(found)
 }
 
-async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas>, CallError> {
+async fn replicas(
+    cx: &ActivityContext<Cluster>,
+    cluster: &Cluster,
+) -> Result<Vec<ComponentReplicas>, CallError> {
     let mut found = Vec::new();
     for (namespace, prefixes) in CRUCIAL {
         let query = Query {
             namespace: Some(namespace.to_owned()),
             ..Query::default()
         };
-        let deployments = patiently!(cx, cx.world().list_if_served::<Deployment>(&query))?;
-        let sets = patiently!(cx, cx.world().list_if_served::<StatefulSet>(&query))?;
+        let deployments = patiently!(cx, cluster.list_if_served::<Deployment>(&query))?;
+        let sets = patiently!(cx, cluster.list_if_served::<StatefulSet>(&query))?;
         let counted = deployments
             .iter()
             .map(|one| (one.name(), one.spec.replicas))

@@ -46,10 +46,7 @@ fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
         .map(|check| check.id.as_str())
         .collect();
     assert_eq!(ids.len(), report.checks.len());
-    let absent = (1..=33)
-        .map(|n| format!("P{n:02}"))
-        .filter(|number| !numbers.contains(&number.as_str()));
-    assert_eq!(absent.collect::<Vec<_>>(), ["P24", "P26"]);
+    assert!((1..=33).all(|n| numbers.contains(&format!("P{n:02}").as_str())));
     assert_eq!(report.drains.len(), 5);
 }
 

@@ -379,75 +379,8 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     );
 }
 
-/// Adds a webhook served by `pods`, each given as its name and node.
-fn hook(
-    pods: &[(&str, &str)],
-    resources: &str,
-    policy: &str,
-) -> impl FnOnce(&mut Facts, &mut Preflight) + use<> {
-    let hook = json!([
-        [
-            "guard",
-            {
-                "name": "guard.example.com",
-                "failurePolicy": policy,
-                "clientConfig": {"service": {"namespace": "guard", "name": "guard"}},
-                "rules": [{"resources": [resources]}],
-            },
-        ],
-    ]);
-    let pod = |(name, node): &(&str, &str)| {
-        json!({
-            "metadata": {"name": name, "namespace": "guard", "labels": {"app": "guard"}},
-            "spec": {"nodeName": node},
-            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
-        })
-    };
-    let pods: Vec<serde_json::Value> = pods.iter().map(pod).collect();
-    move |facts: &mut Facts, _: &mut Preflight| {
-        facts.webhooks = seen(hook);
-        facts.services = seen(json!([{
-            "metadata": {"name": "guard", "namespace": "guard"},
-            "spec": {"selector": {"app": "guard"}},
-        }]));
-        facts.pods = of(json!(pods));
-    }
-}
-
 #[test]
-fn p31_p32_webhooks_and_single_replicas() {
-    let who =
-        "webhook guard.example.com of guard blocks requests while service guard/guard is down";
-    look(
-        "webhooks",
-        hook(&[("a", "worker-0"), ("b", "worker-1")], "pods", "Fail"),
-        "pass: 1 webhook with failurePolicy Fail, each with pods on several nodes",
-    );
-    look(
-        "webhooks",
-        hook(&[], "pods", "Ignore"),
-        "pass: no webhook outside the platform has failurePolicy Fail",
-    );
-    look(
-        "webhooks",
-        hook(&[("a", "worker-0")], "pods", "Fail"),
-        &format!("warn: {who}, and its only pod is a, on worker-0"),
-    );
-    look(
-        "webhooks",
-        hook(&[("a", "worker-0"), ("b", "worker-0")], "pods", ""),
-        &format!("warn: {who}, and all its 2 pods are on worker-0"),
-    );
-    look(
-        "webhooks",
-        hook(&[], "pods", "Fail"),
-        &format!("block: {who}, and it has no ready pod"),
-    );
-    look(
-        "webhooks",
-        hook(&[], "secrets", "Fail"),
-        &format!("warn: {who}, and it has no ready pod"),
-    );
+fn p32_single_replicas() {
     let router = |wished: i32| {
         move |facts: &mut Facts, _: &mut Preflight| {
             facts.replicas = OptionalRead::Seen(vec![ComponentReplicas {

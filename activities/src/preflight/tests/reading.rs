@@ -87,7 +87,7 @@ fn forbidden_reads_are_reported_by_the_affected_checks() {
         Some(
             "budgets: not checked: could not be read: permission missing: list \
              poddisruptionbudgets.policy; if a permission is missing, ask an administrator to \
-             run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)"
+             run the preflight, or for the roles of `windlass rbac WORKFLOW` (see its --with)"
         )
     );
     facts.budgets = vec![budget("cart", 0, 1, 1, 1)];

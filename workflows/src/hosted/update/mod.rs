@@ -8,10 +8,11 @@ mod run;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::guest::InHosted;
+use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::update::{CheckHostedUpdate, UpdateFindings};
 use windlass_activities::update::admin_ack::AcknowledgeGate;
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::update::release::Release;
+use windlass_activities::update::release::{Minor, Release};
 use windlass_cluster::HostedName;
 use windlass_engine::WorkflowResult;
 
@@ -115,5 +116,12 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
     } else {
         run.require_with_etcd(&mut found.findings).await?;
     }
+    let hops = found.path.iter().flat_map(|path| &path.hops);
+    let change = HostedChange::Update {
+        hops: hops.map(|hop| Minor::of(&hop.version)).collect(),
+        pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
+        with_api: found.with_api,
+    };
+    run.terms.refuse_interference(run, change).await?;
     Ok(found)
 }

@@ -1,0 +1,179 @@
+# Why a workflow does not run a check. tests/system/coverage.rs compares this with the plans of all
+# workflows: each empty cell needs a reason, and a filled one must have none.
+
+groups:
+  updates: [cluster-update, eus-update]
+  migrations: [kuryr-to-ovn, ovn-to-sdn, sdn-to-ovn]
+  central: [ovn-central-add, ovn-central-remove, ovn-central-replace]
+  hosted: [hosted-backup, hosted-etcd-replace, hosted-etcd-restore, hosted-move,
+    hosted-pool-replace, hosted-restart, hosted-restore, hosted-update]
+  hosted-drains: [hosted-pool-replace, hosted-update]
+  hosted-without-drains: [hosted-backup, hosted-etcd-replace, hosted-etcd-restore, hosted-move,
+    hosted-restart, hosted-restore]
+  hosted-repairs: [hosted-etcd-replace, hosted-etcd-restore, hosted-restore]
+
+reasons:
+# The checks of the updates.
+- checks: [acknowledgements, credentials, freeze, images, installed-operators, kernel-modules,
+    os-images, path, platform, removed-apis, risks, upgradeable]
+  not_in: [migrations, central, hosted-without-drains, hosted-pool-replace]
+  because: They judge a new release, and these workflows request none.
+- checks: [acknowledgements, images, path, platform, risks, upgradeable]
+  not_in: [hosted-update]
+  because: hosted-path, hosted-supported, hosted-images and hosted-health judge these from the
+    HostedCluster, and the run asks for each acknowledgement.
+- checks: [credentials, os-images]
+  not_in: [hosted-update]
+  because: They read the objects of the cloud-credential and machine-config operators. HyperShift
+    does the work of both for a hosted cluster.
+- checks: [freeze]
+  not_in: [hosted-update]
+  because: It only advises a day between two updates. A blackout still keeps every step waiting.
+- checks: [certificates, enforce-pause]
+  not_in: [migrations, central, hosted]
+  because: They guard machine config pools that stay paused for days. A rollback pauses them only
+    during its outage, and the others never do.
+- checks: [window]
+  not_in: [migrations, central, hosted]
+  because: It compares the time of a cluster's hop with the windows. The other workflows look for
+    a window that fits each step, and the plan fails without one.
+- checks: [lock]
+  not_in: [migrations, central, hosted]
+  because: It only announces what every start enforces when it takes the lease.
+- checks: [alerts]
+  not_in: [migrations, central, hosted]
+  because: It needs the Prometheus of a probes file, which only the updates take.
+- checks: [operators, version]
+  not_in: [migrations]
+  because: Their next step waits until all operators are healthy, and fails if they are not.
+- checks: [cordons, leftovers, nodes, pools]
+  not_in: [migrations]
+  because: The check network blocks on each paused, degraded or updating pool, on each node that
+    is cordoned or not ready, and finds earlier migrations. Overrides only hinder updates.
+- checks: [backup]
+  not_in: [migrations]
+  because: The gate etcd-backup asks for one.
+- checks: [hosted-clusters]
+  not_in: [migrations]
+  because: It judges the drains of an update and the engine's support for its target. The check
+    budgets finds the control planes that would hold a migration's drains.
+- checks: [backup, etcd, hosted-clusters, leftovers, operators, pools, rendered-configs, version]
+  not_in: [central]
+  because: They read objects of OpenShift, and Kube-OVN runs on any Kubernetes. The run reboots no
+    node, and copies both databases itself.
+- checks: [cordons, nodes]
+  not_in: [central]
+  because: The check ovn-central judges the nodes that get a member. A broken node is often why the
+    run is started.
+- checks: [budgets, capacity, evictable, health-checks, out-of-band, signing-requests,
+    single-replicas, storage]
+  not_in: [central, hosted-without-drains]
+  because: They drain and reboot no node. Pods that they delete or roll are not evicted, so no PDB
+    applies. A restore that deletes machines says so at its gate.
+- checks: [budgets, capacity, evictable, health-checks]
+  not_in: [hosted-drains]
+  because: hosted-drains runs the same forecast for the chosen pools, and hosted-remediation judges
+    their health checks.
+- checks: [out-of-band]
+  not_in: [hosted-drains]
+  because: It reads the cluster's own BareMetalHosts, which a hosted cluster does not have.
+- checks: [backup, cordons, etcd, hosted-clusters, leftovers, nodes, operators, pools,
+    rendered-configs, version]
+  not_in: [hosted]
+  because: They judge the management cluster for a change of its own nodes. The checks named hosted-
+    and pools-steady judge the same for a hosted cluster.
+- checks: [webhooks]
+  not_in: [hosted-backup]
+  because: It removes no pod. If Velero can't start one, the backup fails and nothing else does.
+
+# The checks of one family.
+- checks: [network]
+  not_in: [updates, central, hosted]
+  because: They do not change the network plugin.
+- checks: [ovn-central]
+  not_in: [updates, migrations, hosted]
+  because: They do not change Kube-OVN's databases.
+- checks: [agents-separate, backup-content, backup-tool, fixed-names, hosted-access,
+    hosted-certificates, hosted-copy, hosted-deletable, hosted-drains, hosted-etcd, hosted-health,
+    hosted-images, hosted-leftovers, hosted-path, hosted-proxy, hosted-remediation, hosted-replicas,
+    hosted-skew, hosted-supported, management-room, namespace-shared, operator, pools-steady,
+    source-fenced, spare-machines, target-cluster]
+  not_in: [updates, migrations, central]
+  because: They judge one hosted cluster, and these workflows change none.
+
+# Among the workflows for hosted clusters.
+- checks: [hosted-path, hosted-proxy, hosted-skew, hosted-supported]
+  not_in: [hosted-without-drains, hosted-pool-replace]
+  because: They judge a new release. For a move, target-cluster asks the target's operator.
+- checks: [hosted-proxy]
+  not_in: [hosted-update]
+  because: It appears only behind a proxy, and the cluster of this test has none.
+- checks: [hosted-access, hosted-drains, spare-machines]
+  not_in: [hosted-without-drains]
+  because: They drain no node and surge no pool, so they need neither the hosted API nor spare
+    machines.
+- checks: [hosted-remediation, pools-steady]
+  not_in: [hosted-backup, hosted-restart, hosted-repairs]
+  because: A backup and a restart leave the machines alone. A repair must also start while they are
+    in trouble.
+- checks: [hosted-certificates, hosted-health, hosted-replicas]
+  not_in: [hosted-repairs]
+  because: A repair is for a control plane that is in trouble, and its gate names the outage.
+- checks: [hosted-certificates, hosted-health, hosted-images, hosted-leftovers, hosted-replicas,
+    management-room, operator]
+  not_in: [hosted-backup]
+  because: A backup changes no pod of the control plane, and is also wanted of one that is ailing or
+    paused. It leaves the pauses that it finds.
+- checks: [hosted-certificates, hosted-etcd, hosted-images, hosted-replicas, management-room]
+  not_in: [hosted-pool-replace]
+  because: It rolls nothing in the control plane, and hosted-health blocks if that is unhealthy.
+- checks: [hosted-certificates, hosted-replicas]
+  not_in: [hosted-move]
+  because: Each pod starts again on the target, and so loads the current certificates. The gate names
+    the outage, whatever the number of replicas.
+- checks: [hosted-images, management-room]
+  not_in: [hosted-repairs]
+  because: Pods come back in place of those that were removed, with the images that they had.
+- checks: [hosted-images]
+  not_in: [hosted-move]
+  because: The run waits until the target's operator has accepted the release, while the source can
+    still be started again.
+- checks: [management-room]
+  not_in: [hosted-move]
+  because: It fits copies of running pods beside them, and the target has none yet.
+- checks: [hosted-etcd]
+  not_in: [hosted-restore]
+  because: The run replaces etcd, whatever its state.
+- checks: [hosted-leftovers]
+  not_in: [hosted-etcd-replace]
+  because: The run needs the cluster paused, and leaves a pause that it finds.
+- checks: [hosted-copy]
+  not_in: [hosted-etcd-replace, hosted-pool-replace, hosted-restart]
+  because: The first takes a snapshot itself, and the others do not touch etcd's data.
+- checks: [hosted-copy]
+  not_in: [hosted-update]
+  because: It could only remind, on every cluster. OADP is optional, and a snapshot of etcd leaves no
+    record. The manual says to take a backup first.
+- checks: [backup-content, hosted-copy]
+  not_in: [hosted-etcd-restore]
+  because: They appear with --from, and this test restores from a volume.
+- checks: [agents-separate, backup-content, backup-tool, hosted-deletable, namespace-shared]
+  not_in: [hosted-drains, hosted-etcd-replace, hosted-restart]
+  because: They guard backups, and deleting and restoring a hosted cluster. These runs do neither.
+- checks: [agents-separate, backup-tool, hosted-deletable, namespace-shared]
+  not_in: [hosted-etcd-restore]
+  because: It replaces only etcd's data, without OADP.
+- checks: [agents-separate, backup-content, hosted-deletable, namespace-shared]
+  not_in: [hosted-backup]
+  because: It deletes and restores nothing, and checks the content once the backup exists.
+- checks: [hosted-deletable]
+  not_in: [hosted-move, hosted-restore]
+  because: It appears only where the operator deletes the cluster. A move never lets it, nor does a
+    restore on Agent, the platform of this test.
+- checks: [fixed-names, source-fenced, target-cluster]
+  not_in: [hosted-drains, hosted-backup, hosted-restart, hosted-repairs]
+  because: The control plane stays on its management cluster.
+- checks: [backup-content, source-fenced]
+  not_in: [hosted-move]
+  because: A plan can't show them. The run checks the backup once it has taken it, and the source
+    once it has stopped it.

@@ -121,6 +121,8 @@ pub(crate) struct Subject<'a> {
 pub struct FaultInjector {
     clock: SimClock,
     state: Arc<Mutex<InjectorState>>,
+    /// The requests that clients have no right to on this one server.
+    denied: Arc<Mutex<Vec<Match>>>,
 }
 
 #[derive(Debug)]
@@ -139,9 +141,33 @@ impl FaultInjector {
         let faults = Self {
             clock,
             state: Arc::new(Mutex::new(state)),
+            denied: Arc::default(),
         };
         faults.add(script);
         faults
+    }
+
+    /// The same script and counters for another server, which has its own rights.
+    pub(crate) fn for_other_server(&self) -> Self {
+        Self {
+            denied: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Takes rights away on this server alone.
+    pub(crate) fn deny(&self, rights: impl Iterator<Item = Match>) {
+        self.denied().extend(rights);
+    }
+
+    fn denied(&self) -> MutexGuard<'_, Vec<Match>> {
+        self.denied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `Forbidden`, if the right was taken away.
+    fn denial(&self, subject: &Subject<'_>) -> Option<FaultEffect> {
+        let is_denied = self.denied().iter().any(|right| right.hits(subject));
+        is_denied.then_some(FaultEffect::Forbidden)
     }
 
     /// Appends another script's faults.
@@ -160,7 +186,10 @@ impl FaultInjector {
     pub(crate) fn evaluate(&self, subject: &Subject<'_>) -> FaultDecision {
         let mut state = self.lock();
         let state = &mut *state;
-        let mut verdict = FaultDecision::default();
+        let mut verdict = FaultDecision {
+            delay: Duration::ZERO,
+            effect: self.denial(subject),
+        };
         if state.faults.is_empty() {
             return verdict;
         }
@@ -194,7 +223,9 @@ impl FaultInjector {
         });
         FaultDecision {
             delay: Duration::ZERO,
-            effect: hit.map(|fault| fault.effect.clone()),
+            effect: self
+                .denial(subject)
+                .or(hit.map(|fault| fault.effect.clone())),
         }
     }
 
@@ -204,15 +235,18 @@ impl FaultInjector {
         let hit = |f: &ApiFault| {
             f.effect == FaultEffect::Forbidden && f.when.spans(now) && f.on.hits(subject)
         };
-        self.lock().faults.iter().any(|(f, _)| hit(f))
+        self.denial(subject).is_some() || self.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
     /// Whether any rule denies a permission.
     pub(crate) fn forbids_any(&self) -> bool {
-        self.lock()
-            .faults
-            .iter()
-            .any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
+        let has_denials = !self.denied().is_empty();
+        has_denials
+            || self
+                .lock()
+                .faults
+                .iter()
+                .any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
     /// The start of the next outage, which breaks every open connection.

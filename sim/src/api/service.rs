@@ -125,7 +125,7 @@ impl ApiService {
             store,
             prefix,
             self.audit().clone(),
-            self.faults().clone(),
+            self.faults().for_other_server(),
             auth,
         );
         let mut mounts = self

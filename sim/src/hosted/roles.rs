@@ -3,7 +3,7 @@
 use super::context::is_deleting;
 use super::state::{ClusterKey, HostedState};
 use crate::api::ApiService;
-use crate::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
+use crate::faults::Match;
 use crate::store::resources::NAMESPACES;
 
 pub(super) fn grant(state: &HostedState, key: &ClusterKey, rights: &[Match]) {
@@ -30,14 +30,8 @@ pub(super) fn expire(state: &HostedState, index: usize, key: &ClusterKey) {
 
 /// An empty `ns` stands for requests across all namespaces.
 fn forbid(site: &ApiService, ns: &str, rights: &[Match]) {
-    let fault = |right: &Match| ApiFault {
-        on: Match {
-            namespace: Some(ns.to_owned()),
-            ..right.clone()
-        },
-        when: FaultTrigger::default(),
-        effect: FaultEffect::Forbidden,
-    };
-    let api = rights.iter().map(fault).collect();
-    site.faults().add(FaultScript { api });
+    site.faults().deny(rights.iter().map(|right| Match {
+        namespace: Some(ns.to_owned()),
+        ..right.clone()
+    }));
 }

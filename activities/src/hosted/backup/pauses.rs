@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::View as _;
 use windlass_cluster::{Cluster, Patch, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -11,6 +12,7 @@ use super::kinds::{
 };
 use super::tool::{running_backups, velero};
 use crate::card::{ClusterActivity, Planning, card};
+use crate::hosted::pools::observation::is_held;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
@@ -119,10 +121,24 @@ pub struct UnpauseObjects {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UnpauseScope {
+    /// Except for pools that an update holds, and that still have their nodes.
     All,
     ExceptPools,
     /// The names of [`PausedObject`]s.
     Only(Vec<String>),
+}
+
+/// The pools that an update holds, if their nodes have outlived the restore. Unpausing would roll
+/// them.
+async fn held_pools(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Vec<String>, ActivityError> {
+    let hosted = kinds::require_hosted(management, cluster).await?;
+    let has_old_nodes = kinds::platform(&hosted) == "Agent" || cluster.on.is_some();
+    let pools = cluster.pools(management).await?;
+    let held = pools.iter().filter(|pool| has_old_nodes && is_held(pool));
+    Ok(held.map(|pool| pool.name().to_owned()).collect())
 }
 
 impl Activity for UnpauseObjects {
@@ -152,9 +168,12 @@ impl Activity for UnpauseObjects {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
+        let held = held_pools(&management, &self.cluster).await?;
         for (kind, object) in paused(&management, &self.cluster).await? {
             let is_meant = match &self.scope {
-                UnpauseScope::All => true,
+                UnpauseScope::All => {
+                    kind != NODE_POOLS || held.iter().all(|one| one != object.name())
+                }
                 UnpauseScope::ExceptPools => kind != NODE_POOLS,
                 UnpauseScope::Only(only) => only.contains(&kinds::named(kind, &object)),
             };

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use windlass_cluster::views::hosted::{HostedCluster, StorageLocation};
-use windlass_cluster::views::{Condition, Conditions as _, ConfigMap, Deployment, Namespace};
+use windlass_cluster::views::hosted::{HostedCluster, NodePool, StorageLocation};
+use windlass_cluster::views::{
+    Condition, Conditions as _, ConfigMap, Deployment, Namespace, View as _,
+};
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -20,9 +22,11 @@ use crate::hosted::backup::kinds::{
 use crate::hosted::backup::tool::{BackupTool, READ_TOOL};
 use crate::hosted::backup::{BackupScope, BackupSurvey};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::pools::observation::unpause_advice;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::restore::hosts::BoundHosts;
 use crate::hosted::restore::selection::HostObjects;
+use crate::hosted::state::unpause_command;
 use crate::hosted::target::{HostedRef, PeerContext};
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, on, within};
@@ -123,7 +127,7 @@ pub(super) fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) 
 }
 
 /// P39 and P40. The target resumes everything, so it can't keep a pause.
-fn judge_state(hosted: &HostedCluster, parts: &[(String, &UntypedObject)]) -> [Check; 2] {
+fn judge_state(cluster: &HostedRef, hosted: &HostedCluster, pools: &[NodePool]) -> [Check; 2] {
     let mut health = CheckFindings::default();
     if hosted.holds("Available").is_none() {
         let why = hosted.condition("Available").map(Condition::explanation);
@@ -137,16 +141,26 @@ fn judge_state(hosted: &HostedCluster, parts: &[(String, &UntypedObject)]) -> [C
     health.block(updating.map(|one| format!("it is being updated: {}", one.explanation())));
     health.fine("it is available, and no update is under way");
     let mut leftovers = CheckFindings::default();
-    let paused = parts.iter().filter(|(_, object)| {
-        let until = object.spec["pausedUntil"].as_str();
-        until.is_some_and(|until| !until.eq_ignore_ascii_case("false"))
-    });
-    leftovers
-        .block(paused.map(|(name, _)| format!("{name} is paused, and the move would resume it")));
+    let is_set = |until: Option<&str>| until.is_some_and(|one| !one.eq_ignore_ascii_case("false"));
+    let name = hosted.name();
+    leftovers.block(is_set(hosted.spec.paused_until.as_deref()).then(|| {
+        let command = unpause_command(cluster, "hostedcluster", name);
+        format!("hostedcluster/{name} is paused: {command}")
+    }));
+    let paused = pools
+        .iter()
+        .filter(|pool| is_set(pool.spec.paused_until.as_deref()));
+    leftovers.block(paused.map(|pool| {
+        format!(
+            "nodepool/{} is paused: {}",
+            pool.name(),
+            unpause_advice(cluster, pool)
+        )
+    }));
     leftovers.fine("nothing is paused");
     [
         HostedCheck::HEALTH.judge(health, "fix that first, or wait for the update to end"),
-        HostedCheck::LEFTOVERS.judge(leftovers, "remove spec.pausedUntil"),
+        HostedCheck::LEFTOVERS.judge(leftovers, "the move would end these pauses; end them first"),
     ]
 }
 
@@ -174,7 +188,7 @@ impl CheckMove {
     async fn judge_collisions(
         &self,
         target: &Cluster,
-        pools: &[UntypedObject],
+        pools: &[NodePool],
     ) -> Result<Check, ActivityError> {
         let name = &self.cluster.name;
         let plane = name.control_plane_namespace();
@@ -318,22 +332,16 @@ impl Activity for CheckMove {
         }
         let target = self.connect(source).await?;
         let typed = cluster.read(source).await?;
-        let pools = kinds::owned(source, cluster, NODE_POOLS).await?;
+        let pools = cluster.pools(source).await?;
         let hosts = BoundHosts::read(source, cluster, &hosted).await?;
         let tool = BackupTool::read(source).await?;
         let claims = kinds::owned(source, cluster, CLAIMS).await?;
         let copy = self.copy_on(&target);
-        let mut parts = vec![(kinds::named(HOSTED_CLUSTERS, &hosted), &hosted)];
-        parts.extend(
-            pools
-                .iter()
-                .map(|pool| (kinds::named(NODE_POOLS, pool), pool)),
-        );
         let BackupSurvey {
             mut findings,
             scope,
         } = BackupSurvey::of(cluster, &hosted, &tool);
-        findings.checks.extend(judge_state(&typed, &parts));
+        findings.checks.extend(judge_state(cluster, &typed, &pools));
         findings
             .checks
             .extend(hosts.as_ref().map(|hosts| hosts.judge(true)));

@@ -11,6 +11,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::condition::{Concern, Reason, Verdict};
+use crate::hosted::pools::observation::{is_held, unpause_advice};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -67,7 +68,12 @@ impl AwaitHostedServing {
         let nodes: i32 = pools.iter().map(|pool| pool.status.replicas).sum();
         Ok(Verdict::from_reasons(reasons, || {
             let nodes = count(usize::try_from(nodes).unwrap_or_default(), "ready node");
-            format!("{cluster} is available, with {nodes}")
+            let held = pools.iter().filter(|pool| is_held(pool)).map(|pool| {
+                let advice = unpause_advice(cluster, pool);
+                format!("node pool {} stays paused: {advice}", pool.name())
+            });
+            let own = format!("{cluster} is available, with {nodes}");
+            Vec::from_iter(std::iter::once(own).chain(held)).join("; ")
         }))
     }
 
@@ -106,7 +112,7 @@ impl AwaitHostedServing {
         let is_healthy = pool.holds("AllNodesHealthy").is_some();
         let what = match pool.spec.replicas {
             Some(0) => return None,
-            Some(wanted) if ready < wanted && !self.pools_paused => {
+            Some(wanted) if ready < wanted && !self.pools_paused && !is_held(pool) => {
                 format!("has {ready} of {wanted} nodes ready")
             }
             // An autoscaled pool may be empty.

@@ -248,6 +248,18 @@ impl RestoreFacts {
         })
     }
 
+    /// On Agent the hosts survive, so a pause that ends can still roll them.
+    fn resumed_pools(&self, now: Timestamp) -> Option<String> {
+        let paused = self.objects.paused(now);
+        (self.platform() == "Agent" && !paused.is_empty()).then(|| {
+            format!(
+                "the run ends the pause of {}, except on pools that hosted-update holds; a change \
+                 that the backup holds and the nodes lack then rolls them",
+                and_more(&paused, 10)
+            )
+        })
+    }
+
     /// Why the AWS instances may outlive their machines. Without a valid identity, the operator
     /// drops the machines' finalizers. The provider gets that identity from the hosted API.
     fn spares_instances(&self) -> Option<String> {
@@ -405,6 +417,7 @@ impl RestoreFacts {
         let notes = [
             self.lost_claims(),
             self.pauses(now),
+            self.resumed_pools(now),
             self.strays(),
             self.api.as_ref().map(BalancedApi::consequence),
         ];

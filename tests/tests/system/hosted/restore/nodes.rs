@@ -5,8 +5,8 @@ use windlass_tests::TestCluster;
 
 use super::{WORKFLOW, assert_restored, back_up, input};
 use crate::hosted::backup::fixture::{
-    assert_at_gate, assert_says, edit, has_monitoring_volume, hosted, object, only, pass_minutes,
-    paused, result, run, stage, with_hazard, writes,
+    assert_at_gate, assert_completed, assert_says, edit, has_monitoring_volume, hosted, object,
+    only, pass_minutes, paused, result, run, stage, with_hazard, writes,
 };
 
 fn address(cluster: &TestCluster, name: &str) -> String {
@@ -77,6 +77,24 @@ async fn f110_nothing_is_unpaused_until_the_api_has_its_address_again() {
     assert_restored(&cluster, "shop");
     assert_eq!(hosted(&cluster).instances("shop"), hosts);
     assert_eq!(hosted(&cluster).ledger().destroyed, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_that_an_update_held_in_the_backup_stays_paused() {
+    let cluster = stage(WORKFLOW, only("shop"));
+    let image = hosted(&cluster).image("4.16.23").unwrap();
+    edit(&cluster.sim, "nodepools", ("clusters", "shop-a"), |pool| {
+        pool["metadata"]["annotations"]["windlass.dev/paused-at-release"] = json!(image);
+        pool["spec"]["pausedUntil"] = json!("true");
+        pool["spec"]["release"]["image"] = json!(image);
+    });
+    back_up(&cluster, "shop").await;
+    run(&cluster, &input("shop", "manual"), &["destroy-shop"]).await;
+    assert_completed(&cluster);
+    assert_says(&result(&cluster), "node pool shop-a stays paused");
+    pass_minutes(&cluster, 30).await;
+    assert_eq!(paused(&cluster.sim), ["shop-a"]);
+    assert_eq!(hosted(&cluster).rolls("shop"), []);
 }
 
 #[tokio::test(start_paused = true)]

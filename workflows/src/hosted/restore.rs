@@ -91,13 +91,13 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     for task in &follow_up {
         run.note(task);
     }
-    if let HostedRemoval::ByOperator { uid } = survey.removal.clone() {
-        if run.patched("deletion-lifts-pauses") {
-            let cluster = run.target();
-            run.step(LiftDeletionPauses { cluster, uid })
-                .or_ask("pauses")
-                .await?;
-        }
+    if let HostedRemoval::ByOperator { uid } = survey.removal.clone()
+        && run.patched("deletion-lifts-pauses")
+    {
+        let cluster = run.target();
+        run.step(LiftDeletionPauses { cluster, uid })
+            .or_ask("pauses")
+            .await?;
     }
     velero::await_removed(&run, &cluster).await?;
 
@@ -128,11 +128,12 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
 }
 
 fn stray_instances(survey: &RestoreSurvey) -> Option<String> {
-    (!survey.stray_instances.is_empty()).then(|| {
+    let ids: Vec<String> = survey.stray_instances.iter().map(quote).collect();
+    (!ids.is_empty()).then(|| {
         format!(
             "The old instances may still run. To end them: aws ec2 terminate-instances \
              --instance-ids {}",
-            Vec::from_iter(survey.stray_instances.iter().map(|id| quote(id))).join(" ")
+            ids.join(" ")
         )
     })
 }

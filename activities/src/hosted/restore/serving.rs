@@ -73,7 +73,8 @@ impl AwaitHostedServing {
                 format!("node pool {} stays paused: {advice}", pool.name())
             });
             let own = format!("{cluster} is available, with {nodes}");
-            Vec::from_iter(std::iter::once(own).chain(held)).join("; ")
+            let lines: Vec<String> = std::iter::once(own).chain(held).collect();
+            lines.join("; ")
         }))
     }
 

@@ -87,11 +87,8 @@ impl HostedCheck {
     )
     .firm("other hosted clusters could be overwritten");
 
-    pub const POOLS_STAY: Self = Self::new(
-        "P60",
-        "hosted-proxy",
-        "an update of the control plane rolls no node",
-    );
+    pub const POOLS_STAY: Self =
+        Self::new("P60", "hosted-proxy", "no node pool rolls before its gate");
     pub const DELETABLE: Self = Self::new(
         "P61",
         "hosted-deletable",

@@ -70,8 +70,8 @@ fn single_replica(hosted: &HostedCluster, facts: &Facts) -> Option<String> {
     let runs = |pod: &Pod| pod.namespace_name() == namespace && pod.runs();
     (hosted.is_single_replica() && facts.are_drained() && facts.pods.iter().any(runs)).then(|| {
         format!(
-            "is SingleReplica: its PDBs in {namespace} block a drain until its pods are deleted, \
-             which is an outage of its API"
+            "is SingleReplica: a drain of its pods in {namespace} is an outage of its API, and its \
+             PDBs may block the drain until those pods are deleted"
         )
     })
 }

@@ -134,10 +134,17 @@ async fn clear_plugin_pause(
     }
     let namespace = &cluster.name.namespace;
     let of_neighbour = |name| {
-        format!(
-            "OADP's plugin has left {namespace}/{name} paused. To unpause it: windlass start \
-             hosted-backup --cluster {namespace}/{name}"
-        )
+        let how = if now.held.is_empty() {
+            format!("To unpause it: windlass start hosted-backup --cluster {namespace}/{name}")
+        } else {
+            format!(
+                "Another backup would roll the nodes of {}. Leave those pools paused, and remove \
+                 spec.pausedUntil from the hosted cluster and its other pools with `{} edit`",
+                now.held.join(", "),
+                cluster.oc_in(namespace)
+            )
+        };
+        format!("OADP's plugin has left {namespace}/{name} paused. {how}")
     };
     let mut follow_up: Vec<String> = now.neighbours.iter().map(of_neighbour).collect();
     let left = now.objects.into_iter();

@@ -2,6 +2,7 @@
 //! record.
 
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause, SetHostedPause};
+use windlass_activities::hosted::pools::HELD_UNTIL;
 use windlass_activities::hosted::restore::AwaitOperatorPause;
 use windlass_activities::hosted::scale::{
     AwaitPlaneStopped, PlaneWorkload, ReadPlaneReplicas, ScalePlaneWorkload,
@@ -38,7 +39,7 @@ impl HostedRun {
         let mut wanted = vec![(None, found.cluster.clone())];
         let pools = found.pools.iter().filter(|_| with_pools).cloned();
         wanted.extend(pools.map(|(pool, prior)| (Some(pool), prior)));
-        wanted.retain(|(_, prior)| prior.as_deref() != Some("true"));
+        wanted.retain(|(_, prior)| !matches!(prior.as_deref(), Some("true" | HELD_UNTIL)));
         for (pool, prior) in wanted {
             let key = match &pool {
                 Some(pool) => format!("hosted-pause/{cluster}/{pool}"),

@@ -6,10 +6,11 @@ use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::content::judge_skips;
-use super::kinds::{self, CLAIMS, HOSTED_CLUSTERS, grants};
+use super::kinds::{self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, grants};
 use super::tool::{BackupTool, READ_TOOL, judge_tool};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::pools::observation::held_in_namespace;
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
@@ -81,6 +82,27 @@ fn judge_copy(hosted: &UntypedObject) -> Check {
     HostedCheck::COPY.judge(findings, "keep it for as long as the backup")
 }
 
+/// P60. Nothing on the cluster tells the plugin's age.
+pub(crate) async fn judge_holds(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Option<Check>, ActivityError> {
+    let held = held_in_namespace(management, cluster).await?;
+    let mut findings = CheckFindings::default();
+    findings.block(held.iter().map(|pool| {
+        format!(
+            "an update holds node pool {} of {}/{}, and its nodes roll if the backup unpauses it",
+            pool.name(),
+            cluster.name.namespace,
+            pool.spec.cluster_name
+        )
+    }));
+    let remedy = "OADP's hypershift plugin from before March 2026 unpauses every node pool in the \
+                  namespace: update these pools with hosted-update first, or accept this check if \
+                  your plugin is newer";
+    Ok((!held.is_empty()).then(|| HostedCheck::POOLS_STAY.judge(findings, remedy)))
+}
+
 impl Activity for CheckBackup {
     const NAME: ActivityName = ActivityName::new("check-hosted-backup");
     const EFFECT: Effect = Effect::Observe;
@@ -100,6 +122,8 @@ impl Activity for CheckBackup {
         // A copy of etcd is worth having even so, and the run fails only once it has one.
         let skipped = judge_skips(&self.cluster, &claims, CheckFindings::warn);
         survey.findings.checks.extend(skipped);
+        let holds = judge_holds(&management, &self.cluster).await?;
+        survey.findings.checks.extend(holds);
         Ok(survey)
     }
 }
@@ -111,7 +135,7 @@ impl ClusterActivity for CheckBackup {
 
     fn permissions() -> Vec<Permission> {
         [
-            grants(HOSTED, &["list"], &[HOSTED_CLUSTERS]),
+            grants(HOSTED, &["list"], &[HOSTED_CLUSTERS, NODE_POOLS]),
             grants(CONTROL_PLANE, &["list"], &[CLAIMS]),
             READ_TOOL.to_vec(),
         ]

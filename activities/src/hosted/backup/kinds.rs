@@ -5,6 +5,7 @@ use windlass_cluster::views::ApiResource;
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::ActivityError;
 
+use crate::hosted::pools::HELD_UNTIL;
 use crate::hosted::target::HostedRef;
 use crate::rbac::{Permission, within};
 
@@ -193,5 +194,8 @@ pub(crate) fn etcd_volumes(hosted: &UntypedObject) -> usize {
 
 /// Whether a HostedCluster or a NodePool is paused with no end.
 pub(crate) fn is_paused(object: &UntypedObject) -> bool {
-    matches!(object.spec["pausedUntil"].as_str(), Some("true" | "True"))
+    matches!(
+        object.spec["pausedUntil"].as_str(),
+        Some("true" | "True" | HELD_UNTIL)
+    )
 }

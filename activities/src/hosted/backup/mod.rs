@@ -1,7 +1,7 @@
 //! Backing up a hosted cluster with OADP.
 
 pub(super) mod binding;
-mod check;
+pub(super) mod check;
 pub(super) mod content;
 mod create;
 pub(super) mod kinds;

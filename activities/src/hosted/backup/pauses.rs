@@ -12,15 +12,13 @@ use super::kinds::{
 };
 use super::tool::{running_backups, velero};
 use crate::card::{ClusterActivity, Planning, card};
-use crate::hosted::pools::observation::is_held;
+use crate::hosted::pools::observation::{PAUSED_AT, PLUGIN_PAUSED_BY, held_in_namespace, is_held};
 use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
 use crate::hosted::target::HostedRef;
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// Older releases of OADP's HyperShift plugin mark what they pause.
-const PAUSED_BY: &str = "oadp.openshift.io/paused-by";
-const PAUSED_AT: &str = "oadp.openshift.io/paused-at";
+const PLUGIN_PAUSED_AT: &str = "oadp.openshift.io/paused-at";
 
 /// No operator removes the annotation from these.
 const BY_ANNOTATION: [ObjectKind; 3] = [AGENT_MACHINES, AGENT_CLUSTERS, CAPI_CLUSTERS];
@@ -61,7 +59,11 @@ pub struct ListPausedObjects {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PausedObjects {
+    /// Without the pools that an update holds.
     pub objects: Vec<PausedObject>,
+    /// The pools in the namespace that an update holds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<String>,
     /// The other hosted clusters in the namespace that the plugin has paused.
     pub neighbours: Vec<String>,
     pub running_backups: Vec<String>,
@@ -86,16 +88,20 @@ impl Activity for ListPausedObjects {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PausedObjects, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
-        let by_plugin = |object: &UntypedObject| object.annotation(PAUSED_BY).is_some();
+        let by_plugin = |object: &UntypedObject| object.annotation(PLUGIN_PAUSED_BY).is_some();
         let described = |(kind, object): (ObjectKind, UntypedObject)| PausedObject {
             name: kinds::named(kind, &object),
             by_plugin: by_plugin(&object),
         };
-        let objects = paused(&management, &self.cluster).await?;
+        let held = held_in_namespace(&management, &self.cluster).await?;
+        let held: Vec<String> = held.iter().map(|pool| pool.name().to_owned()).collect();
+        let mut objects = paused(&management, &self.cluster).await?;
+        objects.retain(|(kind, one)| *kind != NODE_POOLS || held.iter().all(|it| it != one.name()));
         let mut others = kinds::neighbours(&management, &self.cluster).await?;
         others.retain(|other| kinds::is_paused(other) && by_plugin(other));
         Ok(PausedObjects {
             objects: objects.into_iter().map(described).collect(),
+            held,
             neighbours: others.iter().map(|one| one.name().to_owned()).collect(),
             running_backups: running_backups(&management, &self.cluster).await?,
         })
@@ -180,8 +186,11 @@ impl Activity for UnpauseObjects {
             if !is_meant {
                 continue;
             }
-            let mut patch =
-                json!({"metadata": {"annotations": {PAUSED_BY: null, PAUSED_AT: null}}});
+            let marks = json!({PLUGIN_PAUSED_BY: null, PLUGIN_PAUSED_AT: null});
+            let mut patch = json!({"metadata": {"annotations": marks}});
+            if object.annotation(PAUSED_AT).is_some() {
+                patch["metadata"]["annotations"][PAUSED_AT] = json!(null);
+            }
             if BY_FIELD.contains(&kind) {
                 patch["spec"] = json!({"pausedUntil": null});
             } else {

@@ -10,7 +10,9 @@ use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict, shell};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::observation::{GET_POOL, PATCH_POOL, PAUSED_AT, about_pool, is_held, stays_paused};
+use super::observation::{
+    GET_POOL, HELD_UNTIL, PATCH_POOL, PAUSED_AT, about_pool, is_held, stays_paused,
+};
 use super::summary::NodePoolSummary;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
@@ -74,7 +76,7 @@ impl HeldPool {
     pub(crate) fn hold(&self) -> Value {
         json!({
             "metadata": {"annotations": {PAUSED_AT: self.paused_at}},
-            "spec": {"pausedUntil": "true"},
+            "spec": {"pausedUntil": HELD_UNTIL},
         })
     }
 
@@ -368,13 +370,14 @@ mod tests {
                 Some(("now", false, None)),
             ),
             ("", true, pool(Some("true"), None), None),
+            ("", true, pool(Some("true"), Some("old")), None),
             ("", true, empty, None),
             ("", false, pool(None, None), None),
             ("kubernetes", true, pool(None, None), None),
             (
                 "kubernetes",
                 false,
-                pool(Some("true"), Some("old")),
+                pool(Some(HELD_UNTIL), Some("old")),
                 Some(("old", true, None)),
             ),
         ];
@@ -396,7 +399,7 @@ mod tests {
             (None, "Ready", AfterUnpause::NotHeld),
         ];
         for (mark, holds, expected) in cases {
-            let mut pool = pool(Some("true"), mark);
+            let mut pool = pool(Some(HELD_UNTIL), mark);
             pool.status.conditions = vec![view(condition(holds, "True", "", 1))];
             assert_eq!(after_unpause(&hosted(""), &pool), expected);
         }

@@ -11,5 +11,6 @@ mod wait;
 pub use drains::CheckPoolDrains;
 pub use hold::{AwaitPoolsPaused, HeldPool, HoldNodePool, UnpauseUnchangedPool};
 pub use machines::{DeletePoolMachine, ListPoolMachines, PoolMachine};
+pub use observation::HELD_UNTIL;
 pub use summary::{NodePoolSummary, RolloutStyle};
 pub use wait::{AwaitNodePool, NodePoolGoal};

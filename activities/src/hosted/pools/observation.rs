@@ -27,8 +27,13 @@ pub(crate) const READ_POOL: &[Permission] = &[
     within(CONTROL_PLANE, "get", CAPI, "machinesets"),
 ];
 
-/// Marks a pause as an update's. Its value is the control plane's release image at that time.
-pub(super) const PAUSED_AT: &str = "windlass.dev/paused-at-release";
+/// The `pausedUntil` of a hold. Unlike an annotation, it can't outlive the pause. Go's durations end
+/// at 292 years.
+pub const HELD_UNTIL: &str = "2199-01-02T03:04:05Z";
+/// The control plane's release image when the hold began.
+pub(crate) const PAUSED_AT: &str = "windlass.dev/paused-at-release";
+/// Older releases of OADP's HyperShift plugin mark what they pause.
+pub(crate) const PLUGIN_PAUSED_BY: &str = "oadp.openshift.io/paused-by";
 
 pub(crate) struct NodePoolObservation {
     pub(crate) cluster: HostedRef,
@@ -116,12 +121,29 @@ pub(crate) fn about_pool(cluster: &HostedRef, name: &str, what: impl Into<String
 }
 
 pub(super) fn stays_paused(pool: &NodePool) -> bool {
-    matches!(pool.spec.paused_until.as_deref(), Some("true" | "True"))
+    let until = pool.spec.paused_until.as_deref();
+    matches!(until, Some("true" | "True" | HELD_UNTIL))
 }
 
-/// Whether an update has paused the pool.
+/// Whether an update has paused the pool. OADP's plugin may have written its own pause over that.
 pub(crate) fn is_held(pool: &NodePool) -> bool {
-    stays_paused(pool) && pool.annotation(PAUSED_AT).is_some()
+    let is_covered = stays_paused(pool) && pool.annotation(PLUGIN_PAUSED_BY).is_some();
+    (is_covered || pool.spec.paused_until.as_deref() == Some(HELD_UNTIL))
+        && pool.annotation(PAUSED_AT).is_some()
+}
+
+/// The held pools of all hosted clusters in this one's namespace.
+pub(crate) async fn held_in_namespace(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Vec<NodePool>, CallError> {
+    let query = Query {
+        namespace: Some(cluster.name.namespace.clone()),
+        ..Query::default()
+    };
+    let mut pools: Vec<NodePool> = management.list(&query).await?;
+    pools.retain(is_held);
+    Ok(pools)
 }
 
 /// How to end a pool's pause.
@@ -134,6 +156,22 @@ pub(crate) fn unpause_advice(cluster: &HostedRef, pool: &NodePool) -> String {
          hosted-update --cluster {} --to VERSION --pools {}",
         cluster.name,
         pool.name()
+    )
+}
+
+/// Like [`unpause_advice`], with what a proxy makes of someone else's pause.
+pub(crate) fn unpause_warning(
+    cluster: &HostedRef,
+    hosted: &HostedCluster,
+    pool: &NodePool,
+) -> String {
+    let advice = unpause_advice(cluster, pool);
+    if is_held(pool) || !hosted.has_proxied_nodes() {
+        return advice;
+    }
+    format!(
+        "behind a proxy, unpausing it rolls its nodes once the control plane has another release: \
+         {advice}"
     )
 }
 

@@ -9,7 +9,7 @@ use super::facts::PlaneFacts;
 use crate::condition::Reason;
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::guest::GuestState;
-use crate::hosted::pools::observation::unpause_advice;
+use crate::hosted::pools::observation::unpause_warning;
 use crate::hosted::remediation::CAPI_PAUSED;
 use crate::hosted::state::{
     API_SERVER, HostedObservation, condition_text, is_paused, unpause_command,
@@ -101,7 +101,7 @@ pub(crate) fn leftovers(facts: &PlaneFacts, pools: &[&str], is_update: bool) -> 
     found.block(pauses(facts));
     for pool in &state.pools {
         if is_paused(pool.spec.paused_until.as_deref(), state.now) {
-            let command = unpause_advice(cluster, pool);
+            let command = unpause_warning(cluster, &state.hosted, pool);
             let line = [format!("node pool {} is paused: {command}", pool.name())];
             if pools.contains(&pool.name()) {
                 found.block(line);

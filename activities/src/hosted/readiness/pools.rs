@@ -8,7 +8,7 @@ use super::facts::MachineFacts;
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::pools::drains::DrainObstacles;
 use crate::hosted::pools::observation::{
-    failed_validation, free_agents, pool_changes, selector_text,
+    failed_validation, free_agents, is_held, pool_changes, selector_text,
 };
 use crate::hosted::remediation::CAPI_PAUSED;
 use crate::hosted::state::{HostedObservation, condition_text};
@@ -24,7 +24,10 @@ pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued:
         // An autoscaled pool is often between two sizes.
         let only_scales =
             pool.spec.auto_scaling.is_some() && pool_changes(&state.cluster, pool).is_empty();
-        if continued.contains(&pool.name()) || only_scales {
+        if is_held(pool) {
+            let lasting = |line| format!("{line}; it is paused, and settles only once updated");
+            found.warn(changes.into_iter().map(lasting));
+        } else if continued.contains(&pool.name()) || only_scales {
             found.warn(changes);
         } else {
             found.block(changes);

@@ -15,6 +15,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::backup::binding::LateBinding;
+use crate::hosted::backup::check::judge_holds;
 use crate::hosted::backup::content::judge_skips;
 use crate::hosted::backup::kinds::{
     self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants,
@@ -22,7 +23,7 @@ use crate::hosted::backup::kinds::{
 use crate::hosted::backup::tool::{BackupTool, READ_TOOL};
 use crate::hosted::backup::{BackupScope, BackupSurvey};
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::pools::observation::unpause_advice;
+use crate::hosted::pools::observation::unpause_warning;
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED, LIST_STORAGE_CLASSES};
 use crate::hosted::restore::hosts::BoundHosts;
 use crate::hosted::restore::selection::HostObjects;
@@ -154,7 +155,7 @@ fn judge_state(cluster: &HostedRef, hosted: &HostedCluster, pools: &[NodePool]) 
         format!(
             "nodepool/{} is paused: {}",
             pool.name(),
-            unpause_advice(cluster, pool)
+            unpause_warning(cluster, hosted, pool)
         )
     }));
     leftovers.fine("nothing is paused");
@@ -359,6 +360,7 @@ impl Activity for CheckMove {
         findings
             .checks
             .extend(judge_skips(cluster, &claims, CheckFindings::block));
+        findings.checks.extend(judge_holds(source, cluster).await?);
         let pin = format!("the cluster behind context {}", self.to_context);
         findings.pins.insert(pin, target.id().to_string());
         let pin = format!("the uid of {cluster}");

@@ -16,6 +16,7 @@ use crate::hosted::backup::kinds::{
     AGENTS, CAPI_CLUSTERS, CONFIG_MAPS, CONTROL_PLANES, DEPLOYMENTS, HOSTED_CLUSTERS, INFRA_ENVS,
     MACHINES, NODE_POOLS, ObjectKind, PLATFORM_MACHINES, ROLES, SECRETS, qualified,
 };
+use crate::hosted::pools::HELD_UNTIL;
 
 const SKIP_LABEL: &str = "windlass.dev/skipped";
 
@@ -165,6 +166,12 @@ impl RestorePart {
                         matching("/spec/platform/type", "Agent"),
                     ]);
                 }
+                let held = json!({"spec": {"pausedUntil": HELD_UNTIL}});
+                let mut held = rule(NODE_POOLS, None, &held);
+                held["conditions"]["matches"] = json!([
+                    matching("/spec/clusterName", &cluster.name),
+                    matching("/spec/pausedUntil", HELD_UNTIL),
+                ]);
                 let mut rules = vec![
                     rule(
                         HOSTED_CLUSTERS,
@@ -176,6 +183,7 @@ impl RestorePart {
                         Some(("/spec/clusterName", &cluster.name)),
                         &pool,
                     ),
+                    held,
                     unmark,
                 ];
                 for rule in &mut rules {

@@ -251,11 +251,15 @@ impl RestoreFacts {
     /// On Agent the hosts survive, so a pause that ends can still roll them.
     fn resumed_pools(&self, now: Timestamp) -> Option<String> {
         let paused = self.objects.paused(now);
-        (self.platform() == "Agent" && !paused.is_empty()).then(|| {
+        (self.hosted().is_none() || self.platform() == "Agent").then(|| {
+            let current = if paused.is_empty() {
+                String::new()
+            } else {
+                format!("the pause of {} and ", and_more(&paused, 10))
+            };
             format!(
-                "the run ends the pause of {}, except on pools that hosted-update holds; a change \
-                 that the backup holds and the nodes lack then rolls them",
-                and_more(&paused, 10)
+                "the run ends {current}any pause in the backup, except on pools that hosted-update \
+                 held; a change that the backup has and running hosts lack then rolls them"
             )
         })
     }

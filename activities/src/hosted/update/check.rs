@@ -336,7 +336,10 @@ impl<'a> UpdateScope<'a> {
         ]);
         found.warn(names(true).map(|pools| format!("paused until their gates: {pools}")));
         found.warn(names(false).map(|pools| format!("still paused after this run: {pools}")));
-        let remedy = "a paused pool does not scale, and gets no new machines: update it soon";
+        let remedy = "a paused pool does not scale, and a machine that is replaced in that time may \
+                      not boot: update it soon. Until then, take no backup in this namespace and \
+                      pause its Velero Schedules: OADP's hypershift plugin from before March 2026 \
+                      unpauses every pool";
         Some(HostedCheck::POOLS_STAY.judge(found, remedy))
     }
 

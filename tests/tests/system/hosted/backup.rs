@@ -4,8 +4,8 @@ pub(super) mod fixture;
 
 use fixture::{
     all_three, assert_at_gate, assert_completed, assert_failed, assert_says, edit, hosted,
-    hosted_shape, names, only, paused, pending, reject, repeatable, run, stage, with_hazard,
-    writes,
+    hosted_shape, mark_pool, names, only, paused, pending, reject, repeatable, run, stage,
+    with_hazard, writes,
 };
 use futures::FutureExt as _;
 use serde_json::{Value, json};
@@ -140,6 +140,35 @@ async fn f86_rejecting_the_gate_keeps_the_pause() {
     reject(&cluster, "unpause-shop").await;
     assert_failed(&cluster, "Still paused: nodepool/shop-a");
     assert!(paused(&cluster.sim).contains(&"shop".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_neighbours_held_pool_blocks_the_backup_that_would_unpause_it() {
+    let mut shape = all_three();
+    hosted_shape(&mut shape).backup.plugin = HypershiftPlugin::Pausing;
+    let cluster = stage(WORKFLOW, shape);
+    mark_pool(&cluster, "shop-a", true);
+    run(&cluster, &input("lab"), &[]).await;
+    assert_failed(&cluster, "holds node pool shop-a of clusters/shop");
+    assert_failed(&cluster, "before March 2026");
+    assert_eq!(paused(&cluster.sim), ["shop-a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn f86_a_held_pool_stays_paused_and_no_second_backup_is_advised() {
+    let cluster = stage(WORKFLOW, with_hazard(all_three(), 86));
+    mark_pool(&cluster, "shop-a", true);
+    let mut accepted = input("shop");
+    accepted["terms"]["accepted_checks"] =
+        json!([{"check": "hosted-proxy", "reason": "test", "by": "tester"}]);
+    run(&cluster, &accepted, &["unpause-shop"]).await;
+    assert_failed(&cluster, "Another backup would roll the nodes of shop-a");
+    assert_eq!(
+        paused(&cluster.sim),
+        ["lab", "web", "lab-a", "shop-a", "web-a", "web-b"]
+    );
+    let blockers = fixture::blockers(&cluster, &input("lab")).await;
+    assert_says(&blockers, "holds node pool shop-a");
 }
 
 #[tokio::test(start_paused = true)]

@@ -300,6 +300,14 @@ async fn an_unfit_target_and_a_paused_pool_block() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_neighbours_held_pool_blocks_the_move() {
+    let cluster = stage(WORKFLOW, movable(all_three()));
+    fixture::mark_pool(&cluster, "lab-a", true);
+    let blockers = fixture::blockers(&cluster, &input("shop")).await;
+    assert_says(&blockers, "holds node pool lab-a of clusters/lab");
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_going_back_the_move_can_be_made_again() {
     for name in ["shop", "web"] {
         let cluster = stage(WORKFLOW, movable(only(name)));

@@ -9,6 +9,9 @@ use windlass_engine::WorkflowResult;
 use super::run::Update;
 use crate::run::{Change, Rank, Reverted, Run};
 
+pub(super) const WHILE_HELD: &str =
+    "It does not scale, and a machine that is replaced in that time may not boot.";
+
 pub(super) fn hold_key(cluster: &HostedRef, pool: &HeldPool) -> String {
     format!("hosted-pause/{cluster}/{}", pool.name)
 }
@@ -86,9 +89,9 @@ impl Update<'_> {
         let held = held.filter(|pool| left.contains(&hold_key(cluster, pool)));
         held.map(|pool| {
             format!(
-                "node pool {} stays paused, and gets no new machines until it is updated; \
-                 `windlass leftovers` lists it",
-                pool.name
+                "Node pool {} stays paused until it is updated. {WHILE_HELD} To update it: {}",
+                pool.name,
+                self.start_command(&[pool.name.as_str()])
             )
         })
         .collect()

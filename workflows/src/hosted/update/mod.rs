@@ -31,6 +31,9 @@ pub struct HostedUpdateReport {
     /// The pools that were updated, in order.
     pub pools: Vec<String>,
     pub evidence: Vec<String>,
+    /// Manual tasks for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
 }
 
 pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
@@ -91,13 +94,13 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     evidence.push(verify.await?);
 
     evidence.extend(update.left_behind());
-    evidence.extend(update.leave_holds());
     Ok(HostedUpdateReport {
         cluster: input.terms.cluster.clone(),
         from: path.from.clone(),
         through: path.under_way.iter().chain(&path.hops).cloned().collect(),
         pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
         evidence,
+        follow_up: update.leave_holds(),
     })
 }
 

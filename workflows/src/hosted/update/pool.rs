@@ -12,6 +12,7 @@ use windlass_activities::hosted::update::ReleaseChange;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::changes::{is_at_rest, is_under_way};
+use super::holds::WHILE_HELD;
 use super::run::Update;
 use crate::duration::format_duration;
 use crate::hosted::steps::{Latest, p90, was_shown};
@@ -164,7 +165,7 @@ impl Update<'_> {
         );
         let is_held = self.held(&pool.name).is_some();
         if is_held {
-            lines.push("It is paused until then, and gets no new machines.".to_owned());
+            lines.push(format!("It is paused until then. {WHILE_HELD}"));
         }
         let mut hanging = Vec::new();
         if self.found.with_api {

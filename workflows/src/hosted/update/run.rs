@@ -126,7 +126,7 @@ impl<'a> Update<'a> {
     }
 
     /// The command that updates these pools, after the control plane if need be.
-    fn start_command(&self, pools: &[&str]) -> String {
+    pub(super) fn start_command(&self, pools: &[&str]) -> String {
         let pools = if pools.is_empty() {
             "none".to_owned()
         } else {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use windlass_activities::hosted::pools::HELD_UNTIL;
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::hosted::{Hosted, HostedShape};
@@ -187,13 +188,25 @@ pub fn has_monitoring_volume(cluster: &TestCluster, name: &str) -> bool {
         .is_empty()
 }
 
+/// Leaves a pool as `hosted-update` does, or with only the mark of a hold that has ended.
+pub fn mark_pool(cluster: &TestCluster, pool: &str, is_held: bool) {
+    edit(&cluster.sim, "nodepools", ("clusters", pool), |pool| {
+        pool["metadata"]["annotations"]["windlass.dev/paused-at-release"] = json!("earlier");
+        if is_held {
+            pool["spec"]["pausedUntil"] = json!(HELD_UNTIL);
+        }
+    });
+}
+
 /// The HostedClusters and NodePools that are paused.
 pub fn paused(sim: &Sim) -> Vec<String> {
     let all = ["hostedclusters", "nodepools"].map(|plural| objects(sim, plural, "clusters"));
-    let paused = all
-        .iter()
-        .flatten()
-        .filter(|one| one["spec"]["pausedUntil"] == "true");
+    let paused = all.iter().flatten().filter(|one| {
+        matches!(
+            one["spec"]["pausedUntil"].as_str(),
+            Some("true" | HELD_UNTIL)
+        )
+    });
     paused
         .map(|one| one["metadata"]["name"].as_str().unwrap().to_owned())
         .collect()

@@ -5,8 +5,8 @@ use windlass_tests::TestCluster;
 
 use super::{WORKFLOW, assert_restored, back_up, input};
 use crate::hosted::backup::fixture::{
-    assert_at_gate, assert_completed, assert_says, edit, has_monitoring_volume, hosted, object,
-    only, pass_minutes, paused, result, run, stage, with_hazard, writes,
+    assert_at_gate, assert_completed, assert_says, edit, has_monitoring_volume, hosted, mark_pool,
+    object, only, pass_minutes, paused, result, run, stage, with_hazard, writes,
 };
 
 fn address(cluster: &TestCluster, name: &str) -> String {
@@ -83,18 +83,29 @@ async fn f110_nothing_is_unpaused_until_the_api_has_its_address_again() {
 async fn a_pool_that_an_update_held_in_the_backup_stays_paused() {
     let cluster = stage(WORKFLOW, only("shop"));
     let image = hosted(&cluster).image("4.16.23").unwrap();
+    mark_pool(&cluster, "shop-a", true);
+    mark_pool(&cluster, "shop-b", false);
     edit(&cluster.sim, "nodepools", ("clusters", "shop-a"), |pool| {
-        pool["metadata"]["annotations"]["windlass.dev/paused-at-release"] = json!(image);
-        pool["spec"]["pausedUntil"] = json!("true");
         pool["spec"]["release"]["image"] = json!(image);
     });
     back_up(&cluster, "shop").await;
     run(&cluster, &input("shop", "manual"), &["destroy-shop"]).await;
     assert_completed(&cluster);
     assert_says(&result(&cluster), "node pool shop-a stays paused");
+    let unheld = object(&cluster.sim, "nodepools", "clusters", "shop-b");
+    assert!(!unheld.to_string().contains("paused-at-release"));
     pass_minutes(&cluster, 30).await;
     assert_eq!(paused(&cluster.sim), ["shop-a"]);
     assert_eq!(hosted(&cluster).rolls("shop"), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_gate_says_that_a_pause_in_the_backup_ends() {
+    let cluster = stage(WORKFLOW, only("shop"));
+    back_up(&cluster, "shop").await;
+    run(&cluster, &input("shop", "manual"), &[]).await;
+    let question = assert_at_gate(&cluster, "destroy-shop");
+    assert_says(&question, "the run ends any pause in the backup");
 }
 
 #[tokio::test(start_paused = true)]

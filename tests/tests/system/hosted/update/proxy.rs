@@ -12,6 +12,7 @@ use super::support::{
     HostedTrial, MINUTE, assert_has, hosted, names, only, staged, without_commands,
 };
 use super::{PATCH, SHOP_GATES, SHOP_POOLS, TWO_MINORS, UPDATE, input};
+use crate::hosted::backup::fixture::{blockers, edit, mark_pool};
 
 fn behind_proxy(mut shape: ClusterShape) -> ClusterShape {
     target(&mut shape, "shop").proxy = true;
@@ -30,7 +31,7 @@ fn paused(cluster: &TestCluster) -> Vec<String> {
     let mut pools = cluster.sim.store().list(&NODEPOOLS);
     pools.retain(|pool| {
         let marks = pool["metadata"]["annotations"].to_string();
-        pool["spec"]["pausedUntil"] == "true" || marks.contains("windlass")
+        pool["spec"]["pausedUntil"].is_string() || marks.contains("windlass")
     });
     let name = |pool: &Value| pool["metadata"]["name"].as_str().unwrap().to_owned();
     let paused: Vec<String> = pools.iter().map(|pool| name(pool)).collect();
@@ -102,7 +103,11 @@ async fn pools_that_are_not_chosen_or_are_rejected_stay_paused_for_a_later_run()
     let warnings = trial.warnings(&first).await;
     assert_has(&warnings, &["still paused after this run: shop-a, shop-b"]);
     trial.start(&first, &[]).await;
-    assert_has(&trial.completed(), &["node pool shop-a stays paused"]);
+    assert_has(&warnings, &["Velero Schedules"]);
+    assert_has(
+        &trial.completed(),
+        &[r#""follow_up":["Node pool shop-a stays paused"#],
+    );
     assert_eq!(paused(&trial.cluster), SHOP_POOLS);
     assert_eq!(rolled(&trial).await, [""; 0]);
 
@@ -121,6 +126,44 @@ async fn pools_that_are_not_chosen_or_are_rejected_stay_paused_for_a_later_run()
     let trial = trial.next(UPDATE);
     trial.start(&input, &["pool-shop-a"]).await;
     trial.assert_updated("shop", &TWO_MINORS, &SHOP_POOLS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_persons_pause_after_a_hold_is_not_lifted() {
+    let trial = HostedTrial::new(UPDATE, staged(103)).await;
+    mark_pool(&trial.cluster, "shop-a", false);
+    edit(
+        &trial.cluster.sim,
+        "nodepools",
+        ("clusters", "shop-a"),
+        |pool| {
+            pool["spec"]["pausedUntil"] = json!("true");
+        },
+    );
+    assert_has(
+        &blockers(&trial.cluster, &input("shop", PATCH)).await,
+        &["shop-a is paused: behind a proxy, unpausing it rolls its nodes"],
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_held_pool_that_is_short_of_nodes_is_updated() {
+    let trial = HostedTrial::new(UPDATE, staged(103)).await;
+    trial.start(&without_pools(PATCH), &[]).await;
+    edit(
+        &trial.cluster.sim,
+        "nodepools",
+        ("clusters", "shop-b"),
+        |pool| {
+            pool["spec"]["replicas"] = json!(2);
+        },
+    );
+    let trial = trial.next(UPDATE);
+    let mut input = input("shop", PATCH);
+    input["pools"] = json!({"only": ["shop-b"]});
+    assert_has(&trial.warnings(&input).await, &["has 1 of 2 nodes"]);
+    trial.start(&input, &["pool-shop-b"]).await;
+    assert_has(&trial.completed(), &[r#""pools":["shop-b"]"#]);
 }
 
 #[tokio::test(start_paused = true)]

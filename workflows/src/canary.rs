@@ -246,7 +246,12 @@ fn hold_wave(run: &Run, wave: &Wave) -> WorkflowResult<()> {
     run.change(change, |run| async move {
         let state = run.step(ReadWave { wave: wave.clone() }).await?;
         let why = match revert_wave(&run, state).await {
-            Ok(None) => return Ok(Reverted::Done),
+            Ok(None) => {
+                if run.patched("unused-configs-named") {
+                    run.note(wave.unused_configs());
+                }
+                return Ok(Reverted::Done);
+            }
             Ok(Some(why)) => why,
             Err(WorkflowError::Activity { error, .. }) => error.message,
             Err(other) => return Err(other),

@@ -65,6 +65,9 @@ pub struct UpdateReport {
     pub pools: Vec<PoolName>,
     /// Findings of the final cluster check, one line each.
     pub evidence: Vec<String>,
+    /// Manual tasks for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
 }
 
 /// An update that has passed its preflight.
@@ -232,10 +235,9 @@ impl Update<'_> {
         let last = FinalVerification {
             release: through.last().unwrap_or(self.from).clone(),
         };
-        let mut verified = self.run.step(last).or_ask("final-verification").await?;
-        if !waves.is_empty() && self.run.patched("unused-configs-named") {
-            (verified.evidence).extend(waves.iter().map(Wave::unused_configs));
-        }
+        let verified = self.run.step(last).or_ask("final-verification").await?;
+        let mut follow_up: Vec<String> = waves.iter().map(Wave::unused_configs).collect();
+        follow_up.retain(|_| self.run.patched("unused-configs-named"));
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
         Ok(UpdateReport {
@@ -243,6 +245,7 @@ impl Update<'_> {
             through,
             pools,
             evidence: verified.evidence,
+            follow_up,
         })
     }
 }

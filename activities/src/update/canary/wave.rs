@@ -90,8 +90,8 @@ impl Wave {
     pub fn unused_configs(&self) -> String {
         let pool = &self.pool;
         format!(
-            "the operator may have generated 97- and 98-{pool}-generated-kubelet, which no pool \
-             uses; to remove them: oc delete machineconfig -l {ROLE}={pool}"
+            "The operator may have generated 97- and 98-{pool}-generated-kubelet, which no pool \
+             uses. To remove them: oc delete machineconfig -l {ROLE}={pool}"
         )
     }
 

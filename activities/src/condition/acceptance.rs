@@ -139,7 +139,8 @@ mod tests {
     #[test]
     fn a_refusal_counts_by_its_image_and_from_the_start_of_the_wait() {
         let check = |refused, says: &str, fails_after: i64, with: &str| {
-            let (mut snapshot, wanted) = (requested(refused), release("4.17.9"));
+            let mut snapshot = requested(refused);
+            let wanted = release("4.17.9");
             let said = not_accepted(snapshot.version().unwrap(), &wanted).unwrap();
             assert!(said.to_string().contains(says), "{said}");
             let mut acceptance = UpdateAcceptance::new(Duration::ZERO);

@@ -49,8 +49,8 @@ pub(crate) fn objections(snapshot: &Snapshot) -> Vec<Reason> {
                 "has not registered the end of the last update yet, which takes up to two minutes";
             return Some(Reason::waiting(subject, what));
         }
-        let (reason, why) = (&said.reason, said.explanation());
-        let what = format!("blocks a new minor release ({reason}): {why}");
+        let why = said.explanation();
+        let what = format!("blocks a new minor release ({}): {why}", said.reason);
         let reason = Reason::waiting(subject, what).since(said.since());
         Some(reason.graded(Concern::Broken))
     };

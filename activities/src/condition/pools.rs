@@ -98,7 +98,8 @@ pub(super) fn standstill(pool: &MachineConfigPool, nodes: &[&Node]) -> Vec<Reaso
         return Vec::new();
     }
     let effect = format!("pool {} can't go on", pool.name());
-    let (mut holding, mut has_work) = (Vec::new(), false);
+    let mut holding = Vec::new();
+    let mut has_work = false;
     for node in nodes {
         let unfit = || {
             let unready = node
@@ -110,8 +111,8 @@ pub(super) fn standstill(pool: &MachineConfigPool, nodes: &[&Node]) -> Vec<Reaso
                     .find_map(|it| node.holds(it))
             };
             let said = unready.or_else(pressed)?;
-            let (kind, status, why) = (&said.kind, said.status, said.explanation());
-            let what = format!("has {kind}={status:?} ({why}): {effect}");
+            let why = said.explanation();
+            let what = format!("has {}={:?} ({why}): {effect}", said.kind, said.status);
             let reason = Reason::waiting(super::nodes::subject(node), what);
             Some(reason.since(said.since()).graded(Concern::Slow))
         };

@@ -22,7 +22,7 @@ mod state;
 mod target;
 pub(crate) mod tenants;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 pub mod update;
 pub mod wait;
 

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::{
-    Condition, Conditions as _, Node, Pod, SigningRequest, View, timestamp,
-};
+use windlass_cluster::views::{Conditions as _, Node, Pod, SigningRequest, View, timestamp};
 use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
@@ -15,7 +13,7 @@ use crate::condition::{Concern, Reason, not_ready, operator_troubles, pod_troubl
 
 /// The interval between two looks. Only what is late in both is looked into.
 const PAUSE: Duration = Duration::from_secs(55);
-/// Nodes and pods that are not ready for less than this are just starting.
+/// A node that is not ready for less than this is just starting.
 const STARTING: Duration = Duration::from_secs(5 * 60);
 /// A node's own requests are approved within seconds.
 const APPROVAL: Duration = Duration::from_secs(60);
@@ -121,15 +119,26 @@ impl NeighbourRead {
     }
 }
 
-/// The kubelets' requests that have got no answer.
+/// The kubelets' requests that have got no answer since a node went away. Many clusters have older
+/// ones, or some of their ready nodes, and work all the same.
 fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
+    let away = snapshot
+        .nodes
+        .values()
+        .filter_map(|it| not_ready(it)?.since);
+    let first_away = away.min();
     let is_pending = |request: &&SigningRequest| {
+        let asker = request.spec.username.strip_prefix("system:node:");
+        let node = asker.and_then(|name| snapshot.nodes.get(name));
         request.conditions().is_empty()
+            && node.is_none_or(|node| not_ready(node).is_some())
+            && created(*request) >= first_away
             && request.spec.signer_name.contains("kubelet")
             && lasts(created(*request), APPROVAL, snapshot)
     };
     let told = |request: &SigningRequest| {
-        let (name, asker) = (request.name(), &request.spec.username);
+        let name = request.name();
+        let asker = &request.spec.username;
         let stranger =
             (asker.strip_prefix("system:node:")).filter(|node| !snapshot.nodes.contains_key(*node));
         let remedy = match stranger {
@@ -146,23 +155,19 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
         Reason::waiting(format!("signing request {name}"), what)
             .since(created(request))
             .remedy(remedy)
-            .graded(Concern::Broken)
+            .graded(Concern::Slow)
     };
     requests.iter().filter(is_pending).map(told).collect()
 }
 
 fn unready(pod: &Pod, whose: &str, snapshot: &Snapshot) -> Option<Reason> {
-    let ready = pod.status.conditions.iter().find(|it| it.kind == "Ready");
-    let since = ready.and_then(Condition::since).or_else(|| created(pod));
-    if pod.is_ready() || pod.has_ended() || !lasts(since, STARTING, snapshot) {
-        return None;
-    }
-    let (namespace, name) = (pod.metadata.namespace.as_deref()?, pod.name());
-    let what = format!("of {whose} {}", pod_trouble(pod));
+    let what = format!("of {whose} {}", pod_trouble(pod, snapshot.now)?);
+    let namespace = pod.metadata.namespace.as_deref()?;
+    let name = pod.name();
     // Its events name a volume that does not attach, or a network that is not set up.
     let look = format!("oc -n {} describe pod {}", quote(namespace), quote(name));
     let reason = Reason::waiting(format!("pod {namespace}/{name}"), what);
-    Some(reason.since(since).look(look).graded(Concern::Slow))
+    Some(reason.look(look).graded(Concern::Slow))
 }
 
 #[cfg(test)]
@@ -196,10 +201,13 @@ mod tests {
                 "kubelet-serving",
                 json!([{"type": "Approved"}]),
             ),
+            ("old", "worker-0", "kubelet-serving", json!([])),
+            ("e", "worker-1", "kubelet-serving", json!([])),
             ("d", "worker-0", "kube-apiserver-client", json!([])),
         ] {
+            let created = at(if name == "old" { -600 } else { -3 });
             let request = json!({
-                "metadata": {"name": name, "creationTimestamp": at(-3).to_datetime()},
+                "metadata": {"name": name, "creationTimestamp": created.to_datetime()},
                 "spec": {
                     "username": format!("system:node:{asker}"),
                     "signerName": format!("kubernetes.io/{signer}"),
@@ -216,6 +224,7 @@ mod tests {
         let found = causes(&server, snapshot).await;
         let remedies: Vec<&str> = found.iter().filter_map(|it| it.remedy.as_deref()).collect();
         assert_eq!(remedies.len(), 2, "{found:?}");
+        assert!(found.iter().all(|it| it.concern == Concern::Slow));
         assert!(remedies[0].starts_with("no node is called localhost"));
         assert!(remedies[1].ends_with("oc adm certificate approve b"));
     }
@@ -223,13 +232,15 @@ mod tests {
     /// upstream: operator-names-its-namespaces
     #[tokio::test(start_paused = true)]
     async fn a_slow_operator_and_an_idle_node_are_explained_by_their_pods() {
+        const ENDED: &str = "container c ended with code 1 (Error)";
         const NAMESPACE: &str = "openshift-machine-config-operator";
         let server = FakeApiServer::healthy();
-        let waiting = json!({"waiting": {"reason": "ImagePullBackOff"}});
+        let waiting = json!({"waiting": {"reason": "ImagePullBackOff", "message": "no route"}});
+        let ended = json!({"terminated": {"exitCode": 1, "reason": "Error", "message": "pw=1"}});
         let pod = json!({
             "metadata": {"name": "p", "namespace": NAMESPACE, "creationTimestamp": at(-9).to_datetime()},
             "spec": {"nodeName": "worker-0"},
-            "status": {"containerStatuses": [{"name": "c", "state": waiting}]},
+            "status": {"containerStatuses": [{"name": "c", "state": waiting, "lastState": ended}]},
         });
         server.put::<Pod>(&serde_json::from_value(pod).unwrap());
         let related = json!([{"resource": "namespaces", "name": NAMESPACE}, {"resource": "dnses"}]);
@@ -248,7 +259,7 @@ mod tests {
         let found = causes(&server, snapshot).await;
         let told: Vec<&str> = found.iter().map(|it| it.what.as_str()).collect();
         let expect = ["node worker-0", "operator dns"]
-            .map(|whose| format!("of {whose} (c) is not ready: ImagePullBackOff"));
+            .map(|whose| format!("of {whose} is in ImagePullBackOff: no route; {ENDED}"));
         assert_eq!(told, expect);
     }
 }

@@ -12,7 +12,7 @@ use super::container::EtcdContainer;
 use super::layout::{CONTAINER, POD_SELECTOR, RECOVERY_JOB, STATEFUL_SET, URL_LOADER, claim_name};
 use super::query;
 use super::status::{EtcdMember, EtcdStatus, MemberObject, OperatorRepair};
-use crate::hosted::pods::stays_unready;
+use crate::condition::stays_unready;
 use crate::hosted::target::HostedRef;
 
 const REVISION: &str = "controller-revision-hash";

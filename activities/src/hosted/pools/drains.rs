@@ -12,11 +12,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::observation::{LIST_MACHINES, read_machines};
 use super::summary::{NodePoolSummary, RolloutStyle};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::condition::{Concern, Reason};
+use crate::condition::{Concern, Reason, pod_trouble, unschedulable};
 use crate::drain::{BlockCause, Blocker, PredictedDrain, blocked, predict_every_node};
 use crate::hosted::guest::{CONNECT, GuestObjects, connect};
 use crate::hosted::limits;
-use crate::hosted::pods::{trouble, unschedulable};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Facts, OptionalRead};
 use crate::rbac::Permission;
@@ -80,7 +79,7 @@ pub(crate) async fn explain_drain(
     let stuck = pods
         .iter()
         .filter(|pod| pod.metadata.deletion_timestamp.is_some());
-    let mut stuck = stuck.filter_map(|pod| Some((pod, trouble(pod, now)?)));
+    let mut stuck = stuck.filter_map(|pod| Some((pod, pod_trouble(pod, now)?)));
     let reason = match stuck.next() {
         None => guest.about_node(node, format!("is being drained: {drain}")),
         Some((pod, cause)) => {

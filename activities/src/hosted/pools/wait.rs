@@ -17,10 +17,9 @@ use super::observation::{
 };
 use super::summary::NodePoolSummary;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
-use crate::condition::{Concern, Reason, Verdict};
+use crate::condition::{Concern, Reason, Verdict, pod_trouble};
 use crate::hosted::guest::{CONNECT, GuestObjects, GuestState, hosted_oc};
 use crate::hosted::limits;
-use crate::hosted::pods::trouble;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -290,9 +289,8 @@ impl PoolWaitFacts {
     async fn updating(&self, guest: &GuestObjects, node: &str) -> Reason {
         let name = format!("machine-config-daemon-{node}");
         let cause = match pods_on(&guest.api, node).await {
-            Ok(pods) => {
-                (pods.iter().find(|pod| pod.name() == name)).and_then(|pod| trouble(pod, self.now))
-            }
+            Ok(pods) => (pods.iter().find(|pod| pod.name() == name))
+                .and_then(|pod| pod_trouble(pod, self.now)),
             Err(error) => Some(format!("can't be read: {error}")),
         };
         match cause {

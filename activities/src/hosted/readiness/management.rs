@@ -5,8 +5,8 @@ use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
+use crate::condition::unschedulable;
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::pods::unschedulable;
 use crate::hosted::state::{HostedObservation, condition_text};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, OptionalRead};

@@ -70,7 +70,7 @@ fn object(sim: &Sim) {
     written.expect("a write");
 }
 
-/// upstream: observed-generation-first
+/// upstream: observed-generation-lags
 #[tokio::test(start_paused = true)]
 async fn a_new_channel_shows_minutes_before_its_generation_is_observed() {
     let sim = calm();

@@ -31,8 +31,8 @@ reasons:
   because: It only advises a day between two updates. A blackout still keeps every step waiting.
 - checks: [certificates, enforce-pause]
   not_in: [migrations, central, hosted]
-  because: They guard machine config pools that stay paused for days. A rollback pauses them only
-    during its outage, and the others never do.
+  because: They guard machine config pools for the days of --pause-days. Of these runs only a
+    rollback pauses any, until its next gate and window, and it can't know how long that is.
 - checks: [window]
   not_in: [migrations, central, hosted]
   because: It compares the time of a cluster's hop with the windows. The other workflows look for
@@ -43,7 +43,7 @@ reasons:
 - checks: [alerts]
   not_in: [migrations, central, hosted]
   because: It needs the Prometheus of a probes file, which only the updates take.
-- checks: [operators, version]
+- checks: [operators]
   not_in: [migrations]
   because: Their next step waits until all operators are healthy, and fails if they are not.
 - checks: [cordons, leftovers, nodes, pools]
@@ -55,8 +55,7 @@ reasons:
   because: The gate etcd-backup asks for one.
 - checks: [hosted-clusters]
   not_in: [migrations]
-  because: It judges the drains of an update and the engine's support for its target. The check
-    budgets finds the control planes that would hold a migration's drains.
+  because: It appears only on a management cluster, and the cluster of this test is none.
 - checks: [backup, etcd, hosted-clusters, leftovers, operators, pools, rendered-configs, version]
   not_in: [central]
   because: They read objects of OpenShift, and Kube-OVN runs on any Kubernetes. The run reboots no

@@ -19,8 +19,14 @@ pub struct CheckFamily {
 }
 
 impl CheckFamily {
-    /// Resolves the ID of a check that users may accept.
+    /// Resolves the ID of a check that users may accept, or the number of a shared one.
     pub fn acceptable(&self, name: &str) -> Result<Vec<String>, NotAcceptable> {
+        let shared = super::accept::catalogue();
+        let numbered = shared
+            .iter()
+            .filter(|it| it.number.eq_ignore_ascii_case(name));
+        let ids = numbered.map(|it| it.id.as_str());
+        let name = (ids.min_by_key(|id| !self.others.contains(id))).unwrap_or(name);
         if self.others.contains(&name) {
             Ok(vec![name.to_owned()])
         } else if let Some(why) = super::why_firm(name) {
@@ -73,5 +79,18 @@ impl CheckFamily {
             remedy: None,
             accepted: None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::network::check::NETWORK_CHECKS;
+
+    #[test]
+    fn a_shared_check_is_accepted_by_the_number_that_is_printed() {
+        let resolve = |name| NETWORK_CHECKS.acceptable(name).map_err(|it| it.to_string());
+        assert_eq!(resolve("P09"), Ok(vec!["budgets".to_owned()]));
+        assert_eq!(resolve("p05"), Ok(vec!["version".to_owned()]));
+        assert!(resolve("P30").unwrap_err().contains("can't be accepted"));
     }
 }

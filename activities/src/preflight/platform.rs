@@ -104,8 +104,9 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
             "the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it",
             refused.explanation()
         );
-        // It would start as soon as the run gives the pending acknowledgement.
-        if plan.leaves_minor(facts) {
+        // It would start as soon as the run gives the pending acknowledgement, and a run that
+        // requests no release of its own does not replace it.
+        if plan.leaves_minor(facts) || plan.releases.is_empty() {
             found.block([text]);
         } else {
             found.warn([text]);

@@ -68,7 +68,7 @@ const ADMISSION: &str = "admissionregistration.k8s.io";
 
 /// For `shared::before_reboots`.
 pub(crate) fn before_reboots() -> Vec<Permission> {
-    [DRAIN_READS, REBOOT_READS, WEBHOOK_READS].concat()
+    [DRAIN_READS, REBOOT_READS, WEBHOOK_READS, &[LIST_HOSTED]].concat()
 }
 
 /// For `shared::before_new_pods`. A webhook's pods can be in any namespace.

@@ -3,22 +3,24 @@
 use windlass_cluster::Cluster;
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::{CHECKS, Check, CheckVerdict, Facts, Preflight, webhooks};
+use super::{CHECKS, Check, CheckVerdict, Facts, HOSTED_CHECK, Preflight, tenants, webhooks};
 use crate::update::release::Minor;
 
 /// For any cluster whose nodes are drained.
 const OF_WORKLOADS: [&str; 4] = ["signing-requests", "storage", "single-replicas", "webhooks"];
 
 /// For nodes that the machine-config operator drains and reboots.
-const OF_REBOOTS: [&str; 8] = [
+const OF_REBOOTS: [&str; 10] = [
     "budgets",
     "capacity",
     "clock",
     "etcd",
     "evictable",
     "health-checks",
+    "hosted-clusters",
     "out-of-band",
     "rendered-configs",
+    "version",
 ];
 
 /// For a hosted cluster that gets a new release.
@@ -33,7 +35,8 @@ fn selected(ids: &[&str], facts: &Facts, hops: &[Minor]) -> Vec<Check> {
     } else {
         hops.to_vec()
     };
-    let all = CHECKS.iter();
+    let hosted = tenants::is_management_cluster(facts).then_some(&HOSTED_CHECK);
+    let all = CHECKS.iter().chain(hosted);
     all.map(|(number, check)| check(facts, &plan).numbered(number))
         .filter(|check| ids.contains(&check.id.as_str()))
         .map(|check| check.knowing(&facts.unread))

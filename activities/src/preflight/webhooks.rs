@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_cluster::views::{AdmissionRequest, LabelSelector, Pod, Service, View as _, Webhook};
+use windlass_cluster::views::{AdmissionRequest, LabelSelector, Pod, Service, View, Webhook};
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
 
@@ -60,7 +60,7 @@ impl<'a> ClosedHook<'a> {
                 hook.name, service.namespace, service.name
             ),
             endpoints: behind(facts, &service.namespace, &service.name)?,
-            exempt: is_known.then(|| exempt.map(|one| one.name()).collect()),
+            exempt: is_known.then(|| exempt.map(View::name).collect()),
         })
     }
 

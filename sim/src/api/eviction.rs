@@ -54,9 +54,10 @@ impl BudgetAllowance {
             (Value::Number(_), Value::Null) => count(pods.len()),
             _ => expected(store, ns, &pods),
         };
-        let desired = match &spec["maxUnavailable"] {
-            Value::Null => share(&spec["minAvailable"], expected),
-            max => (expected - share(max, expected)).max(0),
+        let desired = if spec["maxUnavailable"].is_null() {
+            share(&spec["minAvailable"], expected)
+        } else {
+            (expected - share(&spec["maxUnavailable"], expected)).max(0)
         };
         Ok(Self {
             expected,

@@ -248,6 +248,40 @@ async fn a_pdb_that_allows_nothing_stops_a_migration_but_not_its_rollback() {
     }
 }
 
+/// upstream: request-is-retried
+#[tokio::test(start_paused = true)]
+async fn a_migration_does_not_start_while_an_update_is_requested() {
+    let (cluster, input) = stage("sdn-to-ovn");
+    let fault = json!({"kind": "update-refused", "reason": "SignatureMissing"});
+    cluster.sim.disturb(serde_json::from_value(fault).unwrap());
+    let request = |version: &mut Value| {
+        let offer = &version["status"]["availableUpdates"][0];
+        version["spec"]["desiredUpdate"] =
+            json!({"version": offer["version"], "image": offer["image"]});
+    };
+    let versions = &windlass_sim::store::resources::CLUSTERVERSIONS;
+    let store = cluster.sim.store();
+    store.modify(versions, None, "version", request).unwrap();
+    let requested = check(&cluster, &input, "version").await;
+    assert_eq!(requested.verdict, CheckVerdict::Block, "{requested}");
+    tokio::time::sleep(std::time::Duration::from_secs(600)).await;
+    let refused = check(&cluster, &input, "version").await;
+    assert!(refused.to_string().contains("was rejected"), "{refused}");
+    assert_refused(&cluster, &input, "version").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_migration_of_a_management_cluster_judges_its_hosted_clusters() {
+    let (shape, input) = scene("sdn-to-ovn");
+    let shape = ClusterShape {
+        network: shape.network,
+        ..management("shop")
+    };
+    let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::calm());
+    let found = check(&cluster, &input, "hosted-clusters").await;
+    assert!(found.evidence[0].starts_with("1 hosted cluster"), "{found}");
+}
+
 fn forbid(cluster: &TestCluster, on: Match) {
     let api = vec![ApiFault {
         on,

@@ -51,7 +51,9 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
         "budgets",
         "evictable",
         "health-checks",
+        "hosted-clusters",
         "rendered-configs",
+        "version",
         "webhooks",
     ],
 };

@@ -178,6 +178,7 @@ impl Facts {
             version: patiently!(cx, cluster.must_get(None, "version"))?,
             pools: patiently!(cx, cluster.list(&all))?,
             nodes: patiently!(cx, cluster.list(&all))?,
+            hosted: optional::listed(cx, cluster).await?,
             ..Self::default()
         };
         facts.read_workloads(cx, cluster).await?;

@@ -128,7 +128,7 @@ impl Facts {
     }
 }
 
-async fn listed<K: View>(
+pub(super) async fn listed<K: View>(
     cx: &ActivityContext<Cluster>,
     cluster: &Cluster,
 ) -> Result<OptionalRead<Vec<K>>, ActivityError> {

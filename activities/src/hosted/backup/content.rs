@@ -118,7 +118,7 @@ pub(crate) fn is_of_etcd(claim: &str) -> bool {
 
 /// Whether a claim in the control plane's namespace holds data, besides etcd's. It is deleted with
 /// the hosted cluster. Boot disks are made again.
-fn is_of_workload(claim: &&UntypedObject) -> bool {
+fn is_of_workload(claim: &UntypedObject) -> bool {
     claim.spec["volumeName"].is_string()
         && !claim.is_terminating()
         && !is_of_etcd(claim.name())
@@ -132,7 +132,10 @@ pub(crate) fn judge_skips(
     claims: &[UntypedObject],
     report: fn(&mut CheckFindings, Vec<String>),
 ) -> Option<Check> {
-    let mut claims = claims.iter().filter(is_of_workload).peekable();
+    let mut claims = claims
+        .iter()
+        .filter(|claim| is_of_workload(claim))
+        .peekable();
     claims.peek()?;
     let skipped = |claim: &UntypedObject| {
         let provisioner = claim.annotation("volume.kubernetes.io/storage-provisioner");
@@ -173,7 +176,7 @@ impl Uncopied {
         copies: &VolumeCopies,
     ) -> Self {
         let mut found = Self::default();
-        for claim in claims.iter().filter(is_of_workload) {
+        for claim in claims.iter().filter(|claim| is_of_workload(claim)) {
             if copies.of(claim.name()).is_some_and(VolumeCopy::is_complete) {
                 continue;
             }

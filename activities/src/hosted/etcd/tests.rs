@@ -285,7 +285,7 @@ fn single(status: &mut EtcdStatus) {
     status.members.truncate(1);
     status.replicas = 1;
     each(status, |it| {
-        (it.peers, it.hash) = (Some(vec![peer(0)]), None)
+        (it.peers, it.hash) = (Some(vec![peer(0)]), None);
     });
 }
 

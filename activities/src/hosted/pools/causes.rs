@@ -350,7 +350,7 @@ mod tests {
         let last_hook = "PreTerminateDeleteHookSucceeded";
         let protected = condition("InfrastructureReady", "False", "DeletingFailed", 11);
         let detach = "waits without a limit for the volumes of node n1 to be detached: pv-1 (busy)";
-        let cases: [(&[Value], &str); 7] = [
+        let table: [(&[Value], &str); 7] = [
             (&[drain()], ""),
             (
                 &[waits("PreDrainDeleteHookSucceeded", 5)],
@@ -368,7 +368,7 @@ mod tests {
                 "slow: is being deleted: DeletingFailed",
             ),
         ];
-        for (conditions, expected) in cases {
+        for (conditions, expected) in table {
             let reason = causes.besides_drain(&machine(conditions), None);
             assert_eq!(reason.map(text).unwrap_or_default(), expected);
         }
@@ -398,7 +398,7 @@ mod tests {
 
     #[test]
     fn a_machine_without_a_node_is_explained_by_its_neighbours() {
-        let cases: [(Scene, &str); 9] = [
+        let table: [(Scene, &str); 9] = [
             (|_, _| {}, "has no node yet"),
             (
                 |_, it| it.status.failure_message = Some("terminated".to_owned()),
@@ -411,7 +411,7 @@ mod tests {
                         "False",
                         "ProvisionFailed",
                         9,
-                    )])
+                    )]);
                 },
                 "!! has no node yet: ProvisionFailed",
             ),
@@ -429,7 +429,7 @@ mod tests {
             ),
             (
                 |all, _| {
-                    all.agents = Some(claimed(&condition("Installed", "False", "InProgress", 9)))
+                    all.agents = Some(claimed(&condition("Installed", "False", "InProgress", 9)));
                 },
                 "has no node yet",
             ),
@@ -449,7 +449,7 @@ mod tests {
                 "!! has no node yet; signing requests are not approved: csr-3",
             ),
         ];
-        for (set, expected) in cases {
+        for (set, expected) in table {
             let mut causes = causes();
             let mut machine = machine(&[condition("InfrastructureReady", "True", "", 6)]);
             set(&mut causes, &mut machine);

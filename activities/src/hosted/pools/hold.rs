@@ -90,7 +90,7 @@ impl HeldPool {
             "{} patch nodepool {} --type=merge -p {}",
             cluster.oc_in(&cluster.name.namespace),
             self.name,
-            shell::quote(&Self::end(self.prior.as_deref()).to_string())
+            shell::quote(Self::end(self.prior.as_deref()).to_string())
         )
     }
 

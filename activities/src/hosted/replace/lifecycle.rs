@@ -297,14 +297,14 @@ mod tests {
         let owner = json!({
             "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "a", "uid": "1", "controller": true,
         });
-        let owned: Pod = view(json!({"metadata": {"ownerReferences": [owner]}}));
+        let movable: Pod = view(json!({"metadata": {"ownerReferences": [owner]}}));
         let cases: [(Option<Node>, Vec<Pod>, bool); 6] = [
             (node(true), vec![], true),
             (node(true), vec![Pod::default()], true),
             (None, vec![], true),
             (node(false), vec![], false),
-            (node(true), vec![owned.clone()], false),
-            (None, vec![owned], false),
+            (node(true), vec![movable.clone()], false),
+            (None, vec![movable], false),
         ];
         for (node, pods, expected) in cases {
             assert_eq!(

@@ -367,11 +367,11 @@ fn nothing_is_unpaused_before_the_operator_is_deleting_it() {
             (CAPI_CLUSTERS, object("a", capi)),
         ];
         let left = left(parts.into_iter().chain([hosted("AWS", owner)]));
-        let lift = LiftDeletionPauses {
+        let step = LiftDeletionPauses {
             cluster: shop(),
             uid: uid.to_owned(),
         };
-        let (lifted, verdict) = lift.decide(&left, now());
+        let (lifted, verdict) = step.decide(&left, now());
         assert_finds(&verdict.to_string(), expected);
         assert_eq!(!lifted.is_empty(), lifts, "{verdict}");
     }

@@ -53,7 +53,7 @@ impl HostedController for AwsIdentity {
                 let valid =
                     ConditionValue::new("True", "AsExpected", "OIDC configuration is valid");
                 cx.edit(&HOSTEDCLUSTERS, &cluster, |one| {
-                    set_condition(one, PUBLISHED, &valid, cx.now)
+                    set_condition(one, PUBLISHED, &valid, cx.now);
                 });
             }
             report(cx, &key, &cluster, facts.oidc_documents.contains(&infra_id));

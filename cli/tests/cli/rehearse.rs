@@ -245,7 +245,7 @@ fn migrations_are_rehearsed_live_and_back() {
 #[test]
 fn a_rollout_that_outlasts_its_window_is_reported() {
     let line = "rehearse cluster-update --to latest --nodes 3+2 --expect-hop 20m --window";
-    let args: Vec<&str> = line.split(' ').chain(["daily 09:00-09:45 UTC"]).collect();
+    let args: Vec<&str> = line.split(' ').chain(["daily 09:00-09:37 UTC"]).collect();
     let reported = CliHarness::new().windlass(&args);
     assert!(
         reported.code == 0 && reported.out.contains("overran: the drain of master-"),

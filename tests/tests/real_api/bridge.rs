@@ -75,7 +75,8 @@ impl Bridge {
         }
         let keys_of = |resource: &&ResourceType| {
             let objects = store.list(resource);
-            Vec::from_iter(objects.iter().map(|object| ObjectKey::of(resource, object)))
+            let keys = objects.iter().map(|object| ObjectKey::of(resource, object));
+            keys.collect::<Vec<_>>()
         };
         Ok(Self {
             outgoing: resources.iter().flat_map(keys_of).collect(),
@@ -221,10 +222,10 @@ impl Bridge {
         let is_simulated = simulated.is_some_and(|object| uid(&object) == link.simulated_uid);
         match real {
             Some(real) if uid(&real) == uid(&link.real) => {
-                let patch = diff(&key.shared(&link.real), &key.shared(&real));
-                if let Some(patch) = patch.filter(|_| is_simulated) {
-                    merge(&mut link.sent, &patch);
-                    self.patch_simulated(key, &self.with_simulated_uids(patch));
+                let change = diff(&key.shared(&link.real), &key.shared(&real));
+                if let Some(change) = change.filter(|_| is_simulated) {
+                    merge(&mut link.sent, &change);
+                    self.patch_simulated(key, &self.with_simulated_uids(change));
                 }
                 if is_simulated && is_terminating(&real) {
                     self.delete_simulated(key, None);
@@ -296,8 +297,8 @@ impl Bridge {
         let is_going = is_terminating(real) || self.is_namespace_terminating(key);
         let needs_deletion = key.resource == PODS || !is_going;
         if is_held {
-            let patch = json!({"metadata": {"uid": uid(real), "finalizers": null}});
-            self.api.send(Method::PATCH, &path, &patch).await?;
+            let release = json!({"metadata": {"uid": uid(real), "finalizers": null}});
+            self.api.send(Method::PATCH, &path, &release).await?;
         }
         if needs_deletion {
             let options = json!({
@@ -324,7 +325,8 @@ impl Bridge {
             owners.is_some_and(|all| all.iter().any(|owner| owner["uid"] == simulated_uid))
         };
         let dependents = self.links.values().filter(went_ahead);
-        for key in Vec::from_iter(dependents.map(|link| link.key.clone())) {
+        let keys: Vec<_> = dependents.map(|link| link.key.clone()).collect();
+        for key in keys {
             self.queue_outgoing(key);
         }
         let link = Link {

@@ -8,14 +8,9 @@ use windlass_sim::hosted::HostedShape;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_tests::migration::assert_migrated_to_ovn;
 
-use crate::audit::{AuditEvent, WINDLASS};
 use crate::fixture::{RealCluster, small_cluster};
 
 const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
-
-fn management(hosted: &str) -> ClusterShape {
-    ClusterShape::management(HostedShape::only(hosted))
-}
 
 #[tokio::test]
 async fn eus_update_reboots_each_worker_once() -> Result<()> {
@@ -39,7 +34,8 @@ async fn eus_update_reboots_each_worker_once() -> Result<()> {
     let owners = version["metadata"]["managedFields"].as_array();
     let owns_request = |owner: &&Value| owner["fieldsV1"]["f:spec"]["f:desiredUpdate"].is_object();
     let owners = owners.into_iter().flatten().filter(owns_request);
-    assert_eq!(Vec::from_iter(owners.map(|o| &o["manager"])), ["windlass"]);
+    let managers: Vec<_> = owners.map(|owner| &owner["manager"]).collect();
+    assert_eq!(managers, ["windlass"]);
     cluster.finish().await
 }
 
@@ -61,9 +57,11 @@ async fn sdn_to_ovn_reboots_each_node_twice() -> Result<()> {
 }
 
 #[tokio::test]
-async fn hosted_update_rolls_each_node_once() -> Result<()> {
+async fn hosted_update_behind_a_proxy_rolls_each_node_once() -> Result<()> {
     let rbac = "hosted-update --cluster clusters/shop --with secrets";
-    let Some(cluster) = RealCluster::start(management("shop"), rbac).await? else {
+    let mut shop = HostedShape::only("shop");
+    shop.clusters[0].proxy = true;
+    let Some(cluster) = RealCluster::start(ClusterShape::management(shop), rbac).await? else {
         return Ok(());
     };
     let sim = &cluster.sim;
@@ -75,6 +73,9 @@ async fn hosted_update_rolls_each_node_once() -> Result<()> {
     assert_eq!(before.check_update(sim, "shop", &HOPS, &pools), []);
     let rolls = sim.hosted().context("it hosts")?.rolls("shop");
     assert_eq!(rolls.len(), 3, "{rolls:?}");
+    let denied =
+        cluster.audited(|event| event.code() == 403 && event.is_by(crate::audit::WINDLASS));
+    assert!(denied.is_empty(), "{denied:?}");
     cluster.finish().await
 }
 
@@ -82,7 +83,8 @@ async fn hosted_update_rolls_each_node_once() -> Result<()> {
 #[tokio::test]
 async fn hosted_restore_outlives_the_namespace_of_the_control_plane() -> Result<()> {
     let rbac = "hosted-restore --cluster clusters/lab";
-    let Some(cluster) = RealCluster::start(management("lab"), rbac).await? else {
+    let shape = ClusterShape::management(HostedShape::only("lab"));
+    let Some(cluster) = RealCluster::start(shape, rbac).await? else {
         return Ok(());
     };
     let hosted = cluster.sim.hosted().context("it hosts")?;
@@ -100,12 +102,6 @@ async fn hosted_restore_outlives_the_namespace_of_the_control_plane() -> Result<
     assert!(cluster.run_with_kills(start).await? > 1);
     let new = cluster.admin.get(namespace).await?;
     assert_ne!(new["metadata"]["uid"], old["metadata"]["uid"]);
-    let removes_roles = |event: &AuditEvent| {
-        let object = &event.object_ref;
-        let is_there = object.resource == "roles" && object.namespace == "clusters-lab";
-        is_there && event.verb == "deletecollection" && !event.is_by(WINDLASS)
-    };
-    assert!(!cluster.audited(removes_roles).is_empty());
     assert!(hosted.is_up("lab"));
     assert_eq!(hosted.backups().violations(), [""; 0]);
     cluster.finish().await

@@ -182,7 +182,8 @@ mod tests {
         check(&|_| {}, "5 nodes ready, schedulable and settled");
         check(
             &|node| node.spec.unschedulable = true,
-            "node worker-1 is cordoned",
+            "!! node worker-1 is cordoned, and not by the update: nothing starts until every node \
+             is schedulable",
         );
         check(
             &|node| node.status.conditions[0].status = Status::Unknown,

@@ -269,7 +269,8 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
     let server = FakeApiServer::healthy();
     let pod = json!({
         "metadata": {"name": "cart-1", "namespace": "shop", "labels": {"app": "cart"}},
-        "spec": {"nodeName": "worker-0"}, "status": {"phase": "Running"},
+        "spec": {"nodeName": "worker-0"},
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
     });
     let mut pod: windlass_cluster::views::Pod = serde_json::from_value(pod).unwrap();
     let budget = json!({

@@ -369,7 +369,7 @@ mod tests {
                 "matchExpressions": [{
                     "key": ROLE,
                     "operator": "In",
-                    "values": ["worker", "workerpool-canary"],
+                    "values": ["worker"],
                 }],
             },
             "nodeSelector": {"matchLabels": {"node-role.kubernetes.io/workerpool-canary": ""}},

@@ -174,8 +174,8 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
         "apiVersion": "machineconfiguration.openshift.io/v1",
         "kind": "MachineConfig",
         "metadata": {
-            "name": "99-canary-extra",
-            "labels": {"machineconfiguration.openshift.io/role": "workerpool-canary"},
+            "name": "99-extra",
+            "labels": {"machineconfiguration.openshift.io/role": "extra"},
         },
         "spec": {
             "config": {
@@ -195,6 +195,14 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
         .store()
         .create(&windlass_sim::store::resources::MACHINECONFIGS, config)
         .unwrap();
+    let widen = |pool: &mut Value| {
+        let key = "machineconfiguration.openshift.io/role";
+        let roles = json!({"key": key, "operator": "In", "values": ["worker", "extra"]});
+        pool["spec"]["machineConfigSelector"] = json!({"matchExpressions": [roles]});
+    };
+    let store = cluster.sim.store();
+    (store.modify(&MACHINECONFIGPOOLS, None, "worker", widen)).unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(12 * 3600)).await;
     cluster
         .start(&json!({"spec": three_waves()}), &[], None, None)
         .await

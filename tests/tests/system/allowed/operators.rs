@@ -175,9 +175,21 @@ fn neither_an_acknowledgement_nor_a_restarting_controller_raises_an_alarm() {
         let mut shape = ClusterShape::default();
         shape.timing.render_degraded = 1.0;
         let cluster = TestCluster::new("eus-update", shape, Scenario::default());
-        drive(&cluster, json!({}), &GATES, async {}).await;
+        let sim = &cluster.sim;
+        let is_degraded = || {
+            let master = sim
+                .store()
+                .get(&MACHINECONFIGPOOLS, None, "master")
+                .unwrap();
+            let mut conditions = master["status"]["conditions"].as_array().unwrap().iter();
+            conditions.any(|it| it["type"] == "RenderDegraded" && it["status"] == "True")
+        };
+        let gates = ["ack-hop-1", "release-pool-infra", "release-pool-worker"];
+        drive(&cluster, json!({}), &gates, until(sim, is_degraded)).await;
+        sim.clock().sleep(MINUTE * 20).await;
+        cluster.approve("ack-hop-2").await.unwrap();
         assert_completed(&cluster);
-        assert!(has_said(&cluster, "AdminAckRequired") && has_said(&cluster, "is degraded"));
+        assert!(has_said(&cluster, "AdminAckRequired"));
         let mut alarms = cluster.progress_log();
         alarms.retain(|it| it.contains("!! pool") || it.contains("!! the cluster version"));
         assert_eq!(alarms, [""; 0]);

@@ -237,12 +237,8 @@ impl Harness {
 }
 
 async fn a_follower_goes(harness: &Harness) -> Result<()> {
-    let kick = harness
-        .kick(
-            Database::Northbound,
-            harness.follows(Database::Northbound).await?,
-        )
-        .await?;
+    let follower = harness.follows(Database::Northbound).await?;
+    let kick = harness.kick(Database::Northbound, follower).await?;
     let kicked: ServerKicked = harness.run(kick.clone()).await?;
     ensure!(
         kicked.evidence.contains("said \"started removal\"")
@@ -262,10 +258,10 @@ async fn a_follower_goes(harness: &Harness) -> Result<()> {
         bail!("the probe does not see it")
     };
     ensure!(harness.kicks()? == 1, "{:?}", harness.kube_ovn()?.kicks());
-    // The southbound database is healthy, but the membership mismatch is still detected.
-    let report = harness
-        .check(harness.follows(Database::Southbound).await?)
-        .await?;
+    // Its removal may be finished, but no other member may go while the lists differ.
+    let rest = harness.check(follower).await?;
+    ensure!(rest.blockers.is_empty(), "{:?}", rest.blockers);
+    let report = harness.check((follower + 1) % 3).await?;
     ensure!(
         report
             .blockers

@@ -5,13 +5,17 @@
 //! [`windlass_cluster::Cluster`] only.
 //! [`condition`] holds the pure functions that [`wait_for`] evaluates.
 
+pub mod alerts;
+pub mod backup;
 pub mod card;
 pub mod condition;
 pub mod drain;
 pub mod fleet;
+pub mod hooks;
 pub mod hosted;
 pub mod kuryr;
 pub mod network;
+pub mod operators;
 pub mod ovn;
 mod owner;
 pub mod parse;

@@ -137,7 +137,9 @@ async fn soak(run: &Run, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
         "canary wave {}: watching it for {} min",
         wave.name, spec.soak_minutes
     ));
-    let soak = run.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
+    let length = Duration::from_secs(60 * u64::from(spec.soak_minutes));
+    run.rest_until(run.now().plus(length)).await?;
+    let soak = run.sleep(length);
     soak.because(format!("the soak of canary wave {} to end", wave.name))
         .await?;
     check_health(run, wave, spec, "after its soak").await
@@ -188,7 +190,7 @@ async fn drain(
         };
         let start = run.disruption(format!("drain-{node}"), format!("drain node {node}"));
         let windows = windows.filter(|_| run.patched_onward("waves-drain-in-windows"));
-        let start = start.within(windows, Duration::from_secs(5 * 60));
+        let start = start.aside().within(windows, Duration::from_secs(5 * 60));
         if !start.is_ready_now().await? {
             notes.push(format!(
                 "node {node} is cordoned, but not drained: the window has closed"

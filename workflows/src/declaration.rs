@@ -9,7 +9,7 @@ use windlass_engine::{Json, Registry, WorkflowContext, WorkflowResult};
 
 use crate::options::Options;
 
-use crate::run::Run;
+use crate::run::{self, Run};
 
 pub struct Declaration {
     /// Never changes once released.
@@ -36,22 +36,24 @@ impl Declaration {
         function: fn(C, I) -> Fut,
     ) -> Registry
     where
-        I: DeserializeOwned + 'static,
-        O: Serialize + Send,
+        I: Serialize + DeserializeOwned + 'static,
+        O: Serialize + Send + 'static,
         Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
     {
         registry.workflow(
             self.name,
             self.revision,
-            move |ctx: WorkflowContext, input| {
+            move |ctx: WorkflowContext, input: I| {
                 let ctx = if cfg!(debug_assertions) {
                     ctx.with_activity_check(move |name| self.check_declared(name))
                 } else {
                     ctx
                 };
-                let run = Run::new(ctx);
-                let procedure = function(run.clone().into(), input);
-                async move { run.end(procedure.await).await }
+                // What was read from JSON can be written and read again.
+                let options = Json::of(&input).and_then(|json| (self.options)(&json));
+                let run = Run::new(ctx, options.unwrap_or_default().extras);
+                let procedure = Box::pin(function(run.clone().into(), input));
+                async move { run.conduct(self.name, procedure).await }
             },
         )
     }
@@ -62,7 +64,9 @@ impl Declaration {
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
-        self.activities.iter().copied().flatten()
+        let own = self.activities.iter().copied().flatten();
+        own.chain(run::alerts::ACTIVITIES)
+            .chain(run::hooks::ACTIVITIES)
     }
 
     pub(crate) fn cards(&self) -> impl Iterator<Item = Card> {
@@ -148,6 +152,12 @@ pub enum Purpose {
     HostedSecrets,
     Mirror,
     EnforcePause,
+    Operators,
+    Alerts,
+    Silence,
+    EtcdBackup,
+    Prepull,
+    Hooks,
 }
 
 impl Purpose {
@@ -187,6 +197,25 @@ impl Purpose {
                 "For --enforce-pause: creates admission policies. RBAC can't limit that to one \
                  name, and a policy can deny almost any write.",
             ),
+            Self::Operators => (
+                "-operators",
+                "For --operators update: changes subscriptions and catalogs, and approves install \
+                 plans. An operator can be given any right, so this amounts to administrator.",
+            ),
+
+            Self::Alerts => ("-alerts", "For --alerts: reads the cluster's alerts."),
+
+            Self::Silence => ("-silence", "For --silence: can silence any alert."),
+
+            Self::EtcdBackup => (
+                "-etcd-backup",
+                "For --etcd-backup: gives root on the nodes, and so every Secret.",
+            ),
+
+            Self::Prepull => ("-prepull", "For --prepull: pins images on the nodes."),
+
+            Self::Hooks => ("-hooks", "For --hooks: creates Jobs."),
+
             Self::Mirror => (
                 "-mirror",
                 "For --mirror cluster: reads and rewrites the histories of all runs mirrored \

@@ -29,7 +29,7 @@ pub use fleet::FLEET;
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::window::{Override, WINDOW_SIGNAL};
-pub use run::{NEWS, Run};
+pub use run::{Extras, NEWS, Run};
 pub use steps::pools::paused_pool;
 pub use terms::Terms;
 

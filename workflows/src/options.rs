@@ -20,6 +20,7 @@ use crate::kuryr_to_ovn::KuryrMigration;
 use crate::local::LocalUse;
 use crate::network_migration::NetworkMigration;
 use crate::ovn_central::CentralTerms;
+use crate::run::Extras;
 use crate::terms::Terms;
 
 #[derive(Default)]
@@ -29,6 +30,7 @@ pub struct Options {
     /// The optional roles that the run needs and its plan does not use.
     pub roles: Vec<Purpose>,
     pub(crate) accepted_checks: Vec<AcceptedCheck>,
+    pub(crate) extras: Extras,
     pub(crate) hosted: Option<HostedName>,
     pub(crate) migration: Option<NetworkMigration>,
     pub(crate) local: LocalUse,
@@ -43,10 +45,11 @@ impl Options {
         (declaration.options)(input).ok()
     }
 
-    fn new(windows: Option<Calendar>, accepted_checks: Vec<AcceptedCheck>) -> Self {
+    fn new(windows: Option<Calendar>, accepted_checks: Vec<AcceptedCheck>, extras: Extras) -> Self {
         Self {
             windows,
             accepted_checks,
+            extras,
             ..Self::default()
         }
     }
@@ -54,7 +57,11 @@ impl Options {
 
 impl From<Terms> for Options {
     fn from(terms: Terms) -> Self {
-        let mut options = Self::new(terms.windows.clone(), terms.accepted_checks.clone());
+        let mut options = Self::new(
+            terms.windows.clone(),
+            terms.accepted_checks.clone(),
+            terms.extras.clone(),
+        );
         options.terms = terms.clone();
         options
             .roles
@@ -101,7 +108,7 @@ impl From<CanaryDrill> for Options {
 
 impl From<CentralTerms> for Options {
     fn from(terms: CentralTerms) -> Self {
-        let mut options = Self::new(terms.windows, terms.accepted_checks);
+        let mut options = Self::new(terms.windows, terms.accepted_checks, terms.extras);
         match terms.access {
             None => options.roles.push(Purpose::Hosts),
             Some(HostAccess::Ssh { user }) => options.local.ssh(&user),
@@ -113,7 +120,11 @@ impl From<CentralTerms> for Options {
 
 impl From<NetworkMigration> for Options {
     fn from(input: NetworkMigration) -> Self {
-        let mut options = Self::new(input.windows.clone(), input.accepted_checks.clone());
+        let mut options = Self::new(
+            input.windows.clone(),
+            input.accepted_checks.clone(),
+            input.extras.clone(),
+        );
         match &input.reboot_by {
             RebootMethod::Daemon if input.live => {}
             RebootMethod::Daemon => options.roles.push(Purpose::Hosts),
@@ -137,7 +148,7 @@ impl From<HostedTerms> for Options {
     fn from(terms: HostedTerms) -> Self {
         Self {
             hosted: Some(terms.cluster),
-            ..Self::new(terms.windows, terms.accepted_checks)
+            ..Self::new(terms.windows, terms.accepted_checks, terms.extras)
         }
     }
 }

@@ -134,7 +134,7 @@ pub async fn missing(
         .iter()
         .map(ToString::to_string)
         .collect();
-    let with = if matches!(purpose, Purpose::Canary | Purpose::EnforcePause) {
+    let with = if purpose != Purpose::Hosts {
         format!(" --with {}", purpose.described().0.trim_start_matches('-'))
     } else {
         String::new()

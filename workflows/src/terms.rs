@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::backup::BackupTerms;
+use windlass_activities::operators::OperatorTerms;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
 use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::credentials::CredentialsSpec;
@@ -15,6 +17,8 @@ use windlass_activities::update::round::open_limit;
 use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
+
+use crate::run::Extras;
 
 /// For a pool's controller to choose the nodes, which may be a minute after the pause.
 const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
@@ -75,6 +79,17 @@ pub struct Terms {
     /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
+    /// What to do about OLM's operators; only `layered` counts if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operators: Option<OperatorTerms>,
+    /// Where etcd is saved before each hop and at the end; nowhere if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_backup: Option<BackupTerms>,
+    /// Whether the nodes pull the images of each release ahead of its window.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub prepull: bool,
+    #[serde(skip_serializing_if = "Extras::is_empty")]
+    pub extras: Extras,
 }
 
 impl Terms {

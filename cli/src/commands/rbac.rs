@@ -51,6 +51,18 @@ enum With {
     Canary,
     /// --enforce-pause
     EnforcePause,
+    /// --operators update
+    Operators,
+    /// --alerts
+    Alerts,
+    /// --silence
+    Silence,
+    /// --etcd-backup
+    EtcdBackup,
+    /// --prepull
+    Prepull,
+    /// --hooks
+    Hooks,
     /// --to-image, or a cluster that pulls releases from a mirror registry
     Disconnected,
     /// `windlass adopt-procedure`
@@ -71,6 +83,12 @@ impl With {
         match self {
             Self::Canary => Purpose::Canary,
             Self::EnforcePause => Purpose::EnforcePause,
+            Self::Operators => Purpose::Operators,
+            Self::Alerts => Purpose::Alerts,
+            Self::Silence => Purpose::Silence,
+            Self::EtcdBackup => Purpose::EtcdBackup,
+            Self::Prepull => Purpose::Prepull,
+            Self::Hooks => Purpose::Hooks,
             Self::Disconnected => Purpose::Disconnected,
             Self::AdoptProcedure => Purpose::AdoptProcedure,
             Self::Secrets => Purpose::Secrets,
@@ -111,6 +129,12 @@ impl Args {
             Purpose::Mirror => self.mirror.is_some(),
             Purpose::Canary
             | Purpose::EnforcePause
+            | Purpose::Operators
+            | Purpose::Alerts
+            | Purpose::Silence
+            | Purpose::EtcdBackup
+            | Purpose::Prepull
+            | Purpose::Hooks
             | Purpose::Disconnected
             | Purpose::AdoptProcedure
             | Purpose::Secrets => is_named,

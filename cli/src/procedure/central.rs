@@ -9,6 +9,7 @@ use windlass_workflows::ovn_central::{
 };
 
 use super::accept::AcceptArgs;
+use super::extras::ExtrasArgs;
 use crate::args::calendar::CalendarArgs;
 
 /// What the change of one member is told.
@@ -51,6 +52,8 @@ pub(crate) struct CentralTermsArgs {
     calendar: CalendarArgs,
     #[command(flatten)]
     accept: AcceptArgs,
+    #[command(flatten)]
+    extras: ExtrasArgs,
 }
 
 impl CentralTermsArgs {
@@ -77,6 +80,7 @@ impl CentralTermsArgs {
             windows: self.calendar.calendar()?,
             planned: None,
             accepted_checks: self.accept.checks(|id| CENTRAL_CHECKS.acceptable(id))?,
+            extras: self.extras.extras()?,
         })
     }
 }

@@ -1,9 +1,14 @@
 //! Workflow arguments, and their conversion to a plan and an input.
 
 mod accept;
+mod alerts;
+mod backup;
 mod central;
+mod extras;
+mod hooks;
 mod hosted;
 mod network;
+mod operators;
 mod terms;
 
 use central::{CentralArgs, CentralReplaceArgs};

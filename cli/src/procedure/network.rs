@@ -13,6 +13,7 @@ use windlass_workflows::network_migration::NetworkMigration;
 
 use super::accept::AcceptArgs;
 use super::central::is_login;
+use super::extras::ExtrasArgs;
 use crate::args::calendar::CalendarArgs;
 
 /// The vendor's variable for how long operators may take to become healthy.
@@ -129,6 +130,8 @@ struct CommonArgs {
     calendar: CalendarArgs,
     #[command(flatten)]
     accept: AcceptArgs,
+    #[command(flatten)]
+    extras: ExtrasArgs,
     /// Whether it was started by hand.
     #[arg(skip)]
     adopt: bool,
@@ -312,6 +315,7 @@ impl CommonArgs {
             live: false,
             adopt: self.adopt,
             accepted_checks: self.accept.checks(|id| NETWORK_CHECKS.acceptable(id))?,
+            extras: self.extras.extras()?,
         })
     }
 

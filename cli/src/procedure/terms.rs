@@ -16,6 +16,9 @@ use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 use windlass_workflows::Terms;
 
 use super::accept::AcceptArgs;
+use super::backup::BackupArgs;
+use super::extras::ExtrasArgs;
+use super::operators::OperatorArgs;
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
 
@@ -51,6 +54,8 @@ pub(crate) struct TermsArgs {
     accept_risk: Vec<String>,
     #[command(flatten, next_help_heading = TERMS)]
     accept: AcceptArgs,
+    #[command(flatten, next_help_heading = TERMS)]
+    extras: ExtrasArgs,
     /// Use this update service instead of the cluster's own
     #[arg(long, value_name = "URL", help_heading = TERMS)]
     upstream: Option<String>,
@@ -71,6 +76,14 @@ pub(crate) struct TermsArgs {
     /// [default: all installed ones]
     #[arg(long, value_name = "PRODUCT", help_heading = TERMS)]
     pause_for: Vec<String>,
+    #[command(flatten, next_help_heading = TERMS)]
+    operators: OperatorArgs,
+    #[command(flatten, next_help_heading = TERMS)]
+    backup: BackupArgs,
+    /// Pull the images of each release onto the nodes ahead of its window, where the cluster has
+    /// PinnedImageSets
+    #[arg(long, help_heading = TERMS)]
+    prepull: bool,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
     #[arg(skip)]
     pub(super) simulated: bool,
@@ -131,10 +144,14 @@ impl TermsArgs {
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
+            extras: self.extras.extras()?,
             left_paused: Vec::new(),
             left_waves: Vec::new(),
             enforce_pause: self.enforce_pause,
             rounds: false,
+            operators: self.operators.terms()?,
+            etcd_backup: self.backup.terms()?,
+            prepull: self.prepull,
             max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
     }

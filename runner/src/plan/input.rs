@@ -20,8 +20,8 @@ use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
 use windlass_workflows::plan::Draft;
 use windlass_workflows::{
-    CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
-    OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
+    CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, Extras, KURYR_TO_OVN, OVN_CENTRAL_ADD,
+    OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -173,6 +173,21 @@ impl WorkflowInput {
             Self::FromKuryr(input) => Some(&mut input.migration.windows),
             Self::Hosted(_, input) => Some(&mut input.terms.windows),
             Self::Remove(_) | Self::Add(_) | Self::Replace(_) => None,
+        }
+    }
+
+    /// Its hooks, and what it does about alerts.
+    pub fn extras_mut(&mut self) -> &mut Extras {
+        match self {
+            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
+                &mut terms.extras
+            }
+            Self::Remove(OvnCentralRemove { terms, .. })
+            | Self::Add(OvnCentralAdd { terms, .. })
+            | Self::Replace(OvnCentralReplace { terms, .. }) => &mut terms.extras,
+            Self::ToOvn(input) | Self::ToSdn(input) => &mut input.extras,
+            Self::FromKuryr(input) => &mut input.migration.extras,
+            Self::Hosted(_, input) => &mut input.terms.extras,
         }
     }
 

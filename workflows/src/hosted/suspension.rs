@@ -132,7 +132,8 @@ impl HostedRun {
             let wait = self.step(AwaitOperatorPause { cluster });
             wait.fail_when_exhausted().await.map(drop)
         };
-        let kept = Run::disruption(self, "stopped", "keep it stopped").checking(paused);
+        let kept = Run::disruption(self, "stopped", "keep it stopped").aside();
+        let kept = kept.checking(paused);
         kept.was_checked(None);
         let cluster = self.target();
         let workloads = workloads.to_vec();

@@ -13,7 +13,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
-use crate::run::Run;
+use crate::run::{Extras, Run};
 
 /// What the terms themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
@@ -32,6 +32,8 @@ pub struct HostedTerms {
     pub windows: Option<Calendar>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    #[serde(default, skip_serializing_if = "Extras::is_empty")]
+    pub extras: Extras,
     /// The pins of the plan's findings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub planned: BTreeMap<String, String>,

@@ -15,6 +15,7 @@ use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 
 use crate::declaration::{Activities, Purpose, cards};
+use crate::run::Extras;
 
 pub(crate) use adopt::catch_up;
 pub(crate) use ovn_to_sdn::OVN_TO_SDN;
@@ -86,6 +87,8 @@ pub struct NetworkMigration {
     pub adopt: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    #[serde(skip_serializing_if = "Extras::is_empty")]
+    pub extras: Extras,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

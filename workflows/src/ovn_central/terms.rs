@@ -10,6 +10,8 @@ use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;
 
+use crate::run::Extras;
+
 /// The options of a change. An absent option keeps the behavior from before it existed, so old runs
 /// replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -30,6 +32,8 @@ pub struct CentralTerms {
     pub planned: Option<Pins>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    #[serde(skip_serializing_if = "Extras::is_empty")]
+    pub extras: Extras,
 }
 
 impl CentralTerms {

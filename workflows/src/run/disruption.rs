@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use windlass_activities::hooks::StageKind;
 use windlass_activities::windows::Calendar;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
+use super::stage::Stage;
 use super::window::{find_window, in_window, record_if_missed};
 use super::{Boxed, Rank, Run};
 
@@ -24,10 +26,11 @@ type Make<'a> = Box<dyn Fn() -> Boxed<'a, ()> + Send + Sync + 'a>;
 /// much time passes in between, that step waits for the window and checks again.
 pub(crate) struct Disruption<'a> {
     run: &'a Run,
-    /// Its name in gates: `hop-1`, `pool-worker`.
-    name: String,
-    /// Its description: `update the control plane to 4.17`.
-    what: String,
+    stage: Stage,
+    /// False for a part of another disruption, which has the hooks and the silence.
+    is_own_stage: bool,
+    /// What its checks take, beyond the usual minute.
+    lead: Duration,
     relies_on: Option<(&'static [Rank], Make<'a>)>,
     calendar: Option<&'a Calendar>,
     /// The P90 duration that must fit a window.
@@ -57,8 +60,13 @@ impl Run {
     ) -> Disruption<'_> {
         Disruption {
             run: self,
-            name: name.into(),
-            what: what.into(),
+            stage: Stage {
+                kind: StageKind::Step,
+                name: name.into(),
+                what: what.into(),
+            },
+            is_own_stage: true,
+            lead: Duration::ZERO,
             relies_on: None,
             calendar: None,
             needs: Mutex::default(),
@@ -97,6 +105,34 @@ impl<'a> Disruption<'a> {
         self
     }
 
+    /// Says which hooks surround it.
+    pub(crate) fn of_kind(mut self, kind: StageKind) -> Self {
+        self.stage.kind = kind;
+        self
+    }
+
+    /// For a step that belongs to the last disruption, or repairs it: no hooks, no look at alerts.
+    pub(crate) fn aside(mut self) -> Self {
+        self.is_own_stage = false;
+        self
+    }
+
+    /// Its checks take this long, which a window must have on top.
+    pub(crate) fn with_lead(mut self, lead: Duration) -> Self {
+        self.lead = lead;
+        self
+    }
+
+    /// Runs the hooks before it, once it is approved and [ready](Self::ready). Its step does so too,
+    /// but only after the changes that it relies on, which a failed hook would leave in place.
+    pub(crate) async fn enter(&self) -> WorkflowResult<()> {
+        if !self.is_own_stage {
+            return Ok(());
+        }
+        let close = self.close().map(|close| close.plus(self.tail()));
+        self.run.enter(&self.stage, close).await
+    }
+
     /// For one of many steps: once the decision has expired, they fail with
     /// [`ActivityError::EXPIRED`] until the caller is [ready](Self::ready) again.
     pub(crate) fn in_rounds(mut self) -> Self {
@@ -105,14 +141,14 @@ impl<'a> Disruption<'a> {
     }
 
     pub(crate) fn name(&self) -> &str {
-        &self.name
+        &self.stage.name
     }
 
     pub(crate) fn latest_start(&self) -> Option<Timestamp> {
         self.decision()?.latest_start
     }
 
-    /// When the window of the last decision closes.
+    /// When the window of the last decision closes, less the time of the hooks at its end.
     pub(crate) fn close(&self) -> Option<Timestamp> {
         Some(self.latest_start()?.plus(self.needs()))
     }
@@ -167,7 +203,7 @@ impl<'a> Disruption<'a> {
     pub(crate) async fn is_ready_now(&self) -> WorkflowResult<bool> {
         let mut latest_start = None;
         if let Some(calendar) = self.calendar {
-            let find = find_window(calendar, &self.what, self.needs());
+            let find = find_window(calendar, &self.stage.what, self.needs());
             match self.run.step(find).await {
                 Ok(found) if found.begin_at <= self.run.now() => {
                     latest_start = Some(found.latest_start);
@@ -218,11 +254,12 @@ impl<'a> Disruption<'a> {
             }
             if !self.is_renewed {
                 return Err(WorkflowError::Activity {
-                    summary: self.what.clone(),
+                    summary: self.stage.what.clone(),
                     error: ActivityError::permanent(ActivityError::EXPIRED, "it is too late"),
                 });
             }
-            self.run.status(format!("checking again: {}", self.what));
+            self.run
+                .status(format!("checking again: {}", self.stage.what));
             for rank in self.relies_on.iter().flat_map(|(ranks, _)| *ranks) {
                 self.run.revert(*rank).await?;
             }
@@ -243,12 +280,15 @@ impl<'a> Disruption<'a> {
         loop {
             let began = run.now();
             (self.check)(again).await?;
+            if self.is_own_stage {
+                Box::pin(run.check_alerts(self.name())).await?;
+            }
             // Between two rounds, a gate would leave the health checks paused.
             if !self.is_renewed {
                 run.judge_undone().await?;
             }
             if latest_start.is_some_and(|latest| run.now() > latest) {
-                let what = &self.what;
+                let what = &self.stage.what;
                 run.status(format!(
                     "too late in this window to {what}: waiting for the next one"
                 ));
@@ -274,15 +314,34 @@ impl<'a> Disruption<'a> {
 
     async fn await_window(&self) -> WorkflowResult<Option<Timestamp>> {
         self.run.take_cancel()?;
-        match self.calendar {
-            Some(calendar) => {
-                let lead = ROUND_CHECKS * u32::from(!self.is_renewed);
-                let needs = self.needs() + lead;
-                let latest = in_window(self.run, calendar, &self.name, &self.what, needs).await?;
-                Ok(latest.map(|latest| latest.plus(lead)))
-            }
-            None => Ok(None),
+        if self.is_own_stage {
+            self.run.turn_to(&self.stage).await?;
         }
+        let Some(calendar) = self.calendar else {
+            return Ok(None);
+        };
+        let Stage { name, what, .. } = &self.stage;
+        let lead = self.lead();
+        let needs = lead + self.needs() + self.tail();
+        let latest = in_window(self.run, calendar, name, what, needs).await?;
+        Ok(latest.map(|latest| latest.plus(lead)))
+    }
+
+    /// From the opening of a window to its step. Hooks that have run in this window don't count.
+    fn lead(&self) -> Duration {
+        let run = self.run;
+        let is_in_window = run.is_in_window();
+        let has_entered = is_in_window && run.has_entered(&self.stage);
+        ROUND_CHECKS * u32::from(!self.is_renewed)
+            + self.lead
+            + run.time_of_hooks_before(StageKind::Window) * u32::from(!is_in_window)
+            + run.time_of_hooks_before(self.stage.kind) * u32::from(!has_entered)
+    }
+
+    /// What the hooks after it need of its window.
+    fn tail(&self) -> Duration {
+        let run = self.run;
+        run.time_of_hooks_after(self.stage.kind) + run.time_of_hooks_after(StageKind::Window)
     }
 
     fn decision_now(&self, latest_start: Option<Timestamp>) -> Decision {
@@ -319,7 +378,20 @@ pub(super) trait Decides: Sync {
 
 impl Decides for Disruption<'_> {
     fn current_decision(&self) -> Boxed<'_, Decision> {
-        Box::pin(self.renew())
+        Box::pin(async {
+            // Hooks take time, and a decision in another window needs that window's hooks.
+            loop {
+                let decision = self.renew().await?;
+                let before = self.run.now();
+                self.enter().await?;
+                if self.is_own_stage {
+                    self.run.disturb(&self.stage).await?;
+                }
+                if self.run.now() == before {
+                    return Ok(decision);
+                }
+            }
+        })
     }
 
     fn expire(&self) {
@@ -331,6 +403,9 @@ impl Decides for Disruption<'_> {
 
     fn begin(&self) {
         self.may_have_begun.store(true, Ordering::Relaxed);
+        if self.is_own_stage {
+            self.run.mark_begun();
+        }
     }
 }
 

@@ -1,8 +1,12 @@
 //! The runbook layer: what every procedure needs, once. Steps with their limits and retries, gates,
 //! decisions that expire, and one list of reverts.
 
+pub(crate) mod alerts;
 mod disruption;
+mod extras;
+pub(crate) mod hooks;
 mod revert;
+mod stage;
 mod step;
 pub(crate) mod window;
 
@@ -14,6 +18,7 @@ use serde::Serialize;
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 pub(crate) use disruption::{Disruption, ROUND_CHECKS};
+pub use extras::Extras;
 pub(crate) use revert::{Change, Rank, Reverted};
 pub(crate) use step::Step;
 
@@ -30,6 +35,7 @@ const MAX_QUESTIONS: u32 = 20;
 #[derive(Clone)]
 pub struct Run {
     ctx: WorkflowContext,
+    extras: Arc<Extras>,
     state: Arc<Mutex<State>>,
 }
 
@@ -47,6 +53,9 @@ struct State {
     /// How many of the changes that others undid have been judged, and how many gates that took.
     undone_judged: usize,
     undone_gates: u32,
+    stages: stage::Stages,
+    hooks: hooks::HookState,
+    alerts: alerts::AlertState,
 }
 
 impl Deref for Run {
@@ -63,7 +72,7 @@ impl From<Run> for WorkflowContext {
     }
 }
 
-/// A procedure's result, and what other actors undid while it ran.
+/// A procedure's result, what other actors undid while it ran, and what the alerts did.
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(crate) enum Report<T> {
@@ -71,14 +80,18 @@ pub(crate) enum Report<T> {
     Disturbed {
         #[serde(flatten)]
         result: T,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
         interference: Vec<String>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        alerts: Vec<String>,
     },
 }
 
 impl Run {
-    pub(crate) fn new(ctx: WorkflowContext) -> Self {
+    pub(crate) fn new(ctx: WorkflowContext, extras: Extras) -> Self {
         Self {
             ctx,
+            extras: Arc::new(extras),
             state: Arc::default(),
         }
     }
@@ -115,10 +128,11 @@ impl Run {
         name: N,
         question: Q,
     ) -> impl Future<Output = WorkflowResult<Approval>> + Send + use<'_, N, Q> {
-        let gate = self.ctx.gate(Gate::new(name, question));
+        let name = name.into();
+        let gate = self.ctx.gate(Gate::new(&name, question));
         async move {
             self.take_cancel()?;
-            gate.await
+            self.wait_at(gate, self.is_approved_in_advance(&name)).await
         }
     }
 

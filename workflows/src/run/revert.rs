@@ -14,6 +14,8 @@ use super::{Boxed, Report, Run};
 pub(crate) enum Rank {
     /// A request that the cluster has not accepted.
     Request,
+    /// Early, so that paging returns whatever becomes of the others.
+    Silence,
     /// Before the pools, or it would refuse their unpause.
     PausePolicy,
     /// Finds out what a migration that ends early must leave paused.
@@ -28,7 +30,7 @@ pub(crate) enum Rank {
     NodeHealthCheck,
     /// A hosted cluster's health checks and cordons.
     HostedNode,
-    /// A temporary file in one of etcd's pods.
+    /// A temporary file in one of etcd's pods, or on a host.
     Scratch,
     /// Finds out whether a stopped control plane may start again.
     Fence,
@@ -42,6 +44,12 @@ pub(crate) enum Rank {
     Copy,
     /// Pods that reach the disks of nodes.
     HostPods,
+    /// Subscriptions, extensions and the settings of products.
+    Operators,
+    /// Images that are pinned on the nodes.
+    Images,
+    /// The undo steps of hooks.
+    Hook,
     /// Says how to continue.
     Advice,
 }
@@ -52,7 +60,10 @@ impl Rank {
         use Rank::{MachineHealthCheck, NodeHealthCheck, Pool, Wave};
         if matches!(self, Pool | Wave | MachineHealthCheck | NodeHealthCheck) {
             keys.sort_by(|a, b| a.split('/').cmp(b.split('/')));
-        } else if matches!(self, Self::EtcdData | Self::Replicas | Self::HostedPause) {
+        } else if matches!(
+            self,
+            Self::EtcdData | Self::Replicas | Self::HostedPause | Self::Hook
+        ) {
             keys.reverse();
         }
     }
@@ -257,7 +268,7 @@ impl Run {
     }
 
     /// Ends a run on any outcome: reverts what it can, and adds the notes to an error.
-    pub(crate) async fn end<T>(&self, mut outcome: WorkflowResult<T>) -> WorkflowResult<Report<T>> {
+    pub(super) async fn end<T>(&self, mut outcome: WorkflowResult<T>) -> WorkflowResult<Report<T>> {
         if self.state().reverts.iter().any(|revert| revert.is_recorded) {
             self.status("reverting the temporary changes");
         }
@@ -282,12 +293,16 @@ impl Run {
             }
         }
         let interference: Vec<String> = self.undone().into_iter().map(|it| it.what).collect();
+        let alerts = self.alert_report();
         let error = match outcome {
-            Ok(result) if interference.is_empty() => return Ok(Report::Undisturbed(result)),
+            Ok(result) if interference.is_empty() && alerts.is_empty() => {
+                return Ok(Report::Undisturbed(result));
+            }
             Ok(result) => {
                 return Ok(Report::Disturbed {
                     result,
                     interference,
+                    alerts,
                 });
             }
             Err(error) => error,

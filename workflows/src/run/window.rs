@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::{Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
 
+use super::Run;
+
 /// The signal that lets a step start outside its window.
 pub const WINDOW_SIGNAL: &str = "window-override";
 
@@ -21,7 +23,7 @@ pub struct Override {
 ///
 /// `name` is the step's name in gates, `what` its description, and `needs` its P90 duration.
 pub(super) async fn in_window(
-    ctx: &WorkflowContext,
+    ctx: &Run,
     calendar: &Calendar,
     name: &str,
     what: &str,
@@ -36,14 +38,15 @@ pub(super) async fn in_window(
                     "No maintenance window is left. {error}\nApprove to {what} outside of any \
                      window, as soon as the cluster is healthy. Rejecting ends the run."
                 );
-                let gate = Gate::new(format!("window-{name}"), question);
-                return ctx.gate(gate).await.map(|_| overridden(ctx));
+                let gate = ctx.gate(Gate::new(format!("window-{name}"), question));
+                return ctx.wait_at(gate, false).await.map(|_| overridden(ctx));
             }
             outcome => outcome?,
         };
         if found.begin_at <= ctx.now() {
             return Ok(Some(found.latest_start));
         }
+        ctx.rest_until(found.begin_at).await?;
         let window = reason_to_wait(what);
         ctx.status(format!("waiting for {window}"));
         // A machine that wakes after the window looks for the next one.

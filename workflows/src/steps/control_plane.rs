@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use windlass_activities::hooks::StageKind;
 use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
 use windlass_activities::update::channel::AwaitUpdatesRetrieved;
 use windlass_activities::update::control_plane::{
@@ -117,6 +118,7 @@ impl Update<'_> {
                 None => start.ready().await?,
             };
             self.check_risks(name, release).await?;
+            start.enter().await?;
         }
         if is_guarded {
             pause_checks().await?;
@@ -133,6 +135,7 @@ impl Update<'_> {
             resume_health_checks(run).await?;
         }
         self.enforce_pause(&release).await?;
+        run.finish_disruption().await?;
         self.await_layered_products(name, &release).await?;
         Ok(release)
     }
@@ -140,7 +143,7 @@ impl Update<'_> {
     fn hop(&self, name: &str, release: &Release, before: Duration) -> Disruption<'_> {
         let what = format!("update the control plane to {}", release.title());
         let needs = Duration::from_secs(self.terms.estimates().hop.p90_seconds);
-        let hop = self.run.disruption(name, what);
+        let hop = self.run.disruption(name, what).of_kind(StageKind::Hop);
         hop.within(self.terms.windows.as_ref(), needs + before)
     }
 

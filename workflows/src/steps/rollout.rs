@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
+use windlass_activities::hooks::StageKind;
 use windlass_activities::update::canary::{AwaitWaveRendered, FindLeftWaves, Wave};
 use windlass_activities::update::max_unavailable::SetMaxUnavailable;
 use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
@@ -109,6 +110,7 @@ impl<'a> Rollout<'a> {
         let checked = gate.clone();
         let mut disruption = run
             .disruption(&name, format!("unpause pool {}", pool.name))
+            .of_kind(StageKind::Pool)
             .within(
                 terms.windows.as_ref(),
                 Duration::from_secs(whole.p90_seconds),
@@ -174,7 +176,8 @@ impl<'a> Rollout<'a> {
             Some(approved) => rounds::roll(self, approved).await?,
             None => self.roll_at_once().await?,
         }
-        run.revert_one(&size_key(pool)).await
+        run.revert_one(&size_key(pool)).await?;
+        run.finish_disruption().await
     }
 
     async fn roll_at_once(self) -> WorkflowResult<()> {

@@ -39,6 +39,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         took: Vec::new(),
     };
     loop {
+        rounds.rollout.disruption.enter().await?;
         pause_health_checks(run, Reboots::Rolling).await?;
         allow_unpause(run, pool).await?;
         let failure = match rounds.fill_window().await {
@@ -47,6 +48,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
         };
         rounds.come_to_rest().await?;
         resume_health_checks(run).await?;
+        run.calm().await?;
         if rounds.seen.waiting == 0 && rounds.unpause_for_good().await? {
             return Ok(());
         }
@@ -107,6 +109,9 @@ impl Rounds<'_> {
                     Err(WorkflowError::Activity { .. }) => break,
                     passed => drop(passed?),
                 }
+            }
+            if !run.alerts_allow_round(disruption.name()).await? {
+                break;
             }
         }
         Ok(())

@@ -11,6 +11,7 @@ use windlass_workflows::hosted::HostedTerms;
 
 use crate::args::calendar::CalendarArgs;
 use crate::procedure::accept::AcceptArgs;
+use crate::procedure::extras::ExtrasArgs;
 
 const TERMS: &str = "When and how";
 
@@ -60,6 +61,8 @@ pub(crate) struct HostedTermsArgs {
     calendar: CalendarArgs,
     #[command(flatten, next_help_heading = TERMS)]
     accept: AcceptArgs,
+    #[command(flatten, next_help_heading = TERMS)]
+    extras: ExtrasArgs,
 }
 
 impl HostedTermsArgs {
@@ -84,6 +87,7 @@ impl HostedTermsArgs {
             cluster: self.cluster.clone().unwrap_or_default(),
             windows: self.calendar.calendar()?,
             accepted_checks: self.accept.checks(HostedCheck::acceptable)?,
+            extras: self.extras.extras()?,
             ..HostedTerms::default()
         })
     }

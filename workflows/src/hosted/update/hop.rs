@@ -1,5 +1,6 @@
 //! Updates the control plane, one minor release at a time.
 
+use windlass_activities::hooks::StageKind;
 use windlass_activities::hosted::etcd::AwaitEtcdWhole;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
@@ -80,12 +81,14 @@ impl Update<'_> {
         let needs = p90(self.input.hop_time.unwrap_or(HOP_TIME));
         let disruption = run
             .disruption(&hop.name, &what, needs)
+            .of_kind(StageKind::Hop)
             .checking(|_| self.prepare(&hop, &acknowledged, &snapshots))
             .relying_on(self.safeguards(&hop.change), || self.safeguard(&hop.change));
         self.start(&hop.name, &hop.change, None, Some(&disruption))
             .await?;
         let mut evidence = snapshots.get();
         evidence.push(self.finish_hop(&hop.name, release).await?);
+        run.finish_disruption().await?;
         Ok(evidence)
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
+use windlass_activities::hooks::StageKind;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{
     AwaitNodePool, CheckPoolDrains, DeletePoolMachine, ListPoolMachines, NodePoolGoal,
@@ -62,6 +63,7 @@ impl Update<'_> {
         let disruption = self
             .run
             .disruption(&name, &what, p90(time))
+            .of_kind(StageKind::Pool)
             .checking(|_| self.healthy_before(&name, health()))
             .relying_on(&[Rank::HostedNode], pause);
         // A rollout that an earlier run started does not wait, and its nodes are not at rest.
@@ -77,6 +79,7 @@ impl Update<'_> {
         let evidence = self.await_goal(pool, goal, rest).await?;
         self.advise(true, index + 1, true);
         self.resume_health_checks().await?;
+        self.run.finish_disruption().await?;
         Ok(evidence)
     }
 

@@ -60,7 +60,8 @@ impl Migration<'_> {
 
     pub(crate) async fn verify_nodes_prepared(&self) -> WorkflowResult<()> {
         self.check_nodes_or_prepare_again("prepared").await?;
-        self.await_health("before-switch").await
+        self.await_health("before-switch").await?;
+        self.run.finish_disruption().await
     }
 
     /// An approved retry requests the migration again, in case it was withdrawn.

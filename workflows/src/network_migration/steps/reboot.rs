@@ -74,7 +74,7 @@ impl Migration<'_> {
             }
             answer => answer?,
         };
-        let again = run.disruption(AGAIN, "reboot nodes once more");
+        let again = run.disruption(AGAIN, "reboot nodes once more").aside();
         let again = again.within(input.windows.as_ref(), FIRST_NODE_P90);
         let again = Some(&again).filter(|_| run.patched_onward("reboot-again-expires"));
         if let Some(again) = again {

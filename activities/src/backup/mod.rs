@@ -1,0 +1,7 @@
+//! The etcd backup of a standalone cluster.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct BackupTerms {}

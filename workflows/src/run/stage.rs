@@ -1,0 +1,218 @@
+//! Where a run stands: in which window and which disruption. Hooks, alerts and silences follow from
+//! that, so no procedure has code for them.
+
+use serde::Serialize;
+use windlass_activities::hooks::StageKind;
+use windlass_engine::context::GateCall;
+use windlass_engine::{Approval, Either, Timestamp, WorkflowResult};
+
+use super::{Boxed, Report, Run};
+
+/// A part of a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Stage {
+    pub(super) kind: StageKind,
+    /// Its name in gates: `run`, `window-2`, `hop-1`, `pool-worker`.
+    pub(super) name: String,
+    /// Its description: `update the control plane to 4.17`.
+    pub(super) what: String,
+}
+
+#[derive(Default)]
+pub(super) struct Stages {
+    /// With its close.
+    window: Option<(Stage, Timestamp)>,
+    windows_entered: u32,
+    /// With whether its step may have started.
+    disruption: Option<(Stage, bool)>,
+    /// Whether that step may be having its effect now.
+    is_disturbing: bool,
+    /// Hooks have gates too, and those must not start other hooks.
+    is_in_hooks: bool,
+}
+
+impl Run {
+    /// Runs a procedure between its hooks, and ends the run on any outcome.
+    pub(crate) async fn conduct<T: Serialize>(
+        &self,
+        workflow: &str,
+        procedure: Boxed<'_, T>,
+    ) -> WorkflowResult<Report<T>> {
+        let whole = Stage {
+            kind: StageKind::Run,
+            name: "run".to_owned(),
+            what: workflow.to_owned(),
+        };
+        let outcome = async {
+            self.in_hooks(|| self.hooks_before(&whole)).await?;
+            let result = self.watching_alerts(procedure).await?;
+            self.finish_disruption().await?;
+            self.leave_window().await?;
+            Ok(result)
+        };
+        let ended = async {
+            let report = self.end(outcome.await).await?;
+            self.in_hooks(|| self.hooks_after(&whole)).await?;
+            Ok(report)
+        };
+        let ended = ended.await;
+        self.state().stages.is_in_hooks = true;
+        match ended {
+            Ok(report) => Ok(report),
+            Err(error) => Err(self.hooks_on_failure(error).await),
+        }
+    }
+
+    /// Says that the last disruption has succeeded and is over. The next one, or the end of the run,
+    /// says so too, but there may be days of waiting before those.
+    pub(crate) async fn finish_disruption(&self) -> WorkflowResult<()> {
+        self.calm().await?;
+        let Some((stage, has_begun)) = self.state().stages.disruption.take() else {
+            return Ok(());
+        };
+        if has_begun {
+            self.in_hooks(|| self.hooks_after(&stage)).await
+        } else {
+            self.in_hooks(|| self.hooks_postponed(&stage)).await
+        }
+    }
+
+    /// Says that the disruption rests: nothing drains or reboots until its next step starts.
+    pub(crate) async fn calm(&self) -> WorkflowResult<()> {
+        let was_disturbing = std::mem::take(&mut self.state().stages.is_disturbing);
+        match self.current_disruption().filter(|_| was_disturbing) {
+            Some(stage) => Box::pin(self.disturbance_ends(&stage)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Says that the run starts nothing before `time`. Leaves the window if it closes by then.
+    pub(crate) async fn rest_until(&self, time: Timestamp) -> WorkflowResult<()> {
+        self.calm().await?;
+        if matches!(self.state().stages.disruption, Some((_, false))) {
+            self.finish_disruption().await?;
+        }
+        if self.window_close().is_some_and(|close| close <= time) {
+            self.leave_window().await?;
+        }
+        Ok(())
+    }
+
+    /// The run now prepares this disruption, so another one is over.
+    pub(super) async fn turn_to(&self, stage: &Stage) -> WorkflowResult<()> {
+        let current = self.current_disruption();
+        if current.is_some_and(|current| current.name != stage.name) {
+            self.finish_disruption().await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the hooks before a disruption and before its window, unless they have run.
+    pub(super) async fn enter(
+        &self,
+        stage: &Stage,
+        close: Option<Timestamp>,
+    ) -> WorkflowResult<()> {
+        self.turn_to(stage).await?;
+        if let Some(close) = close.filter(|_| !self.is_in_window()) {
+            self.leave_window().await?;
+            let window = self.state().stages.open_window(close);
+            self.in_hooks(|| self.hooks_before(&window)).await?;
+        }
+        if !self.has_entered(stage) {
+            self.state().stages.disruption = Some((stage.clone(), false));
+            self.in_hooks(|| self.hooks_before(stage)).await?;
+        }
+        Ok(())
+    }
+
+    /// A step of the disruption is about to start.
+    pub(super) async fn disturb(&self, stage: &Stage) -> WorkflowResult<()> {
+        if std::mem::replace(&mut self.state().stages.is_disturbing, true) {
+            return Ok(());
+        }
+        Box::pin(self.disturbance_begins(stage, self.window_close())).await
+    }
+
+    /// A step of the disruption may have started.
+    pub(super) fn mark_begun(&self) {
+        if let Some((_, has_begun)) = &mut self.state().stages.disruption {
+            *has_begun = true;
+        }
+    }
+
+    pub(super) fn has_entered(&self, stage: &Stage) -> bool {
+        self.current_disruption()
+            .is_some_and(|current| current.name == stage.name)
+    }
+
+    pub(super) fn is_in_window(&self) -> bool {
+        self.window_close().is_some_and(|close| self.now() < close)
+    }
+
+    /// Waits at a gate. Nothing stays silenced meanwhile, and a window that closes is left.
+    pub(super) fn wait_at(&self, mut gate: GateCall, is_answered: bool) -> Boxed<'_, Approval> {
+        Box::pin(async move {
+            if is_answered {
+                return gate.await;
+            }
+            if self.state().stages.is_disturbing {
+                self.disturbance_waits(true).await?;
+                let approval = gate.await?;
+                return self.disturbance_waits(false).await.map(|()| approval);
+            }
+            let has_work = !self.time_of_hooks_after(StageKind::Window).is_zero();
+            let is_due = has_work && !self.state().stages.is_in_hooks;
+            if let Some(close) = self.window_close().filter(|_| is_due) {
+                let closing = self.sleep_until(close).because("the window to close");
+                match self.race(&mut gate, closing).await {
+                    Either::First(answer) => return answer,
+                    Either::Second(closed) => closed?,
+                }
+                self.rest_until(close).await?;
+            }
+            gate.await
+        })
+    }
+
+    async fn leave_window(&self) -> WorkflowResult<()> {
+        let Some((window, _)) = self.state().stages.window.take() else {
+            return Ok(());
+        };
+        self.in_hooks(|| self.hooks_after(&window)).await
+    }
+
+    /// Boxed, because hooks are steps and gates, which lead back here.
+    fn in_hooks<'a, F>(&'a self, hooks: impl FnOnce() -> F + Send + 'a) -> Boxed<'a, ()>
+    where
+        F: Future<Output = WorkflowResult<()>> + Send + 'a,
+    {
+        Box::pin(async move {
+            let was = std::mem::replace(&mut self.state().stages.is_in_hooks, true);
+            let outcome = hooks().await;
+            self.state().stages.is_in_hooks = was;
+            outcome
+        })
+    }
+
+    fn current_disruption(&self) -> Option<Stage> {
+        Some(self.state().stages.disruption.as_ref()?.0.clone())
+    }
+
+    fn window_close(&self) -> Option<Timestamp> {
+        Some(self.state().stages.window.as_ref()?.1)
+    }
+}
+
+impl Stages {
+    fn open_window(&mut self, close: Timestamp) -> Stage {
+        self.windows_entered += 1;
+        let window = Stage {
+            kind: StageKind::Window,
+            name: format!("window-{}", self.windows_entered),
+            what: format!("the window until {close}"),
+        };
+        self.window = Some((window.clone(), close));
+        window
+    }
+}

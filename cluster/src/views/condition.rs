@@ -89,11 +89,16 @@ macro_rules! conditions {
     )+};
 }
 conditions!(
+    super::ClusterCatalog,
+    super::ClusterExtension,
     super::ClusterNetwork,
     super::ClusterVersion,
     super::ClusterOperator,
+    super::InstallPlan,
     super::MachineConfigPool,
     super::Namespace,
     super::Node,
-    super::SigningRequest
+    super::OperatorCondition,
+    super::SigningRequest,
+    super::Subscription
 );

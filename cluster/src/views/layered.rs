@@ -4,21 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, ObjectReference, view};
 
-/// An OLM-installed operator. Its annotations give the last supported release.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct InstalledOperator {
-    pub metadata: ObjectMeta,
-}
-view!(
-    InstalledOperator,
-    Namespaced,
-    "operators.coreos.com",
-    "v1alpha1",
-    "ClusterServiceVersion",
-    "clusterserviceversions"
-);
-
 /// A storage cluster.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -17,6 +17,7 @@ mod mirror;
 mod mounts;
 mod network;
 mod node;
+mod olm;
 mod operator;
 mod os_config;
 mod pod;
@@ -55,7 +56,7 @@ pub use kuryr::{
 };
 pub use layered::{
     BareMetalHost, BareMetalHostSpec, CephCluster, CephClusterStatus, CephHealth, EtcdOperator,
-    EtcdOperatorStatus, InstalledOperator, Lease, LeaseSpec, ManagementController, NodeHealthCheck,
+    EtcdOperatorStatus, Lease, LeaseSpec, ManagementController, NodeHealthCheck,
     NodeHealthCheckSpec, NodeHealthCheckStatus, RenderedConfig,
 };
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
@@ -72,6 +73,16 @@ pub use network::{
     SdnConfig, Systemd, Unit,
 };
 pub use node::{Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, Taint};
+pub use olm::{
+    BundleVersion, CatalogConnection, CatalogContent, CatalogImage, CatalogSource,
+    CatalogSourceSpec, CatalogSourceStatus, ClusterCatalog, ClusterCatalogSpec,
+    ClusterCatalogStatus, ClusterExtension, ClusterExtensionSpec, ClusterExtensionStatus,
+    ExtensionFilter, ExtensionInstall, ExtensionSource, HeadDescription, InstallPlan,
+    InstallPlanSpec, InstallPlanStatus, InstalledOperator, InstalledOperatorSpec,
+    InstalledOperatorStatus, OperatorCondition, OperatorConditionSpec, OperatorConditionStatus,
+    PackageChannel, PackageManifest, PackageManifestStatus, Subscription, SubscriptionSpec,
+    SubscriptionStatus,
+};
 pub use operator::{ClusterOperator, ClusterOperatorStatus, OperandVersion};
 pub use os_config::{MachineOsConfig, MachineOsConfigSpec, MachineOsConfigStatus, ObjectName};
 pub use pod::{

@@ -78,6 +78,30 @@ impl Cluster {
         }
     }
 
+    /// Reads a whole object, cluster-scoped without a namespace; `None` if it does not exist.
+    pub async fn get_value(
+        &self,
+        served: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Option<Value>, CallError> {
+        let response = self.send_get(served, namespace, name, Projection::Full);
+        let response = response.await?;
+        response.map(|it| it.parse(str::parse)).transpose()
+    }
+
+    /// Patches an object by its name.
+    pub async fn patch_value(
+        &self,
+        served: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+        patch: &Patch,
+    ) -> Result<(), CallError> {
+        let sent = self.send_patch(served, namespace, name, patch, Fencing::Enforced);
+        sent.await.map(drop)
+    }
+
     /// Patches an object that was listed. Does nothing if it is gone.
     pub async fn patch_untyped(
         &self,

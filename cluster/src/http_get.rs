@@ -1,20 +1,22 @@
-//! GET requests to probe targets and update services, bounded in time and size.
+//! Requests to probe targets, update services and the like, bounded in time and size.
 //!
 //! They use the cluster's HTTP and TLS stack without its credentials. Redirects are not followed.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{HeaderValue, Request, StatusCode, Uri, header};
+use http::{HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt as _, Limited};
+use hyper_util::client::proxy::matcher::Matcher;
 use kube::client::Body;
 use kube::{Client, Config};
 use windlass_engine::secrets::REDACTED;
 
 use crate::client::Cluster;
-use crate::connect::error::root_cause;
-use crate::error::ApiCall;
+use crate::connect::error::{root_cause, sending_failed};
+use crate::error::{ApiCall, CallFailure};
 
 /// A running server accepts connections immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -29,6 +31,10 @@ pub struct HttpGet<'a> {
     /// Path and query.
     pub path: &'a str,
     pub accept: &'a str,
+    /// GET by default.
+    pub method: Method,
+    pub headers: &'a [(&'a str, &'a str)],
+    pub body: Option<&'a [u8]>,
     pub limit: Duration,
     pub proxy: Option<Uri>,
     /// DER certificates to trust instead of the system's.
@@ -49,8 +55,19 @@ impl Cluster {
         &'a self,
         get: &'a HttpGet<'a>,
     ) -> BoxFuture<'a, Result<HttpResponse, String>> {
-        let http = &self.external.http;
         Box::pin(async move {
+            let sent = self.http_send(get).await;
+            sent.map_err(|failure| why_unanswered(&failure))
+        })
+    }
+
+    /// The same for a caller that must know whether the request may have arrived. Not fenced.
+    pub fn http_send<'a>(
+        &'a self,
+        get: &'a HttpGet<'a>,
+    ) -> BoxFuture<'a, Result<HttpResponse, CallFailure>> {
+        let http = &self.external.http;
+        let prepare = async move {
             if let Some(path) = get.ca_file {
                 http.check_ca_file(path)?;
             }
@@ -62,9 +79,19 @@ impl Cluster {
                 }
                 None => None,
             };
-            tokio::time::timeout(get.limit, get.exchange(client, token.as_deref()))
-                .await
-                .unwrap_or_else(|_| Err(format!("no answer within {} s", get.limit.as_secs())))
+            Ok((client, get.request(token.as_deref())?, token))
+        };
+        Box::pin(async move {
+            let (client, request, token) = prepare.await.map_err(CallFailure::NotSent)?;
+            let answer = tokio::time::timeout(get.limit, send(client, request)).await;
+            let mut answer = answer.map_err(|_| CallFailure::TimedOut(get.limit))??;
+            // A response may echo the token. A short one could be any word of a good answer.
+            let is_hidden = |token: &String| !answer.status.is_success() || token.len() >= 8;
+            if let Some(token) = token.filter(is_hidden) {
+                let text = String::from_utf8_lossy(&answer.body);
+                answer.body = text.replace(&token, REDACTED).into_bytes();
+            }
+            Ok(answer)
         })
     }
 
@@ -108,45 +135,76 @@ impl HttpGet<'_> {
         config
     }
 
-    async fn exchange(&self, client: Client, token: Option<&str>) -> Result<HttpResponse, String> {
-        let request = Request::get(self.path)
-            .header(header::ACCEPT, self.accept)
-            .body(Body::empty());
-        let mut request = request.map_err(|error| error.to_string())?;
-        let Some(token) = token else {
-            return send(client, request).await;
-        };
-        let mut bearer = HeaderValue::try_from(format!("Bearer {token}"))
-            .map_err(|_| "the token file has more than a token")?;
-        bearer.set_sensitive(true);
-        request.headers_mut().insert(header::AUTHORIZATION, bearer);
-        let mut answer = send(client, request).await?;
-        if !answer.status.is_success() {
-            // An error response may echo the token.
-            answer.body = String::from_utf8_lossy(&answer.body)
-                .replace(token, REDACTED)
-                .into_bytes();
+    fn request(&self, token: Option<&str>) -> Result<Request<Body>, String> {
+        let mut request = Request::builder()
+            .method(self.method.clone())
+            .uri(self.path)
+            .header(header::ACCEPT, self.accept);
+        for (name, value) in self.headers {
+            request = request.header(*name, *value);
         }
-        Ok(answer)
+        if let Some(token) = token {
+            let mut bearer = HeaderValue::try_from(format!("Bearer {token}"))
+                .map_err(|_| "the token file has more than a token")?;
+            bearer.set_sensitive(true);
+            request = request.header(header::AUTHORIZATION, bearer);
+        }
+        let body = self.body.map_or_else(Body::empty, |it| it.to_vec().into());
+        request.body(body).map_err(|error| error.to_string())
     }
 }
 
+/// Why [`Cluster::http_send`] got no response.
+pub fn why_unanswered(failure: &CallFailure) -> String {
+    match failure {
+        CallFailure::TimedOut(limit) => format!("no answer within {} s", limit.as_secs()),
+        CallFailure::Answered { status, .. } => status.message.clone(),
+        CallFailure::NotSent(cause)
+        | CallFailure::Lost(cause)
+        | CallFailure::NoCredentials(cause)
+        | CallFailure::Fenced(cause)
+        | CallFailure::Unreadable(cause) => cause.clone(),
+    }
+}
+
+/// The environment's proxy, chosen as for an API server: never for this machine.
+pub fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
+    let variable = |name: &str| {
+        let set = |name: String| std::env::var(name).ok().filter(|value| !value.is_empty());
+        set(name.to_uppercase()).or_else(|| set(name.to_owned()))
+    };
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let name = format!("{}_proxy", url.scheme_str().unwrap_or_default());
+    let Some(mut proxy) = variable(&name).filter(|_| !is_local) else {
+        return Ok(None);
+    };
+    if !proxy.contains("://") {
+        proxy.insert_str(0, "http://");
+    }
+    let address = proxy.replacen("socks5h://", "socks5://", 1).parse();
+    let address = address.map_err(|_| format!("{} is not an address", name.to_uppercase()))?;
+    let exempt = variable("no_proxy").unwrap_or_default();
+    let matcher = Matcher::builder().all(proxy).no(exempt).build();
+    Ok(matcher.intercept(url).map(|_| address))
+}
+
 /// Sends a request and reads the response up to a limit.
-async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, String> {
+async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, CallFailure> {
     let (parts, body) = client
         .send(request)
         .await
-        .map_err(|error| root_cause(&error))?
+        .map_err(|error| sending_failed(&error))?
         .into_parts();
     let body = Limited::new(body, MAX_RESPONSE_BYTES)
         .collect()
         .await
         .map_err(|error| {
             let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-            format!(
+            CallFailure::Lost(format!(
                 "the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}",
                 root_cause(cause)
-            )
+            ))
         })?;
     Ok(HttpResponse {
         status: parts.status,

@@ -1,17 +1,16 @@
 //! POSTs to a secret address, with the HTTP and TLS stack of probes. Redirects are not followed.
 
 use std::error::Error;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{Request, StatusCode, Uri};
-use hyper_util::client::proxy::matcher::Matcher;
 use kube::client::Body;
 use kube::{Client, Config};
 use windlass_cluster::PlainHttp;
+use windlass_cluster::http_get::proxy_for;
 use windlass_engine::secrets::REDACTED;
 
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
@@ -140,26 +139,4 @@ fn retry_after(text: &str) -> Option<Duration> {
         (until.to_utc() - Utc::now()).to_std().unwrap_or_default()
     };
     Some(wait.clamp(SHORTEST_THROTTLE, LONGEST_THROTTLE))
-}
-
-/// The environment's proxy, chosen as for an API server: never for this machine.
-fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
-    let variable = |name: &str| {
-        let set = |name: String| std::env::var(name).ok().filter(|value| !value.is_empty());
-        set(name.to_uppercase()).or_else(|| set(name.to_owned()))
-    };
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let name = format!("{}_proxy", url.scheme_str().unwrap_or_default());
-    let Some(mut proxy) = variable(&name).filter(|_| !is_local) else {
-        return Ok(None);
-    };
-    if !proxy.contains("://") {
-        proxy.insert_str(0, "http://");
-    }
-    let address = proxy.replacen("socks5h://", "socks5://", 1).parse();
-    let address = address.map_err(|_| format!("{} is not an address", name.to_uppercase()))?;
-    let exempt = variable("no_proxy").unwrap_or_default();
-    let matcher = Matcher::builder().all(proxy).no(exempt).build();
-    Ok(matcher.intercept(url).map(|_| address))
 }

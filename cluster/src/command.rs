@@ -15,10 +15,23 @@ use crate::shell;
 
 /// Enough to pull a release image of a few hundred MB; cloud calls take seconds.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
-/// Maximum bytes of output kept.
-const OUTPUT: u64 = 64 * 1024;
 /// How much output is quoted when the command fails.
 const TAIL: usize = 600;
+
+/// How long a command may take, and how much of each stream is read.
+#[derive(Clone, Copy, Debug)]
+pub struct CommandLimits {
+    pub time: Duration,
+    pub bytes: u64,
+}
+
+impl CommandLimits {
+    /// An unresponsive host times out sooner.
+    pub const QUICK: Self = Self {
+        time: Duration::from_secs(60),
+        bytes: 64 << 10,
+    };
+}
 
 /// Looks up a program on this process's PATH.
 pub fn find(program: &str) -> Option<PathBuf> {
@@ -37,13 +50,26 @@ fn find_in(program: &str, path: &OsStr) -> Option<PathBuf> {
 /// Output is never quoted: the program handles registry and cloud credentials, and errors are
 /// recorded.
 pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityError> {
+    run_within(program, arguments, LIMIT).await
+}
+
+/// Like [`run`], for a program that may take another time.
+pub async fn run_within(
+    program: &Path,
+    arguments: &[String],
+    time: Duration,
+) -> Result<(), ActivityError> {
+    let limits = CommandLimits {
+        time,
+        ..CommandLimits::QUICK
+    };
     let name = program
         .file_name()
         .and_then(OsStr::to_str)
         .unwrap_or("the command");
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let sending = Sending::command(true, "RUN", name.to_owned(), &words);
-    let outcome = output(program, arguments, LIMIT).await;
+    let outcome = output(program, arguments, limits).await;
     sending.exited(&outcome);
     let message = match outcome {
         Ok(ended) if ended.code == 0 => return Ok(()),
@@ -76,7 +102,7 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
 pub(crate) async fn output(
     program: &Path,
     arguments: &[String],
-    limit: Duration,
+    CommandLimits { time: limit, bytes }: CommandLimits,
 ) -> Result<CommandOutput, CallFailure> {
     let mut command = Command::new(program);
     command
@@ -91,7 +117,7 @@ pub(crate) async fn output(
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
     let finished = within(limit, async {
-        tokio::join!(read(stdout), read(stderr), child.wait())
+        tokio::join!(read(stdout, bytes), read(stderr, bytes), child.wait())
     });
     let (stdout, stderr, status) = finished.await.ok_or(CallFailure::TimedOut(limit))?;
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
@@ -118,11 +144,11 @@ pub async fn within<T>(limit: Duration, process: impl Future<Output = T>) -> Opt
 }
 
 /// Drains the stream so a verbose program does not block, and keeps the start.
-async fn read(stream: Option<impl tokio::io::AsyncRead + Unpin>) -> Vec<u8> {
+async fn read(stream: Option<impl tokio::io::AsyncRead + Unpin>, bytes: u64) -> Vec<u8> {
     let mut kept = Vec::new();
     if let Some(mut stream) = stream {
         // A read error only truncates a message.
-        let _ = (&mut stream).take(OUTPUT).read_to_end(&mut kept).await;
+        let _ = (&mut stream).take(bytes).read_to_end(&mut kept).await;
         let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
     }
     kept

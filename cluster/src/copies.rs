@@ -1,9 +1,11 @@
-//! Backups taken before a change, stored locally next to the journal.
+//! Backups on this machine: private, and synced before they get their names.
 
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use ring::digest::{SHA256, digest};
+use ring::digest::{Context, SHA256, digest};
 use tokio::fs;
+use tokio::io::AsyncWriteExt as _;
 use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
@@ -35,13 +37,7 @@ impl Cluster {
         let folder = self.make_folder(folder).await?;
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
         let path = folder.join(format!("{name}-{}.json", &sha256[..16]));
-        write(&folder, &path, text).await.map_err(|error| {
-            let message = format!(
-                "{} can't be written: {error}; free up space or choose another journal, then retry",
-                path.display()
-            );
-            ActivityError::transient("backup-not-written", message)
-        })?;
+        write(&path, text.as_bytes()).await?;
         Ok(BackupFile {
             path: path.display().to_string(),
             sha256,
@@ -68,16 +64,73 @@ pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, Activity
 }
 
 /// Writes and syncs a file, then renames it into place.
-async fn write(folder: &Path, path: &Path, text: &str) -> std::io::Result<()> {
-    use tokio::io::AsyncWriteExt as _;
+pub async fn write(path: &Path, content: &[u8]) -> Result<(), ActivityError> {
     let part = path.with_extension("part");
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true);
+    let mut file = create(&part).await?;
+    let written = file.write_all(content).await;
+    written.map_err(|error| not_written(&part, &error))?;
+    sync(&mut file, &part).await?;
+    publish(&part, path).await
+}
+
+/// Creates a file with mode 0600, or truncates one left by an earlier attempt.
+pub async fn create(path: &Path) -> Result<fs::File, ActivityError> {
+    open_private(fs::OpenOptions::new().write(true).truncate(true), path).await
+}
+
+/// Creates a file with mode 0600, or continues one left by an earlier attempt.
+pub async fn append_to(path: &Path) -> Result<fs::File, ActivityError> {
+    open_private(fs::OpenOptions::new().append(true), path).await
+}
+
+async fn open_private(
+    options: &mut fs::OpenOptions,
+    path: &Path,
+) -> Result<fs::File, ActivityError> {
     #[cfg(unix)]
     options.mode(0o600);
-    let mut file = options.open(&part).await?;
-    file.write_all(text.as_bytes()).await?;
-    file.sync_all().await?;
-    fs::rename(&part, path).await?;
-    fs::File::open(folder).await?.sync_all().await
+    let opened = options.create(true).open(path).await;
+    opened.map_err(|error| not_written(path, &error))
+}
+
+pub async fn sync(file: &mut fs::File, path: &Path) -> Result<(), ActivityError> {
+    // Only a flush reports the error of the last write.
+    let synced = async {
+        file.flush().await?;
+        file.sync_all().await
+    };
+    synced.await.map_err(|error| not_written(path, &error))
+}
+
+/// Durably renames a file or a directory.
+pub async fn publish(from: &Path, to: &Path) -> Result<(), ActivityError> {
+    let published = async {
+        fs::rename(from, to).await?;
+        let folder = to.parent().unwrap_or(to);
+        fs::File::open(folder).await?.sync_all().await
+    };
+    published.await.map_err(|error| not_written(to, &error))
+}
+
+/// The hex-encoded SHA-256 of a file.
+pub async fn sha256_of(path: &Path) -> io::Result<String> {
+    let path = path.to_owned();
+    let hashed = tokio::task::spawn_blocking(move || {
+        let mut file = std::fs::File::open(path)?;
+        let mut digest = Context::new(&SHA256);
+        let mut piece = vec![0; 64 << 10];
+        while let read @ 1.. = io::Read::read(&mut file, &mut piece)? {
+            digest.update(&piece[..read]);
+        }
+        Ok(hex(&digest.finish()))
+    });
+    hashed.await?
+}
+
+pub fn not_written(path: &Path, error: &io::Error) -> ActivityError {
+    let message = format!(
+        "{} can't be written: {error}; free up space or choose another place, then retry",
+        path.display()
+    );
+    ActivityError::transient("backup-not-written", message)
 }

@@ -301,8 +301,12 @@ fn refused(error: &kube::Error) -> CallFailure {
 
 /// The commands that may run without the lease.
 fn is_read_only(words: &[&str]) -> bool {
+    let words = words.strip_prefix(&["chroot", "/rootfs"]).unwrap_or(words);
+    if let ["dd", operands @ ..] = words {
+        return !operands.iter().any(|operand| operand.starts_with("of="));
+    }
     matches!(
-        words.strip_prefix(&["chroot", "/rootfs"]).unwrap_or(words),
+        words,
         ["cat" | "df" | "du" | "ls" | "sha256sum" | "test", ..]
             | ["etcdctl", "endpoint", "status" | "hashkv", ..]
             | ["etcdctl", "member", "list", ..]
@@ -311,6 +315,7 @@ fn is_read_only(words: &[&str]) -> bool {
             | ["hostname", "-I"]
             | ["ip", "-o", "addr"]
             | ["systemctl", "show", ..]
+            | ["tar", "-tzf", _]
             | [
                 "ovn-appctl",
                 "-t",

@@ -17,6 +17,7 @@ use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
+use crate::steps::{backup, prepull};
 use crate::terms::Terms;
 
 /// The workflow's input, as resolved by the plan.
@@ -44,6 +45,8 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
+        backup::ACTIVITIES,
+        prepull::ACTIVITIES,
         &[Activities::Always(
             cards! { update::target::{ResolveTarget} },
         )],
@@ -57,6 +60,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
     let target = resolve_target(&run, &input).await?;
     let shown = preflight(&run, checks(&run, &input, &target)).await?;
+    backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
     if target.disconnected {
         check_disconnected(&run, &target).await?;
     }
@@ -94,6 +98,7 @@ impl ClusterUpdate {
             run,
             terms: &self.terms,
             from: &target.from,
+            hops: &[],
             channel: target.channel.as_ref().filter(|_| offered),
             shown,
             hops_pause_checks: OnceLock::new(),

@@ -212,7 +212,10 @@ impl Purpose {
                 "For --etcd-backup: gives root on the nodes, and so every Secret.",
             ),
 
-            Self::Prepull => ("-prepull", "For --prepull: pins images on the nodes."),
+            Self::Prepull => (
+                "-prepull",
+                "For --prepull: pins images on the nodes, and runs pods in the namespace windlass.",
+            ),
 
             Self::Hooks => ("-hooks", "For --hooks: creates Jobs."),
 

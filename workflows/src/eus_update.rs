@@ -17,6 +17,7 @@ use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
+use crate::steps::{backup, prepull};
 use crate::terms::Terms;
 
 /// The workflow's input, as resolved by the plan.
@@ -45,6 +46,8 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
+        backup::ACTIVITIES,
+        prepull::ACTIVITIES,
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
@@ -55,6 +58,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 /// Updates from one EUS release to the next.
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
     let findings = preflight(&run, checks(&run, &input)).await?;
+    backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
     let path = pin_releases(&run, &input).await?;
     let update = update_along(&run, &input, &path, findings);
     let Some(first) = path.hops.first() else {
@@ -98,6 +102,7 @@ fn update_along<'a>(
         run,
         terms: &input.terms,
         from: &path.from,
+        hops: &path.hops,
         channel: Some(&input.channel),
         shown,
         hops_pause_checks: OnceLock::new(),

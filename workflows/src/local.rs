@@ -103,6 +103,7 @@ mod tests {
             },
             "upstream": "Xc",
             "graphs": ["Xd"],
+            "etcd_backup": {"dir": "Xm", "upload": "Xn", "access": {"ssh": {"user": "Xo"}}},
         });
         let ssh = json!({"ssh": {"user": "X1"}});
         for workflow in crate::CATALOGUE.iter().map(|known| known.name) {

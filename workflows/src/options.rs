@@ -1,5 +1,6 @@
 //! The options in a run's input, in one form for all workflows.
 
+use windlass_activities::backup::BackupTerms;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::credentials::CredentialsSpec;
@@ -45,6 +46,23 @@ impl Options {
         (declaration.options)(input).ok()
     }
 
+    fn back_up(&mut self, terms: Option<&BackupTerms>) {
+        let Some(terms) = terms else { return };
+        match &terms.access {
+            HostAccess::Ssh { user } => self.local.ssh(user),
+            HostAccess::Daemon | HostAccess::Pod { .. } => self.roles.push(Purpose::EtcdBackup),
+        }
+        if let Some(dir) = terms.dir.as_ref().map(quote) {
+            self.local
+                .add(format!("write etcd backups, with every Secret, to {dir}"));
+        }
+        if let Some(program) = terms.upload.as_ref().map(quote) {
+            self.local.add(format!(
+                "run {program} on each etcd backup, with every Secret"
+            ));
+        }
+    }
+
     fn new(windows: Option<Calendar>, accepted_checks: Vec<AcceptedCheck>, extras: Extras) -> Self {
         Self {
             windows,
@@ -66,6 +84,10 @@ impl From<Terms> for Options {
         options
             .roles
             .extend(terms.enforce_pause.then_some(Purpose::EnforcePause));
+        options
+            .roles
+            .extend(terms.prepull.then_some(Purpose::Prepull));
+        options.back_up(terms.etcd_backup.as_ref());
         let local = &mut options.local;
         local.probes.push(terms.probes);
         if let Some(canary) = terms.canary {
@@ -131,6 +153,7 @@ impl From<NetworkMigration> for Options {
             RebootMethod::Ssh { user } => options.local.ssh(user),
             RebootMethod::OpenStack { cloud } => options.local.cloud(cloud),
         }
+        options.back_up(input.etcd_backup.as_ref());
         options.migration = Some(input);
         options
     }

@@ -12,6 +12,7 @@ use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::PoolState;
+use windlass_activities::update::prepull::UNPIN_TIME;
 use windlass_activities::update::release::Minor;
 use windlass_activities::update::round::open_limit;
 use windlass_activities::windows::{Blackout, Calendar};
@@ -101,13 +102,14 @@ impl Terms {
     pub fn preflight(&self, target: Minor, pause_days: u32, now: Timestamp) -> Preflight {
         let longest_step = self.windows.as_ref().map(|_| LongestStep {
             name: "update the control plane".to_owned(),
-            p90_seconds: self.estimates().hop.p90_seconds,
+            p90_seconds: self.estimates().hop.p90_seconds + self.hop_lead().as_secs(),
         });
         Preflight {
             accepted_risks: self.accepted_risks.clone(),
             accepted_checks: self.accepted_checks.clone(),
             left_paused: self.left_paused.clone(),
             enforce_pause: self.enforce_pause,
+            backs_up: self.etcd_backup.is_some(),
             max_unavailable: self.max_unavailable.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
@@ -119,6 +121,12 @@ impl Terms {
                 .map(Blackout::to_string),
             ..Preflight::new(target, pause_days)
         }
+    }
+
+    /// What a hop needs of its window before its health check.
+    pub(crate) fn hop_lead(&self) -> Duration {
+        let backup = self.etcd_backup.as_ref().map(BackupTerms::needs);
+        backup.unwrap_or_default() + UNPIN_TIME * u32::from(self.prepull)
     }
 
     pub(crate) fn estimates(&self) -> Estimates {

@@ -1,7 +1,96 @@
-//! The etcd backup of a standalone cluster.
+//! The etcd backup of a standalone cluster: taken on a control-plane host by the vendor's script,
+//! copied to this machine, and verified. Its content enters no result, progress text or error.
+//!
+//! In order: [`FindBackupProblems`] once; [`FindBackupHost`], [`StartEtcdBackup`],
+//! [`AwaitEtcdBackup`], [`CopyEtcdBackup`], [`UploadEtcdBackup`] and [`RemoveBackupScratch`].
 
+mod check;
+mod copy;
+mod file;
+mod host;
+mod take;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::Access;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::hosts::HostAccess;
+use windlass_engine::{ActivityError, RunId};
 
+pub use check::FindBackupProblems;
+pub use copy::{CopyEtcdBackup, UploadEtcdBackup};
+pub use file::EtcdFile;
+pub use host::{BackupHost, FindBackupHost, RemoveBackupScratch, SCRATCH};
+pub use take::{AwaitEtcdBackup, BackupPart, EtcdBackup, StartEtcdBackup};
+
+use crate::card::Spread;
+use crate::update::health::is_there;
+
+/// The code of an error after which a new backup, from another host, may succeed.
+pub const BACKUP_FAILED: &str = "backup-failed";
+
+const SCRIPT_TIME: Spread = Spread::minutes(1, 3);
+/// Of a copy, or of an upload: a gigabyte or two.
+const TRANSFER_TIME: Spread = Spread::minutes(2, 10);
+
+/// Where backups go. With neither a directory nor a program, they stay beside the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct BackupTerms {}
+pub struct BackupTerms {
+    /// Gets a directory for each backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dir: Option<String>,
+    /// A program that is given each backup's directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upload: Option<String>,
+    #[serde(skip_serializing_if = "HostAccess::is_daemon")]
+    pub access: HostAccess,
+}
+
+impl BackupTerms {
+    /// What one backup needs of a window.
+    pub fn needs(&self) -> Duration {
+        let transfers = TRANSFER_TIME.times(1 + u64::from(self.upload.is_some()));
+        Duration::from_secs(SCRIPT_TIME.plus(transfers).p90_seconds)
+    }
+
+    /// Says why this machine can't keep or upload a backup. Writes nothing.
+    pub fn check(&self) -> Result<(), String> {
+        if let Some(program) = self.upload.as_ref().filter(|program| !is_there(program)) {
+            return Err(format!(
+                "this machine has no program {program:?} to upload etcd backups"
+            ));
+        }
+        let Some(dir) = &self.dir else {
+            return Ok(());
+        };
+        let nearest = (Path::new(dir).ancestors()).find(|path| path.symlink_metadata().is_ok());
+        let nearest = nearest.unwrap_or(Path::new("."));
+        let cause = match rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
+            _ if !nearest.is_dir() => "it is not a directory".to_owned(),
+            Ok(()) => return Ok(()),
+            Err(error) => error.to_string(),
+        };
+        Err(format!(
+            "etcd backups can't be written to {dir}: {}: {cause}",
+            nearest.display()
+        ))
+    }
+
+    /// Whether a copy stays on this machine.
+    fn keeps_copy(&self) -> bool {
+        self.dir.is_some() || self.upload.is_none()
+    }
+
+    fn place<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Path, ActivityError> {
+        let dir = self.dir.as_deref().map(Path::new);
+        dir.map_or_else(|| cluster.files(), Ok)
+    }
+
+    /// Holds a run's copy until it is verified; until it is uploaded, if none is kept.
+    fn unfinished(&self, cluster: &Cluster, run: RunId) -> Result<PathBuf, ActivityError> {
+        Ok(self.place(cluster)?.join(format!(".{run}.part")))
+    }
+}

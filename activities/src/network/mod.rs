@@ -32,6 +32,7 @@ use crate::card::{ActivityOptions, minutes, slow};
 
 pub use plugin::NetworkPlugin;
 
+pub(crate) use rbac::EXEC_ON_HOSTS;
 pub use rbac::narrowed;
 
 /// The name of both network objects.

@@ -41,7 +41,7 @@ pub(super) const CHECK_FROM_SDN: &[Permission] = &[
 ];
 
 /// Exec uses GET over WebSocket, and POST otherwise.
-pub(super) const EXEC_ON_HOSTS: &[Permission] = &[
+pub(crate) const EXEC_ON_HOSTS: &[Permission] = &[
     on("get", "", "nodes"),
     on("list", "", "nodes"),
     within(MCO_NAMESPACE, "list", "", "pods"),

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::fs;
-use windlass_cluster::Cluster;
 use windlass_cluster::exec::{CommandEffect, Exec};
+use windlass_cluster::{Cluster, copies};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::observe::look;
@@ -155,7 +155,7 @@ impl BackUpDatabase {
             self.database.file(),
             attempt.command.0
         ));
-        let mut file = copy::create(&path).await?;
+        let mut file = copies::create(&path).await?;
         let socket = format!("unix:{}", self.database.socket());
         // Per its documentation, the client may otherwise skip followers; this one is caught up.
         let words = [
@@ -189,7 +189,7 @@ impl BackUpDatabase {
                 ended.describe()
             )));
         }
-        copy::close(file, &path).await?;
+        copies::sync(&mut file, &path).await?;
         copy::examine(path, schema).await
     }
 
@@ -205,11 +205,14 @@ impl BackUpDatabase {
             self.database.schema(),
             &copy.sha256[..16]
         ));
-        if copy::is_same(&path, &copy).await {
+        if copies::sha256_of(&path)
+            .await
+            .is_ok_and(|it| it == copy.sha256)
+        {
             // A leftover file is harmless and easy to spot.
             let _ = fs::remove_file(&copy.path).await;
         } else {
-            copy::publish(&copy.path, &path, folder).await?;
+            copies::publish(&copy.path, &path).await?;
         }
         let evidence = self.evidence(&path, source);
         Ok(DatabaseCopy {

@@ -48,6 +48,9 @@ pub struct Preflight {
     /// Whether the run needs admission policies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub enforce_pause: bool,
+    /// Whether the run backs up etcd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub backs_up: bool,
     /// The pools' `maxUnavailable` during the run, where it differs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
@@ -77,6 +80,7 @@ impl Preflight {
             accepted_checks: Vec::new(),
             left_paused: Vec::new(),
             enforce_pause: false,
+            backs_up: false,
             max_unavailable: BTreeMap::new(),
         }
     }

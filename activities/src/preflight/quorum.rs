@@ -88,9 +88,13 @@ fn reboots_together(facts: &Facts, control_plane: usize) -> Option<String> {
 
 /// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups,
 /// through 4.14.
-pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
+pub(super) fn backup(_: &Facts, input: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
+    if input.backs_up {
+        found.fine("the run takes one before each hop and at the end");
+    } else {
+        found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
+    }
     found.judge(
         "backup",
         "there is a backup of etcd",

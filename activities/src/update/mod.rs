@@ -23,6 +23,7 @@ pub mod node_health;
 pub mod path;
 pub mod pending;
 pub mod pool;
+pub mod prepull;
 pub mod release;
 pub mod round;
 pub mod target;

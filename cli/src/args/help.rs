@@ -178,6 +178,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
             "expect-node",
             "max-unavailable",
             "pause-days",
+            "prepull",
         ],
     ),
     (
@@ -187,6 +188,9 @@ const HEADINGS: [(&str, &[&str]); 6] = [
             "probes",
             "pause-for",
             "enforce-pause",
+            "etcd-backup",
+            "etcd-backup-upload",
+            "etcd-backup-ssh",
             "accept-check",
             "accept-risk",
         ],

@@ -1,13 +1,74 @@
 //! `--etcd-backup`.
 
+use std::path::{Path, PathBuf};
+
 use windlass_activities::backup::BackupTerms;
+use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
 
+use super::central::is_login;
+use super::terms::whole;
+
 #[derive(clap::Args, Clone, Debug, Default)]
-pub(crate) struct BackupArgs {}
+pub(crate) struct BackupArgs {
+    /// Back up etcd into this directory: before each hop and at the end of an update, or before a
+    /// migration
+    #[arg(long, value_name = "DIR")]
+    etcd_backup: Option<PathBuf>,
+    /// Back up etcd, and run this program with the directory of each backup as its argument
+    #[arg(long, value_name = "PROGRAM|FILE")]
+    etcd_backup_upload: Option<String>,
+    /// Take the backups over ssh as this user [default: in the machine-config daemon's pod]
+    #[arg(long, value_name = "USER")]
+    etcd_backup_ssh: Option<String>,
+    /// In a rehearsal, backups stay beside its journal and nothing is uploaded.
+    #[arg(skip)]
+    pub(super) simulated: bool,
+}
 
 impl BackupArgs {
     pub(super) fn terms(&self) -> Result<Option<BackupTerms>, Failure> {
-        Ok(None)
+        let program = |text: &String| {
+            if text.contains('/') {
+                whole(Path::new(text))
+            } else {
+                text.clone()
+            }
+        };
+        let terms = BackupTerms {
+            dir: self.etcd_backup.as_deref().map(whole),
+            upload: self.etcd_backup_upload.as_ref().map(program),
+            access: self.access()?,
+        };
+        if terms.dir.is_none() && terms.upload.is_none() {
+            return match self.etcd_backup_ssh {
+                None => Ok(None),
+                Some(_) => Err(Failure::usage(
+                    "--etcd-backup-ssh does not say where the backups go",
+                    "add --etcd-backup DIR or --etcd-backup-upload PROGRAM",
+                )),
+            };
+        }
+        let advice = "name a directory that you may write to, or a program without arguments";
+        terms.check().map_err(|why| Failure::usage(why, advice))?;
+        Ok(Some(if self.simulated {
+            BackupTerms {
+                access: terms.access,
+                ..BackupTerms::default()
+            }
+        } else {
+            terms
+        }))
+    }
+
+    fn access(&self) -> Result<HostAccess, Failure> {
+        match self.etcd_backup_ssh.clone() {
+            None => Ok(HostAccess::Daemon),
+            Some(user) if is_login(&user) => Ok(HostAccess::Ssh { user }),
+            Some(user) => Err(Failure::usage(
+                format!("{user:?} is not a user name"),
+                "write it as in: --etcd-backup-ssh core",
+            )),
+        }
     }
 }

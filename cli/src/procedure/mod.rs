@@ -134,12 +134,14 @@ impl Procedure {
         match self {
             Self::EusUpdate(args) => {
                 args.terms.simulated = true;
+                args.terms.backup.simulated = true;
                 if let (None, Ok(here)) = (&args.to, parse::minor(version)) {
                     args.to = Some(here.next_eus().to_string());
                 }
             }
             Self::ClusterUpdate(args) => {
                 args.terms.simulated = true;
+                args.terms.backup.simulated = true;
                 if args.to_image.is_none() {
                     args.to.get_or_insert_with(|| LATEST.to_owned());
                 }
@@ -151,7 +153,9 @@ impl Procedure {
                 args.with.get_or_insert_with(|| JOINS.to_owned());
             }
             Self::Hosted(hosted) => hosted.args_mut().rehearsal_defaults(),
-            Self::SdnToOvn(_) | Self::OvnToSdn(_) | Self::KuryrToOvn(_) => {}
+            Self::SdnToOvn(to_ovn) => to_ovn.args.common.backup.simulated = true,
+            Self::OvnToSdn(to_sdn) => to_sdn.args.common.backup.simulated = true,
+            Self::KuryrToOvn(args) => args.to_ovn.common.backup.simulated = true,
         }
     }
 

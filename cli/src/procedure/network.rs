@@ -12,6 +12,7 @@ use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::network_migration::NetworkMigration;
 
 use super::accept::AcceptArgs;
+use super::backup::BackupArgs;
 use super::central::is_login;
 use super::extras::ExtrasArgs;
 use crate::args::calendar::CalendarArgs;
@@ -75,7 +76,7 @@ pub(crate) struct ToOvnArgs {
     #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
     leave_behind: Vec<String>,
     #[command(flatten)]
-    common: CommonArgs,
+    pub(super) common: CommonArgs,
 }
 
 /// What a migration back to OpenShift SDN is told.
@@ -92,7 +93,7 @@ pub(crate) struct ToSdnArgs {
     #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
     leave_behind: Vec<String>,
     #[command(flatten)]
-    common: CommonArgs,
+    pub(super) common: CommonArgs,
 }
 
 /// What a migration from Kuryr is told.
@@ -101,12 +102,12 @@ pub(crate) struct FromKuryrArgs {
     #[command(flatten)]
     os_cloud: CloudArg,
     #[command(flatten)]
-    to_ovn: ToOvnArgs,
+    pub(super) to_ovn: ToOvnArgs,
 }
 
 /// What both are told.
 #[derive(clap::Args, Clone, Debug)]
-struct CommonArgs {
+pub(super) struct CommonArgs {
     /// New address ranges for the pods, each with the prefix length per node, e.g. 10.132.0.0/14:23
     #[arg(long, value_name = "CIDR:PREFIX,…", value_delimiter = ',')]
     cluster_network: Vec<String>,
@@ -131,6 +132,8 @@ struct CommonArgs {
     #[command(flatten)]
     accept: AcceptArgs,
     #[command(flatten)]
+    pub(super) backup: BackupArgs,
+    #[command(flatten)]
     extras: ExtrasArgs,
     /// Whether it was started by hand.
     #[arg(skip)]
@@ -145,7 +148,7 @@ struct CommonArgs {
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ManualArgs {
     #[command(flatten)]
-    common: CommonArgs,
+    pub(super) common: CommonArgs,
 }
 
 /// The arguments of a migration from Kuryr that was started by hand.
@@ -315,6 +318,7 @@ impl CommonArgs {
             live: false,
             adopt: self.adopt,
             accepted_checks: self.accept.checks(|id| NETWORK_CHECKS.acceptable(id))?,
+            etcd_backup: self.backup.terms()?,
             extras: self.extras.extras()?,
         })
     }

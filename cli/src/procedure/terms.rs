@@ -79,7 +79,7 @@ pub(crate) struct TermsArgs {
     #[command(flatten, next_help_heading = TERMS)]
     operators: OperatorArgs,
     #[command(flatten, next_help_heading = TERMS)]
-    backup: BackupArgs,
+    pub(super) backup: BackupArgs,
     /// Pull the images of each release onto the nodes ahead of its window, where the cluster has
     /// PinnedImageSets
     #[arg(long, help_heading = TERMS)]

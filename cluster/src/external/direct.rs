@@ -23,9 +23,6 @@ use crate::transport::ApiTransport;
 /// A jump host allows ten pending logins (OpenSSH's `MaxStartups`) and drops some beyond that.
 const MAX_LOGINS: usize = 8;
 
-/// Commands are quick, and an unresponsive host times out sooner.
-const LIMIT: Duration = Duration::from_secs(60);
-
 /// Never prompt, and detect dead hosts.
 const OPTIONS: [&str; 8] = [
     "-o",
@@ -92,7 +89,7 @@ impl HostTransport for DirectHosts {
                 .ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
             // The semaphore is never closed.
             let _permit = self.logins.acquire().await;
-            let ended = output(&program, &command.arguments(), LIMIT).await?;
+            let ended = output(&program, &command.arguments(), command.limits).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
             }

@@ -18,7 +18,7 @@ use windlass_engine::ActivityError;
 
 use self::direct::{DirectHosts, DirectHttp};
 use self::simulated::{InMemoryHttp, SimulatedHosts};
-use crate::command::CommandOutput;
+use crate::command::{CommandLimits, CommandOutput};
 use crate::error::CallFailure;
 use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
@@ -85,6 +85,7 @@ pub(crate) struct SshCommand<'a> {
     pub(crate) address: IpAddr,
     pub(crate) user: &'a str,
     pub(crate) words: &'a [&'a str],
+    pub(crate) limits: CommandLimits,
 }
 
 /// Not fenced: callers check the lease first.

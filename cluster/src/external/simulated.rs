@@ -3,6 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use http::{Request, Uri, header};
 use kube::{Client, Config};
@@ -24,6 +26,8 @@ pub(super) struct SimulatedHosts;
 #[derive(Deserialize)]
 struct SimulatedOutput {
     stdout: String,
+    /// For output that is not text.
+    stdout_base64: Option<String>,
     stderr: String,
     code: i32,
 }
@@ -45,12 +49,14 @@ impl HostTransport for SimulatedHosts {
             let body = send(api, "create", command.address, request).await?;
             let SimulatedOutput {
                 stdout,
+                stdout_base64,
                 stderr,
                 code,
             } = serde_json::from_slice(&body)
                 .map_err(|error| CallFailure::Unreadable(error.to_string()))?;
+            let stdout = stdout_base64.map_or(Ok(stdout.into_bytes()), |it| STANDARD.decode(it));
             Ok(CommandOutput {
-                stdout: stdout.into_bytes(),
+                stdout: stdout.map_err(|error| CallFailure::Unreadable(error.to_string()))?,
                 stderr: stderr.into_bytes(),
                 code,
             })

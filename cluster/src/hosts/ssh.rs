@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
-use crate::command::{CommandOutput, tail};
+use crate::command::{CommandLimits, CommandOutput, tail};
 use crate::error::{ApiCall, CallFailure};
 use crate::exec::CommandEffect;
 use crate::external::{SSH_FAILED, SSH_MISSING, SshCommand};
@@ -51,6 +51,17 @@ impl<'a> Ssh<'a> {
         words: &[&str],
         effect: CommandEffect,
     ) -> Result<CommandOutput, ActivityError> {
+        self.command_within(words, effect, CommandLimits::QUICK)
+            .await
+    }
+
+    /// The same for a command that takes longer, or prints more.
+    pub async fn command_within(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+        limits: CommandLimits,
+    ) -> Result<CommandOutput, ActivityError> {
         if !self.cluster.external.hosts.has_ssh() {
             return Err(ActivityError::permanent("no-ssh", SSH_MISSING));
         }
@@ -70,7 +81,7 @@ impl<'a> Ssh<'a> {
         let operation = async {
             let is_write = effect == CommandEffect::Write;
             let sending = Sending::command(is_write, "SSH", self.place(), words);
-            let outcome = self.run_unfenced(words).await;
+            let outcome = self.run_unfenced(words, limits).await;
             sending.exited(&outcome);
             let ended = outcome?;
             if ended.code != SSH_FAILED {
@@ -92,14 +103,20 @@ impl<'a> Ssh<'a> {
 
     /// Reads a file as root. A failed login is not an error: it shows in the exit code.
     pub async fn read_file(&self, path: &str) -> Result<CommandOutput, CallFailure> {
-        self.run_unfenced(&["cat", path]).await
+        self.run_unfenced(&["cat", path], CommandLimits::QUICK)
+            .await
     }
 
-    async fn run_unfenced(&self, words: &[&str]) -> Result<CommandOutput, CallFailure> {
+    async fn run_unfenced(
+        &self,
+        words: &[&str],
+        limits: CommandLimits,
+    ) -> Result<CommandOutput, CallFailure> {
         let command = SshCommand {
             address: self.address,
             user: self.user,
             words,
+            limits,
         };
         self.cluster
             .external

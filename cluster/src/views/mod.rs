@@ -20,6 +20,7 @@ mod node;
 mod olm;
 mod operator;
 mod os_config;
+mod pinned_images;
 mod pod;
 mod pool;
 mod proxy;
@@ -85,6 +86,10 @@ pub use olm::{
 };
 pub use operator::{ClusterOperator, ClusterOperatorStatus, OperandVersion};
 pub use os_config::{MachineOsConfig, MachineOsConfigSpec, MachineOsConfigStatus, ObjectName};
+pub use pinned_images::{
+    MachineConfigNode, MachineConfigNodeSpec, MachineConfigNodeStatus, PinnedImageSet,
+    PinnedImageSetProgress, PinnedImageSetSpec,
+};
 pub use pod::{
     ContainerState, ContainerStatus, EndedContainer, Pod, PodSpec, PodStatus, WaitingContainer,
 };

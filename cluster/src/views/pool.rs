@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
-use super::{Condition, LabelSelector, Node, View as _, view};
+use super::{Condition, LabelSelector, Node, ObjectName, View as _, view};
 
 /// Nodes that are configured and rebooted together.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -37,6 +37,12 @@ pub struct PoolSpec {
     /// The rendered configuration that its nodes should have.
     #[serde(deserialize_with = "super::nullable")]
     pub configuration: ConfigurationName,
+    /// Set by the machine-config controller, from the selector of its configurations.
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub pinned_image_sets: Vec<ObjectName>,
 }
 
 /// Names a rendered configuration.

@@ -162,6 +162,13 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
             ours.canary = Some(waves.clone());
             parts.push(WAVES);
         }
+        if ours.etcd_backup.is_none() && theirs.etcd_backup.is_some() {
+            ours.etcd_backup.clone_from(&theirs.etcd_backup);
+            parts.push("etcd backups");
+        }
+        if theirs.prepull && !std::mem::replace(&mut ours.prepull, true) {
+            parts.push("pre-pull");
+        }
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
         && let (None, Some(probes)) = (ours.options.get(PROBES), theirs.options.get(PROBES))

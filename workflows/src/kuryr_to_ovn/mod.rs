@@ -14,6 +14,7 @@ use windlass_engine::WorkflowResult;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::network_migration::{Migration, NetworkMigrated, NetworkMigration, catch_up};
 use crate::run::Run;
+use crate::steps::backup;
 use crate::steps::health_checks::{self, resume_health_checks};
 use clean_up::CleanUp;
 
@@ -31,7 +32,7 @@ pub async fn kuryr_to_ovn(run: Run, input: KuryrMigration) -> WorkflowResult<Kur
     } else {
         let found = migration.preflight().await?;
         let before = take_inventory(&run, cloud, "before").await?;
-        migration.confirm_etcd_backup().await?;
+        migration.take_or_confirm_etcd_backup().await?;
         let copy = migration.back_up_network(Some(&found)).await?;
         migration.end_earlier_migration(&found).await?;
         migration.delete_host_policies(&found).await?;
@@ -103,6 +104,7 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
     activities: &[
         crate::network_migration::ACTIVITIES,
         health_checks::ACTIVITIES,
+        backup::ACTIVITIES,
         ACTIVITIES,
     ],
     scope: RoleScope::Migration {

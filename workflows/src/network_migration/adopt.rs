@@ -26,7 +26,7 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     let mut before_switch = None;
     if step <= MigrationStep::Prepared {
         before_switch = Some(migration.refuse_blockers().await?);
-        migration.confirm_etcd_backup().await?;
+        migration.take_or_confirm_etcd_backup().await?;
     }
     let copy = migration.back_up_network(before_switch.as_ref()).await?;
     if let Some(report) = &before_switch {

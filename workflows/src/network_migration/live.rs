@@ -21,7 +21,7 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
         adopt(migration).await?
     } else {
         let found = migration.preflight().await?;
-        migration.confirm_etcd_backup().await?;
+        migration.take_or_confirm_etcd_backup().await?;
         migration.end_earlier_migration(&found).await?;
         migration.delete_host_policies(&found).await?;
 

@@ -8,6 +8,7 @@ mod sdn_to_ovn;
 mod steps;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::backup::BackupTerms;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
@@ -87,6 +88,9 @@ pub struct NetworkMigration {
     pub adopt: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    /// Where etcd is saved first; a person confirms a backup if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_backup: Option<BackupTerms>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
 }

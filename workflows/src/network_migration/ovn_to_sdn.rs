@@ -7,6 +7,7 @@ use windlass_engine::WorkflowResult;
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
+use crate::steps::backup;
 use crate::steps::health_checks::{self, resume_health_checks};
 
 /// Migrates a cluster from OVN-Kubernetes back to OpenShift SDN.
@@ -18,7 +19,7 @@ pub async fn ovn_to_sdn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
         return Box::pin(adopt::migrate(&migration)).await;
     }
     let found = migration.preflight().await?;
-    migration.confirm_etcd_backup().await?;
+    migration.take_or_confirm_etcd_backup().await?;
     let copy = migration.back_up_network(Some(&found)).await?;
     migration.end_earlier_migration(&found).await?;
     migration.delete_host_policies(&found).await?;
@@ -52,6 +53,7 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
     activities: &[
         super::ACTIVITIES,
         health_checks::ACTIVITIES,
+        backup::ACTIVITIES,
         live::ACTIVITIES,
         &[Activities::Conditional(cards! {
             network::nodes::{FindNodesReady},

@@ -6,6 +6,7 @@ use windlass_engine::WorkflowResult;
 use super::{Migration, NetworkMigrated, NetworkMigration, adopt, live};
 use crate::declaration::{Declaration, RoleScope};
 use crate::run::Run;
+use crate::steps::backup;
 use crate::steps::health_checks::{self, resume_health_checks};
 
 /// Migrates a cluster from OpenShift SDN to OVN-Kubernetes: offline, unless it is to be live, or
@@ -18,7 +19,7 @@ pub async fn sdn_to_ovn(run: Run, input: NetworkMigration) -> WorkflowResult<Net
         return Box::pin(adopt::migrate(&migration)).await;
     }
     let found = migration.preflight().await?;
-    migration.confirm_etcd_backup().await?;
+    migration.take_or_confirm_etcd_backup().await?;
     let copy = migration.back_up_network(Some(&found)).await?;
     // Each of these two asks first, if there is anything to do.
     migration.end_earlier_migration(&found).await?;
@@ -50,6 +51,7 @@ pub(crate) const SDN_TO_OVN: Declaration = Declaration {
     activities: &[
         super::ACTIVITIES,
         health_checks::ACTIVITIES,
+        backup::ACTIVITIES,
         live::ACTIVITIES,
     ],
     scope: RoleScope::Migration {

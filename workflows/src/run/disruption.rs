@@ -217,6 +217,16 @@ impl<'a> Disruption<'a> {
         Ok(true)
     }
 
+    /// When [`Self::ready`] will stop waiting for a window; `None` without windows.
+    pub(crate) async fn window_opens(&self) -> WorkflowResult<Option<Timestamp>> {
+        let Some(calendar) = self.calendar else {
+            return Ok(None);
+        };
+        let needs = self.lead() + self.needs() + self.tail();
+        let find = find_window(calendar, &self.stage.what, needs);
+        Ok(Some(self.run.step(find).await?.begin_at))
+    }
+
     /// For checks that the caller has just made itself.
     pub(crate) fn was_checked(&self, latest_start: Option<Timestamp>) {
         self.set(Some(self.decision_now(latest_start)));

@@ -15,6 +15,7 @@ use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
+use super::backup::LastBackup;
 use super::health_checks::{self, Reboots, pause_health_checks, resume_health_checks};
 use super::update::Update;
 use crate::credentials;
@@ -71,7 +72,8 @@ impl Update<'_> {
             // The cluster accepts a new minor release only once it has the acknowledgements.
             let hop = (self.hop(name, &release, PREPARATION))
                 .checking(move |_| self.check_health(name, false));
-            first.latest_start = hop.ready().await?.map(|latest| latest.plus(PREPARATION));
+            let latest_start = self.pull_until_ready(&hop, &release).await?;
+            first.latest_start = latest_start.map(|latest| latest.plus(PREPARATION));
         }
         Ok(Some(first))
     }
@@ -98,7 +100,9 @@ impl Update<'_> {
             Some(release) => release.clone(),
             None => self.prepare(name, hop, first).await?,
         };
+        let last_backup = &LastBackup::default();
         let check = move |again| async move {
+            self.back_up_before(name, last_backup).await?;
             self.check_health(name, self.leaves_minor(release)).await?;
             if again {
                 self.check_risks(name, release).await?;
@@ -115,7 +119,7 @@ impl Update<'_> {
         if asked.is_none() {
             match first {
                 Some(first) => start.ready_by(first.latest_start).await?,
-                None => start.ready().await?,
+                None => self.pull_until_ready(start, release).await?,
             };
             self.check_risks(name, release).await?;
             start.enter().await?;
@@ -144,6 +148,7 @@ impl Update<'_> {
         let what = format!("update the control plane to {}", release.title());
         let needs = Duration::from_secs(self.terms.estimates().hop.p90_seconds);
         let hop = self.run.disruption(name, what).of_kind(StageKind::Hop);
+        let hop = hop.with_lead(self.terms.hop_lead());
         hop.within(self.terms.windows.as_ref(), needs + before)
     }
 

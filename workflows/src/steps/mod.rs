@@ -1,10 +1,12 @@
 //! Steps that several procedures share, named as in the manual.
 
+pub(crate) mod backup;
 pub(crate) mod control_plane;
 mod deadlines;
 mod enforce_pause;
 pub(crate) mod health_checks;
 pub(crate) mod pools;
+pub(crate) mod prepull;
 mod rollout;
 mod rounds;
 pub(crate) mod update;

@@ -8,6 +8,7 @@ use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::deadline::PausedPool;
 use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::path::Hop;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::SetUpstream;
@@ -15,9 +16,11 @@ use windlass_activities::update::verify::{CheckHealth, FinalVerification};
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::backup::back_up_etcd;
 use super::deadlines;
 use super::health_checks::{Reboots, pause_health_checks};
 use super::pools::{is_single_node, pause_pool, pools_to_pause};
+use super::prepull::unpin_images;
 use crate::canary;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::{Rank, Reverted, Run, Step};
@@ -76,6 +79,8 @@ pub(crate) struct Update<'a> {
     pub(crate) terms: &'a Terms,
     /// The starting release.
     pub(crate) from: &'a Release,
+    /// The hops, as far as they are known at the start.
+    pub(crate) hops: &'a [Hop],
     /// The channel that offers the releases; none for a cluster without an update service.
     pub(crate) channel: Option<&'a Channel>,
     /// The evidence of the preflight, which the plan showed too.
@@ -201,6 +206,7 @@ impl Update<'_> {
     /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
     pub(super) async fn check_health(&self, name: &str, before_hop: bool) -> WorkflowResult<()> {
         let Self { run, terms, .. } = *self;
+        unpin_images(run).await?;
         let mut accepted = terms.accepted_checks.iter();
         let check = CheckHealth {
             before_hop,
@@ -236,6 +242,9 @@ impl Update<'_> {
             release: through.last().unwrap_or(self.from).clone(),
         };
         let verified = self.run.step(last).or_ask("final-verification").await?;
+        if let Some(backup) = &self.terms.etcd_backup {
+            back_up_etcd(self.run, backup, "at the end").await?;
+        }
         let mut follow_up: Vec<String> = waves.iter().map(Wave::unused_configs).collect();
         follow_up.retain(|_| self.run.patched("unused-configs-named"));
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
@@ -244,7 +253,7 @@ impl Update<'_> {
             from: self.from.clone(),
             through,
             pools,
-            evidence: verified.evidence,
+            evidence: [verified.evidence, self.run.evidence()].concat(),
             follow_up,
         })
     }

@@ -1,38 +1,19 @@
-//! A copy of the database on this machine: private, verified, and synced before it gets its name.
+//! Copies a database between a pod and this machine.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use serde::{Deserialize, Serialize};
 use tokio::fs;
-use tokio::io::AsyncWriteExt as _;
+use windlass_cluster::copies;
 use windlass_cluster::exec::{CommandEffect, Exec};
-use windlass_cluster::text::hex;
 use windlass_engine::{ActivityError, Timestamp};
 
 use super::container::{EtcdContainer, TRANSFER_LIMIT};
+pub use crate::backup::EtcdFile;
 
-/// A database is a whole number of pages, and a snapshot appends their SHA-256.
-const SECTOR: u64 = 512;
-const TRAILER: u64 = SHA256_OUTPUT_LEN as u64;
-/// bbolt's magic number follows the header of the first page.
-const MAGIC: [u8; 4] = 0xED0C_DAED_u32.to_le_bytes();
-const MAGIC_AT: usize = 16;
 /// Far above etcd's quota of 8 GiB.
 const MAX_BYTES: u64 = 64 << 30;
-
-/// An etcd database in a local file.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct EtcdFile {
-    pub path: String,
-    pub bytes: u64,
-    /// Hex-encoded.
-    pub sha256: String,
-    /// Whether it ends with etcd's own checksum. A copy of a member's `db` file does not.
-    pub has_checksum: bool,
-}
 
 /// Where a snapshot is from. Stored beside it, as `FILE.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,21 +30,6 @@ pub struct SnapshotOrigin {
 }
 
 impl EtcdFile {
-    /// Reads the whole file. The error says why it is not an intact database.
-    pub fn examine(path: &Path) -> Result<Self, String> {
-        let shown = path.display();
-        match examine(path) {
-            Ok(Ok(file)) => Ok(file),
-            Ok(Err(why)) => Err(format!("{shown} {why}")),
-            Err(error) => Err(format!("{shown} can't be read: {error}")),
-        }
-    }
-
-    pub(super) async fn examine_in_background(path: PathBuf) -> Result<Self, String> {
-        let examined = tokio::task::spawn_blocking(move || Self::examine(&path)).await;
-        examined.map_err(|error| format!("the snapshot can't be read: {error}"))?
-    }
-
     /// `None` unless the file beside it describes exactly this content.
     pub(super) async fn origin(&self) -> Option<SnapshotOrigin> {
         let text = fs::read(self.origin_path()).await.ok()?;
@@ -73,60 +39,14 @@ impl EtcdFile {
 
     pub(super) async fn record_origin(&self, origin: &SnapshotOrigin) -> Result<(), ActivityError> {
         let path = self.origin_path();
-        let written = async {
-            let mut file = create(&path).await?;
-            file.write_all(&serde_json::to_vec_pretty(origin)?).await?;
-            file.sync_all().await
-        };
-        written.await.map_err(|error| not_written(&path, &error))
+        let text = serde_json::to_vec_pretty(origin);
+        let text = text.map_err(|error| copies::not_written(&path, &error.into()))?;
+        copies::write(&path, &text).await
     }
 
     fn origin_path(&self) -> PathBuf {
         PathBuf::from(format!("{}.json", self.path))
     }
-}
-
-fn examine(path: &Path) -> io::Result<Result<EtcdFile, &'static str>> {
-    // Opening a pipe would block.
-    if !path.metadata()?.is_file() {
-        return Ok(Err("is not a regular file"));
-    }
-    let mut file = File::open(path)?;
-    let bytes = file.metadata()?.len();
-    let mut head = Vec::new();
-    (&mut file).take(SECTOR).read_to_end(&mut head)?;
-    if head.starts_with(b"<?xml") {
-        return Ok(Err(
-            "is an XML document, not an etcd snapshot; had its download URL expired?",
-        ));
-    }
-    if head.get(MAGIC_AT..MAGIC_AT + MAGIC.len()) != Some(&MAGIC) {
-        return Ok(Err("is not an etcd snapshot"));
-    }
-    let trailer_bytes = bytes % SECTOR;
-    if bytes < SECTOR || ![0, TRAILER].contains(&trailer_bytes) {
-        return Ok(Err("is truncated"));
-    }
-    let mut digest = Context::new(&SHA256);
-    digest.update(&head);
-    let mut body = (&mut file).take(bytes - trailer_bytes - SECTOR);
-    let mut piece = vec![0; 64 << 10];
-    while let read @ 1.. = body.read(&mut piece)? {
-        digest.update(&piece[..read]);
-    }
-    let mut trailer = Vec::new();
-    file.take(TRAILER).read_to_end(&mut trailer)?;
-    let has_checksum = trailer_bytes == TRAILER;
-    if has_checksum && digest.clone().finish().as_ref() != trailer {
-        return Ok(Err("is damaged: it does not match the checksum at its end"));
-    }
-    digest.update(&trailer);
-    Ok(Ok(EtcdFile {
-        path: path.display().to_string(),
-        bytes,
-        sha256: hex(&digest.finish()),
-        has_checksum,
-    }))
 }
 
 /// Copies a database out of a pod to `FOLDER/STEM-DIGEST.db`, and compares the checksums of both
@@ -147,13 +67,7 @@ pub(super) async fn download(
         }
     };
     let path = folder.join(format!("{stem}-{}.db", &received.sha256[..16]));
-    let published = async {
-        fs::rename(&part, &path).await?;
-        fs::File::open(folder).await?.sync_all().await
-    };
-    published
-        .await
-        .map_err(|error| not_written(&path, &error))?;
+    copies::publish(&part, &path).await?;
     Ok(EtcdFile {
         path: path.display().to_string(),
         ..received
@@ -166,18 +80,14 @@ async fn receive(
     part: &Path,
 ) -> Result<EtcdFile, ActivityError> {
     let expected = from.sha256(remote).await?;
-    let mut file = create(part)
-        .await
-        .map_err(|error| not_written(part, &error))?;
+    let mut file = copies::create(part).await?;
     let words = ["cat", remote];
     let exec = Exec {
         max_bytes: MAX_BYTES,
         ..from.exec(&words, CommandEffect::Read, TRANSFER_LIMIT)
     };
     from.succeeded(&words, &from.cluster.exec_into(&exec, &mut file).await?)?;
-    file.sync_all()
-        .await
-        .map_err(|error| not_written(part, &error))?;
+    copies::sync(&mut file, part).await?;
     let why = match EtcdFile::examine_in_background(part.to_owned()).await {
         Ok(received) if received.sha256 == expected => return Ok(received),
         Ok(_) => "its SHA-256 differs".to_owned(),
@@ -229,20 +139,4 @@ pub(super) async fn upload(
         to.pod
     );
     Err(ActivityError::transient("damaged-copy", message))
-}
-
-async fn create(path: &Path) -> io::Result<fs::File> {
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true);
-    #[cfg(unix)]
-    options.mode(0o600);
-    options.open(path).await
-}
-
-fn not_written(path: &Path, error: &io::Error) -> ActivityError {
-    let message = format!(
-        "{} can't be written: {error}; free up space or choose another journal, then retry",
-        path.display()
-    );
-    ActivityError::transient("backup-not-written", message)
 }

@@ -1,5 +1,7 @@
 //! Names and paths of a hosted etcd, as the control-plane operator deploys it.
 
+pub use crate::text::bytes::bytes_text;
+
 pub const STATEFUL_SET: &str = "etcd";
 pub(super) const CONTAINER: &str = "etcd";
 pub(super) const POD_SELECTOR: &str = "app=etcd";
@@ -31,16 +33,4 @@ pub(super) fn peer_url(namespace: &str, member: &str) -> String {
 pub(super) fn member_of_peer_url(url: &str) -> &str {
     let host = url.split_once("://").map_or(url, |(_, host)| host);
     host.split(['.', ':']).next().unwrap_or(host)
-}
-
-/// `512 B`, `1.5 GiB`.
-pub fn bytes_text(bytes: u64) -> String {
-    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
-    match units.into_iter().find(|(shift, _)| bytes >> shift > 0) {
-        Some((shift, unit)) => {
-            let tenths = (u128::from(bytes) * 10) >> shift;
-            format!("{}.{} {unit}", tenths / 10, tenths % 10)
-        }
-        None => format!("{bytes} B"),
-    }
 }

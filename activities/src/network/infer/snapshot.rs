@@ -1,6 +1,7 @@
 //! A snapshot of a migrating cluster: both network objects, pools, nodes, DaemonSets and host boot
 //! times.
 
+use windlass_cluster::command::CommandLimits;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::{
     ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool,
@@ -221,7 +222,11 @@ async fn booted(
     }
     let words = ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"];
     let output = match Daemon::on(cluster, name).await {
-        Ok(daemon) => daemon.command(&words, CommandEffect::Read).await,
+        Ok(daemon) => {
+            daemon
+                .command(&words, CommandEffect::Read, CommandLimits::QUICK)
+                .await
+        }
         Err(error) => Err(error),
     };
     match output {

@@ -12,7 +12,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::Boot;
 use super::boots::BootComparison;
 use super::daemon::{DAEMON, NAMESPACE};
-use super::host::RebootHost;
+use super::host::NodeHost;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::network::through_outage;
@@ -90,7 +90,7 @@ impl Activity for ArmReboot {
         if boot_id != self.boot.boot_id {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }
-        let host = RebootHost::reach(cluster, &self.boot, &self.way).await?;
+        let host = NodeHost::reach(cluster, &self.boot, &self.way).await?;
         if let BootComparison::OtherBoot(boot_id) = host.identify().await? {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }

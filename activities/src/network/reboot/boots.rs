@@ -28,7 +28,7 @@ pub struct Boot {
 }
 
 impl Boot {
-    pub(in crate::network) fn of(node: &Node) -> Self {
+    pub(crate) fn of(node: &Node) -> Self {
         Self {
             node: NodeName::new(node.name()),
             boot_id: node.status.node_info.boot_id.clone(),

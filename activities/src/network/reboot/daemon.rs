@@ -1,8 +1,6 @@
 //! Host access through the machine-config daemon's pod.
 
-use std::time::Duration;
-
-use windlass_cluster::command::CommandOutput;
+use windlass_cluster::command::{CommandLimits, CommandOutput};
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
@@ -12,11 +10,8 @@ use windlass_engine::ActivityError;
 pub(super) const NAMESPACE: &str = "openshift-machine-config-operator";
 pub(super) const DAEMON: &str = "machine-config-daemon";
 
-const LIMIT: Duration = Duration::from_secs(60);
-const MAX_BYTES: u64 = 64 << 10;
-
 /// The daemon's pod on one node.
-pub(in crate::network) struct Daemon<'a> {
+pub(crate) struct Daemon<'a> {
     cluster: &'a Cluster,
     pod: String,
 }
@@ -53,6 +48,7 @@ impl<'a> Daemon<'a> {
         &self,
         words: &[&str],
         effect: CommandEffect,
+        limits: CommandLimits,
     ) -> Result<CommandOutput, ActivityError> {
         let words = [&["chroot", "/rootfs"], words].concat();
         let namespace = NAMESPACE;
@@ -64,8 +60,8 @@ impl<'a> Daemon<'a> {
             container,
             words: &words,
             effect,
-            limit: LIMIT,
-            max_bytes: MAX_BYTES,
+            limit: limits.time,
+            max_bytes: limits.bytes,
         };
         Ok(self.cluster.exec(&exec).await?)
     }

@@ -1,7 +1,7 @@
 //! Host access, independent of the method.
 
 use windlass_cluster::Cluster;
-use windlass_cluster::command::CommandOutput;
+use windlass_cluster::command::{CommandLimits, CommandOutput};
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::ActivityError;
@@ -12,12 +12,12 @@ use super::daemon::Daemon;
 use super::ssh::SshHost;
 
 /// A host that commands are run on.
-pub(super) enum RebootHost<'a> {
+pub(crate) enum NodeHost<'a> {
     Daemon(Daemon<'a>),
     Ssh(SshHost<'a>),
 }
 
-impl<'a> RebootHost<'a> {
+impl<'a> NodeHost<'a> {
     /// Resolves access to a host without running anything.
     pub(super) async fn reach(
         cluster: &'a Cluster,
@@ -28,10 +28,20 @@ impl<'a> RebootHost<'a> {
             HostAccess::Daemon => Daemon::on(cluster, &boot.node).await.map(Self::Daemon),
             HostAccess::Ssh { user } => SshHost::to(cluster, boot, user).map(Self::Ssh),
             HostAccess::Pod { .. } => {
-                let message = "a reboot needs the machine-config daemon or ssh; plan again";
+                let message = "this step needs the machine-config daemon or ssh; plan again";
                 Err(ActivityError::permanent("bad-access", message))
             }
         }
+    }
+
+    /// The same, and verifies that it is the node's host.
+    pub(crate) async fn open(
+        cluster: &'a Cluster,
+        boot: &'a Boot,
+        way: &'a HostAccess,
+    ) -> Result<Self, ActivityError> {
+        let host = Self::reach(cluster, boot, way).await?;
+        host.identify().await.map(|_| host)
     }
 
     /// Verifies the host's identity: an address may lead elsewhere, a pod cannot.
@@ -43,14 +53,25 @@ impl<'a> RebootHost<'a> {
     }
 
     /// Runs a command on the host as root.
-    pub(super) async fn command(
+    pub(crate) async fn command(
         &self,
         words: &[&str],
         effect: CommandEffect,
     ) -> Result<CommandOutput, ActivityError> {
+        self.command_within(words, effect, CommandLimits::QUICK)
+            .await
+    }
+
+    /// The same for a command that takes longer, or prints more.
+    pub(crate) async fn command_within(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+        limits: CommandLimits,
+    ) -> Result<CommandOutput, ActivityError> {
         match self {
-            Self::Daemon(daemon) => daemon.command(words, effect).await,
-            Self::Ssh(login) => login.command(words, effect).await,
+            Self::Daemon(daemon) => daemon.command(words, effect, limits).await,
+            Self::Ssh(login) => login.command(words, effect, limits).await,
         }
     }
 

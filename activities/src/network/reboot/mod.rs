@@ -28,3 +28,4 @@ pub use servers::{CheckServers, HostServer, HostServers, ReadServers};
 pub use wait::{AwaitReboots, Rebooted};
 
 pub(super) use daemon::Daemon;
+pub(crate) use host::NodeHost;

@@ -1,6 +1,6 @@
 //! Host access by address, over the system's `ssh`.
 
-use windlass_cluster::command::CommandOutput;
+use windlass_cluster::command::{CommandLimits, CommandOutput};
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_cluster::views::{Node, View as _};
@@ -14,7 +14,7 @@ use super::boots::BootComparison;
 pub(super) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// An SSH login to a host.
-pub(super) struct SshHost<'a> {
+pub(crate) struct SshHost<'a> {
     cluster: &'a Cluster,
     boot: &'a Boot,
     ssh: Ssh<'a>,
@@ -45,8 +45,9 @@ impl<'a> SshHost<'a> {
         &self,
         words: &[&str],
         effect: CommandEffect,
+        limits: CommandLimits,
     ) -> Result<CommandOutput, ActivityError> {
-        self.ssh.command(words, effect).await
+        self.ssh.command_within(words, effect, limits).await
     }
 
     pub(super) fn shell(&self) -> String {
@@ -55,7 +56,10 @@ impl<'a> SshHost<'a> {
 
     /// Reads the host's boot ID. If it is not the journaled one, looks it up among the nodes.
     pub(super) async fn identify(&self) -> Result<BootComparison, ActivityError> {
-        let output = self.command(&["cat", BOOT_ID], CommandEffect::Read).await?;
+        let output = self
+            .ssh
+            .command(&["cat", BOOT_ID], CommandEffect::Read)
+            .await?;
         let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         if output.code != 0 || said.is_empty() {
             let message = format!(

@@ -1,4 +1,4 @@
-//! The backup file: private, verified to the last record, and synced before it is renamed.
+//! Verifies a backup file to its last record.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
-use tokio::fs;
 use windlass_cluster::text::hex;
 use windlass_engine::ActivityError;
 
@@ -23,55 +22,6 @@ pub(super) struct Copy {
     pub(super) path: PathBuf,
     pub(super) bytes: u64,
     pub(super) sha256: String,
-}
-
-/// Creates the file, or truncates one left by an earlier attempt.
-pub(super) async fn create(path: &Path) -> Result<fs::File, ActivityError> {
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true);
-    #[cfg(unix)]
-    options.mode(0o600);
-    options
-        .open(path)
-        .await
-        .map_err(|error| not_written(path, &error))
-}
-
-/// Syncs and closes a file.
-pub(super) async fn close(file: fs::File, path: &Path) -> Result<(), ActivityError> {
-    file.sync_all()
-        .await
-        .map_err(|error| not_written(path, &error))
-}
-
-/// Durably renames a file.
-pub(super) async fn publish(from: &Path, to: &Path, folder: &Path) -> Result<(), ActivityError> {
-    fs::rename(from, to)
-        .await
-        .map_err(|error| not_written(to, &error))?;
-    let synced = async { fs::File::open(folder).await?.sync_all().await };
-    synced.await.map_err(|error| not_written(to, &error))
-}
-
-fn not_written(path: &Path, error: &std::io::Error) -> ActivityError {
-    let message = format!(
-        "{} can't be written: {error}; free up space or choose another journal, then retry",
-        path.display()
-    );
-    ActivityError::transient("backup-not-written", message)
-}
-
-/// Whether a file has the same content as a copy.
-pub(super) async fn is_same(path: &Path, copy: &Copy) -> bool {
-    let path = path.to_owned();
-    let read = tokio::task::spawn_blocking(move || {
-        let mut whole = Reader::open(&path)?;
-        whole.skip()?;
-        Ok::<_, std::io::Error>(whole.end())
-    });
-    read.await.is_ok_and(|read| {
-        read.is_ok_and(|(bytes, sha256)| bytes == copy.bytes && sha256 == copy.sha256)
-    })
 }
 
 /// Reads a whole backup; the inner error explains why it is not a complete database of this schema.
@@ -198,17 +148,6 @@ impl Reader {
             left -= wanted as u64;
         }
         Ok((hex(&sha1.finish()), kept))
-    }
-
-    fn skip(&mut self) -> std::io::Result<()> {
-        let mut piece = vec![0; PIECE];
-        loop {
-            let read = self.file.read(&mut piece)?;
-            if read == 0 {
-                return Ok(());
-            }
-            self.note(&piece[..read]);
-        }
     }
 
     fn end(self) -> (u64, String) {

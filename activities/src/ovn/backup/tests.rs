@@ -83,9 +83,9 @@ async fn the_same_copy_is_kept_once_and_privately() {
     };
     let kept = async || {
         let part = folder.join(".part");
-        let file = copy::create(&part).await.unwrap();
+        let mut file = copies::create(&part).await.unwrap();
         std::fs::write(&part, whole()).unwrap();
-        copy::close(file, &part).await.unwrap();
+        copies::sync(&mut file, &part).await.unwrap();
         let copy = copy::examine(part, "OVN_Northbound")
             .await
             .unwrap()

@@ -13,4 +13,5 @@ mod request;
 mod spec;
 
 pub use probe::{ProbeHealth, ProbesPassed};
+pub(crate) use spec::is_there;
 pub use spec::{CommandProbe, HealthProbes, HttpProbe, PrometheusProbe};

@@ -305,7 +305,7 @@ impl CommandProbe {
 }
 
 /// Whether a program can be run, by path or from `$PATH`.
-fn is_there(program: &str) -> bool {
+pub(crate) fn is_there(program: &str) -> bool {
     let can_run = |path: &Path| {
         path.metadata()
             .is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)

@@ -68,6 +68,7 @@ async fn arguments_reach_the_host_verbatim() {
         ("a b/it's/$(id)/*/", 0)
     );
     let core = SshCommand {
+        limits: CommandLimits::QUICK,
         address,
         user: "core",
         words: &["ls"],

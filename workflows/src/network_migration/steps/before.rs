@@ -15,6 +15,7 @@ use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowError, WorkflowResult};
 
 use super::{Migration, count_nodes};
+use crate::steps::backup::{back_up_etcd, check_backup};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
 
 /// The vendor's timeout for the initial operator check, `OVN_SDN_MIGRATION_TIMEOUT`.
@@ -71,8 +72,12 @@ impl Migration<'_> {
         Ok(found.findings().blockers(&self.input.accepted_checks))
     }
 
-    /// A cluster keeps no record of its backups, so the user must confirm.
-    pub(crate) async fn confirm_etcd_backup(&self) -> WorkflowResult<()> {
+    /// A cluster keeps no record of its backups, so the user confirms one that the run does not take.
+    pub(crate) async fn take_or_confirm_etcd_backup(&self) -> WorkflowResult<()> {
+        if let Some(terms) = &self.input.etcd_backup {
+            check_backup(self.run, Some(terms)).await?;
+            return back_up_etcd(self.run, terms, "before the migration").await;
+        }
         if !self.run.patched("etcd-backup-gate") {
             return Ok(());
         }

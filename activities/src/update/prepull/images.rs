@@ -1,0 +1,284 @@
+//! Which images the nodes need of a release: the successors of those that they run today. So a pull
+//! takes no room that the update would not take.
+//!
+//! An unprivileged pod prints a release's list. It has the cluster's mirrors and pull secret, and
+//! this machine needs neither.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_cluster::lease::NAMESPACE;
+use windlass_cluster::views::{ClusterVersion, Node, Pod, View as _};
+use windlass_cluster::{CallError, Cluster, Query};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+
+use super::{READ_LIMIT, delete};
+use crate::rbac::{Permission, READ_VERSION, on, within};
+use crate::update::release::{Release, present};
+
+/// upstream: release-image-references
+const LIST: &str = "/release-manifests/image-references";
+const OPERATING_SYSTEM: &str = "rhel-coreos";
+/// The API's limit for one set.
+const MOST_IMAGES: usize = 500;
+const LABEL: &str = "windlass.dev/release-images";
+
+pub(super) const READ_LISTS: &[Permission] = &[
+    READ_VERSION,
+    on("list", "", "nodes"),
+    on("list", "", "pods"),
+    within(NAMESPACE, "create", "", "pods"),
+    within(NAMESPACE, "get", "", "pods"),
+    within(NAMESPACE, "get", "", "pods/log"),
+    within(NAMESPACE, "delete", "", "pods"),
+];
+pub(super) const DELETE_PODS: &[Permission] = &[
+    on("list", "", "pods"),
+    within(NAMESPACE, "delete", "", "pods"),
+];
+
+/// A release's images, by component.
+type Components = BTreeMap<String, String>;
+
+/// The images that run on the control plane, and those that run on every other node.
+type InUse = [BTreeSet<String>; 2];
+
+pub(super) fn requests() -> [String; 2] {
+    let pods = Pod::RESOURCE.path(Some(NAMESPACE));
+    [
+        format!("POST {pods} an unprivileged pod of each release image, which prints {LIST}"),
+        format!("DELETE {pods}/… with its uid"),
+    ]
+}
+
+/// The images for the control plane, and those for the other nodes.
+pub(super) async fn needed(
+    cx: &ActivityContext<Cluster>,
+    releases: &[Release],
+) -> Result<[Vec<String>; 2], ActivityError> {
+    let until = cx.now().plus(READ_LIMIT);
+    let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+    let current = read_list(cx, &present(&version)?, until).await?;
+    let mut next = Vec::new();
+    for release in releases {
+        next.push((release.image.clone(), read_list(cx, release, until).await?));
+    }
+    Ok(choose(&current, &next, &in_use(cx.world()).await?))
+}
+
+/// Paused nodes run the DaemonSets of each hop, and boot only the last operating system.
+fn choose(current: &Components, next: &[(String, Components)], in_use: &InUse) -> [Vec<String>; 2] {
+    let [mut control_plane, mut others] = [Vec::new(), Vec::new()];
+    for (release, components) in next {
+        let successors = |used: &BTreeSet<String>| -> Vec<String> {
+            let running = current.iter().filter(|(_, image)| used.contains(*image));
+            running
+                .filter_map(|(name, _)| components.get(name).cloned())
+                .collect()
+        };
+        control_plane.push(release.clone());
+        control_plane.extend(components.get(OPERATING_SYSTEM).cloned());
+        control_plane.extend(successors(&in_use[0]));
+        others.extend(successors(&in_use[1]));
+    }
+    others.extend(
+        next.last()
+            .and_then(|(_, last)| last.get(OPERATING_SYSTEM).cloned()),
+    );
+    [control_plane, others].map(|mut images| {
+        let mut seen = BTreeSet::new();
+        images.retain(|image| image.contains("@sha256:") && seen.insert(image.clone()));
+        images.truncate(MOST_IMAGES);
+        images
+    })
+}
+
+async fn in_use(cluster: &Cluster) -> Result<InUse, CallError> {
+    let mut control_plane: Vec<Node> = cluster.list_metadata(&Query::default()).await?;
+    control_plane.retain(Node::is_control_plane);
+    let mut used = InUse::default();
+    let take = |pod: Value| {
+        let spec = &pod["spec"];
+        let place = if control_plane
+            .iter()
+            .any(|node| spec["nodeName"] == node.name())
+        {
+            0
+        } else if pod["metadata"]["ownerReferences"][0]["kind"] == "DaemonSet" {
+            1
+        } else {
+            return;
+        };
+        let lists = [&spec["initContainers"], &spec["containers"]];
+        let containers = lists.into_iter().filter_map(Value::as_array).flatten();
+        used[place].extend(containers.filter_map(|it| Some(it["image"].as_str()?.to_owned())));
+    };
+    cluster.each_object(Pod::RESOURCE, None, take).await?;
+    Ok(used)
+}
+
+async fn read_list(
+    cx: &ActivityContext<Cluster>,
+    release: &Release,
+    until: Timestamp,
+) -> Result<Components, ActivityError> {
+    let cluster = cx.world();
+    let digest = release
+        .short_digest()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let name = format!("windlass-images-{digest}");
+    let unread = |why: &str| {
+        let message = format!("the image list of {} can't be read: {why}", release.title());
+        ActivityError::permanent("no-image-list", message)
+    };
+    let pod = loop {
+        let pod: Pod = match cluster.get(Some(NAMESPACE), &name).await? {
+            Some(pod) => pod,
+            None => {
+                cluster
+                    .create(Some(NAMESPACE), &manifest(&name, &release.image))
+                    .await?
+            }
+        };
+        if pod.has_ended() {
+            break pod;
+        }
+        let statuses = pod.status.containers.iter();
+        let mut waiting = statuses.filter_map(|it| it.state.waiting.as_ref());
+        let why = waiting
+            .next()
+            .map_or(String::new(), |it| format!(" ({})", it.reason));
+        if cx.now() >= until {
+            return Err(unread(&format!(
+                "a pod of {} did not start{why}",
+                release.image
+            )));
+        }
+        cx.progress(format!(
+            "reading the image list of {}{why}",
+            release.title()
+        ));
+        cx.sleep(Duration::from_secs(5)).await;
+    };
+    let path = format!("{}/{name}/log", Pod::RESOURCE.path(Some(NAMESPACE)));
+    let log = cluster.get_path("pods/log", path).await;
+    let log = log.map_err(|error| ActivityError::transient("no-image-list", error))?;
+    delete(cluster, &pod).await?;
+    parse(&log).ok_or_else(|| unread(&format!("a pod of {} did not print {LIST}", release.image)))
+}
+
+fn parse(list: &[u8]) -> Option<Components> {
+    let list: Value = serde_json::from_slice(list).ok()?;
+    let component = |tag: &Value| {
+        let (name, image) = (tag["name"].as_str()?, tag["from"]["name"].as_str()?);
+        Some((name.to_owned(), image.to_owned()))
+    };
+    Some(
+        list["spec"]["tags"]
+            .as_array()?
+            .iter()
+            .filter_map(component)
+            .collect(),
+    )
+}
+
+/// The cluster has not verified the image's signature yet, so the pod gets no right and no token.
+fn manifest(name: &str, image: &str) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": name,
+            "namespace": NAMESPACE,
+            "labels": {LABEL: ""},
+            "annotations": {"openshift.io/required-scc": "restricted-v2"},
+        },
+        "spec": {
+            "restartPolicy": "Never",
+            "activeDeadlineSeconds": READ_LIMIT.as_secs(),
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "nodeSelector": {"kubernetes.io/os": "linux"},
+            "containers": [{
+                "name": "release",
+                "image": image,
+                "command": ["cat", LIST],
+                "resources": {"requests": {"cpu": "10m", "memory": "20Mi"}},
+                "securityContext": {
+                    "runAsNonRoot": true,
+                    "allowPrivilegeEscalation": false,
+                    "readOnlyRootFilesystem": true,
+                    "capabilities": {"drop": ["ALL"]},
+                    "seccompProfile": {"type": "RuntimeDefault"},
+                },
+            }],
+        },
+    })
+}
+
+pub(super) async fn delete_pods(cluster: &Cluster) -> Result<(), CallError> {
+    let query = Query {
+        namespace: Some(NAMESPACE.to_owned()),
+        labels: Some(LABEL.to_owned()),
+        fields: None,
+    };
+    for pod in cluster.list::<Pod>(&query).await? {
+        delete(cluster, &pod).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn image(name: &str, release: u32) -> String {
+        format!("r@sha256:{name}{release}")
+    }
+
+    fn release(number: u32, names: &[&str]) -> (String, Components) {
+        let tag = |name: &&str| json!({"name": name, "from": {"name": image(name, number)}});
+        let list = json!({"spec": {"tags": Vec::from_iter(names.iter().map(tag))}});
+        (
+            image("release", number),
+            parse(list.to_string().as_bytes()).unwrap(),
+        )
+    }
+
+    #[test]
+    fn nodes_get_the_successors_of_what_they_run() {
+        let names = ["etcd", "dns", "unused", OPERATING_SYSTEM];
+        let in_use = [
+            [image("etcd", 0), image("dns", 0)].into(),
+            [image("dns", 0), "shop:latest".to_owned()].into(),
+        ];
+        let next = [release(1, &names), release(2, &names[1..])];
+        let chosen = choose(&release(0, &names).1, &next, &in_use);
+        assert_eq!(
+            chosen.map(|images| images.join(" ").replace("r@sha256:", "")),
+            [
+                "release1 rhel-coreos1 dns1 etcd1 release2 rhel-coreos2 dns2",
+                "dns1 dns2 rhel-coreos2"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_set_has_at_most_500_distinct_digests_of_the_nearest_hops() {
+        let names: Vec<String> = (0..300).map(|n| format!("c{n}-")).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let current = release(0, &names).1;
+        let in_use = [current.values().cloned().collect(), BTreeSet::new()];
+        let by_tag = ("r:4.21".to_owned(), release(1, &names).1);
+        let next = [by_tag, release(1, &names), release(2, &names)];
+        let [images, _] = choose(&current, &next, &in_use);
+        assert_eq!(BTreeSet::from_iter(&images).len(), 500);
+        assert_eq!(images.len(), 500);
+        assert!(
+            images[..301]
+                .iter()
+                .all(|it| it.ends_with('1') && it.contains('@'))
+        );
+    }
+}

@@ -197,6 +197,10 @@ fn faults_help() -> String {
         ),
         ("Network migrations", hazards::NETWORK.iter().collect()),
         ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
+        (
+            "Alerts, etcd backups and pre-pulls",
+            hazards::AROUND_UPDATES.iter().collect(),
+        ),
         ("Hosted control planes", hazards::of_hosted_clusters()),
     ];
     for (title, hazards) in groups {

@@ -15,9 +15,9 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::api::ApiService;
 use crate::clock::SimClock;
+use crate::ingress::Ingress;
 use crate::openstack::Account;
 use crate::tls::{accept, acceptor, loopback_names};
-use crate::update_service::UpdateServer;
 
 /// A served API server; dropping it closes its connections.
 #[derive(Debug)]
@@ -27,8 +27,9 @@ pub struct SimServer {
     clouds: Option<PathBuf>,
     certificate: String,
     token: String,
-    /// The separately hosted update service, if any.
-    pub(crate) updates: Option<UpdateServer>,
+    /// The URL of the separately hosted update service, if any.
+    pub(crate) updates: Option<String>,
+    pub(crate) ingress: Option<Ingress>,
     accepting: AbortHandle,
 }
 
@@ -84,7 +85,8 @@ impl SimServer {
             // the client.
             async move { service.handle(request).await }
         };
-        let accepting = tokio::spawn(accept(listener, identity.acceptor, answer)).abort_handle();
+        let tls = move || Some(identity.acceptor.clone());
+        let accepting = tokio::spawn(accept(listener, tls, answer)).abort_handle();
         Ok(Self {
             address,
             kubeconfig,
@@ -92,6 +94,7 @@ impl SimServer {
             certificate: identity.pem,
             token,
             updates: None,
+            ingress: None,
             accepting,
         })
     }
@@ -147,7 +150,7 @@ impl SimServer {
 
     /// The update service's address, if hosted separately.
     pub fn update_service(&self) -> Option<String> {
-        self.updates.as_ref().map(UpdateServer::url)
+        self.updates.clone()
     }
 
     pub fn address(&self) -> SocketAddr {

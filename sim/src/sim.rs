@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use crate::api::{ApiService, Monitoring};
+use crate::api::{ApiService, UPDATE_SERVICE_PATH};
 use crate::audit::Audit;
 use crate::clock::SimClock;
 use crate::controllers::Controllers;
@@ -19,19 +19,18 @@ use crate::controllers::ledger::{Ledger, Reboot};
 use crate::disruption::Disruption;
 use crate::faults::{FaultInjector, FaultScript};
 use crate::hosted::{Hosted, TARGET_PATH};
+use crate::ingress::{Ingress, publish_bundle};
 use crate::kube_ovn::objects::KUBELET;
 use crate::kube_ovn::{self, Backend, KubeOvn};
 use crate::kuryr;
-use crate::machine_daemon::{MachineDaemons, Units};
+use crate::machine_daemon::{HostBackups, MachineDaemons, Units};
+use crate::monitoring::Monitoring;
 use crate::openstack::OpenStack;
-use crate::scenario::{Scenario, WorldFault};
+use crate::scenario::{FaultLog, Scenario, WorldFault};
 use crate::serve::SimServer;
-use crate::store::resources::{
-    CLUSTERVERSIONS, CONFIGMAPS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES,
-};
+use crate::store::resources::{CLUSTERVERSIONS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES};
 use crate::store::{ApiError, Store};
-use crate::update_service::UpdateServer;
-use crate::world::alerts::active;
+use crate::update_service;
 use crate::world::graph::{Release, UpdateGraph};
 use crate::world::json::{name, text};
 use crate::world::shape::{ClusterShape, NetworkPlugin, Platform};
@@ -47,6 +46,8 @@ pub struct Sim {
     disconnected: bool,
     /// Whether the update service is hosted separately, as in every served cluster.
     updates_apart: Arc<AtomicBool>,
+    monitoring: Arc<Monitoring>,
+    backups: Arc<HostBackups>,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
     hosted: Option<Hosted>,
@@ -142,7 +143,11 @@ impl Sim {
         if let Some(openstack) = &openstack {
             service.serve_openstack(openstack.clone());
         }
-        let kube_ovn = run_containers(&service, &store, shape, backend, &units)?;
+        let log = FaultLog::default();
+        let backups = HostBackups::new(store.clone(), units.clone(), log.clone(), shape.etcd_bytes);
+        let backups = Arc::new(backups);
+        let daemons = MachineDaemons::new(store.clone(), units.clone(), backups.clone());
+        let kube_ovn = run_containers(&service, &store, shape, backend, daemons)?;
         let release = graph.release(&shape.version).map(Release::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
             service.set_version(&version);
@@ -151,7 +156,13 @@ impl Sim {
         let graph = Arc::new(Mutex::new(graph));
         let disconnected = shape.disconnected;
         let updates_apart = serve_updates(&service, &store, &graph, disconnected);
-        service.serve_monitoring(monitoring(&store, shape, &graph));
+        let monitoring = Arc::new(Monitoring::new(
+            store.clone(),
+            shape,
+            graph.clone(),
+            log.clone(),
+        ));
+        service.serve_monitoring(Arc::clone(&monitoring));
         let (faults, more_faults) = mpsc::unbounded_channel();
         let controllers = {
             let service = service.clone();
@@ -166,7 +177,7 @@ impl Sim {
                     service,
                     shape,
                     graph,
-                    (script, more_faults),
+                    (script, more_faults, log),
                     ledger,
                     parts,
                     units,
@@ -180,6 +191,8 @@ impl Sim {
             cluster_id: cluster_id(&store),
             disconnected,
             updates_apart,
+            monitoring,
+            backups,
             kube_ovn,
             openstack,
             hosted: None,
@@ -207,59 +220,48 @@ impl Sim {
         if let Some(hosted) = &self.hosted {
             hosted.publish(|prefix| server.kubeconfig_with(&[("admin", prefix)], self.clock()));
         }
-        if !self.disconnected && self.kube_ovn.is_none() {
-            server.updates = Some(self.serve_updates_apart().await?);
+        if self.kube_ovn.is_some() {
+            return Ok(server);
+        }
+        let mut ingress = Ingress::new()?;
+        ingress.serve_routes(&self.service).await?;
+        if let Some(target) = &self.target {
+            ingress.serve_routes(&target.service).await?;
+        }
+        if !self.disconnected {
+            server.updates = Some(self.serve_updates_apart(&mut ingress).await?);
             self.updates_apart.store(true, Ordering::Release);
         }
+        server.ingress = Some(ingress);
         Ok(server)
     }
 
-    /// Serves updates on a separate host, as the ingress would, and makes the cluster trust it.
-    async fn serve_updates_apart(&self) -> io::Result<UpdateServer> {
+    /// Serves updates behind the ingress, and makes the cluster trust it. Returns the URL.
+    async fn serve_updates_apart(&self, ingress: &mut Ingress) -> io::Result<String> {
         let graph = Arc::clone(&self.graph);
-        let server = UpdateServer::start(move |channel, architecture| {
-            document(&graph, channel, architecture)
-        })
-        .await?;
-        let publish = |namespace: &str, name: &str, bundle: &str| {
-            let metadata = json!({ "name": name, "namespace": namespace });
-            let data = json!({ "ca-bundle.crt": bundle });
-            if self
-                .store()
-                .get(&CONFIGMAPS, Some(namespace), name)
-                .is_some()
-            {
-                return self
-                    .store()
-                    .modify(&CONFIGMAPS, Some(namespace), name, |map| map["data"] = data)
-                    .map(drop);
-            }
-            self.store()
-                .create(&CONFIGMAPS, json!({ "metadata": metadata, "data": data }))
-                .map(drop)
+        let answer = move |request| {
+            let document = |channel: &str, arch: &str| document(&graph, channel, arch);
+            std::future::ready(Ok(update_service::answer(&request, &document)))
         };
+        let address = ingress.listen(|| true, answer).await?;
+        let url = format!("https://{address}{UPDATE_SERVICE_PATH}");
         let trust = || {
-            publish(
-                "openshift-config-managed",
-                "default-ingress-cert",
-                server.chain(),
-            )?;
             // The administrator's bundle, and the trust bundle that the network operator derives
             // from it.
-            publish("openshift-config", "user-ca-bundle", server.authority())?;
-            publish(
-                "openshift-config-managed",
-                "trusted-ca-bundle",
-                server.authority(),
-            )?;
+            for map in [
+                ("openshift-config", "user-ca-bundle"),
+                ("openshift-config-managed", "trusted-ca-bundle"),
+            ] {
+                publish_bundle(self.store(), map, &ingress.authority)?;
+            }
             let trusted = json!({ "name": "user-ca-bundle" });
             self.store().modify(&PROXIES, None, "cluster", |proxy| {
                 proxy["spec"]["trustedCA"] = trusted;
             })?;
-            self.set_upstream(&server.url())
+            self.set_upstream(&url)
         };
         trust().map_err(io::Error::other)?;
-        Ok(server)
+        Ok(url)
     }
 
     pub fn clock(&self) -> &SimClock {
@@ -358,7 +360,17 @@ impl Sim {
     /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise
     /// open.
     pub fn require_monitoring_token(&self, token: &str) {
-        self.service.guard_monitoring(token);
+        self.monitoring.state().probe_token = Some(token.to_owned());
+    }
+
+    /// Its alerts and silences.
+    pub fn monitoring(&self) -> &Monitoring {
+        &self.monitoring
+    }
+
+    /// The files that clients have left on a node's host, by path.
+    pub fn host_files(&self, node: &str) -> BTreeMap<String, Vec<u8>> {
+        self.backups.files(node)
     }
 
     /// Sets where the cluster and its hosted clusters find their update service,
@@ -426,7 +438,7 @@ fn run_containers(
     store: &Store,
     shape: &ClusterShape,
     backend: Option<Arc<dyn Backend>>,
-    units: &Arc<Units>,
+    daemons: MachineDaemons,
 ) -> Result<Option<KubeOvn>, ApiError> {
     let installed = shape
         .kube_ovn
@@ -437,10 +449,7 @@ fn run_containers(
         handle
     });
     if kube_ovn.is_none() {
-        service.run_containers(Arc::new(MachineDaemons::new(
-            store.clone(),
-            Arc::clone(units),
-        )));
+        service.run_containers(Arc::new(daemons));
     }
     Ok(kube_ovn)
 }
@@ -484,17 +493,4 @@ fn has_upstream(store: &Store) -> bool {
     store
         .get(&CLUSTERVERSIONS, None, "version")
         .is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
-}
-
-fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<UpdateGraph>>) -> Monitoring {
-    let store = store.clone();
-    let extra = shape.alerts.clone();
-    let graph = Arc::clone(graph);
-    let alerts = move || active(&store, &extra);
-    Monitoring::new(alerts, move |risk| {
-        graph
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .applies(risk)
-    })
 }

@@ -8,6 +8,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -24,6 +25,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// TLS handshake timeout; on loopback it takes milliseconds.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 pub(crate) fn loopback_names() -> Vec<String> {
     vec!["localhost".to_owned(), Ipv4Addr::LOCALHOST.to_string()]
@@ -43,10 +48,10 @@ pub(crate) fn acceptor(
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// Serves all connections indefinitely.
+/// Serves all connections indefinitely. One for which `tls` gives nothing is plain HTTP.
 pub(crate) async fn accept<H, F, B, E>(
     listener: TcpListener,
-    tls: TlsAcceptor,
+    tls: impl Fn() -> Option<TlsAcceptor>,
     answer: H,
 ) -> Infallible
 where
@@ -59,7 +64,7 @@ where
     let mut connections = JoinSet::new();
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => _ = connections.spawn(converse(stream, tls.clone(), answer.clone())),
+            Ok((stream, _)) => _ = connections.spawn(converse(stream, tls(), answer.clone())),
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a connection; trying again");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -69,7 +74,7 @@ where
     }
 }
 
-async fn converse<H, F, B, E>(stream: TcpStream, tls: TlsAcceptor, answer: H)
+async fn converse<H, F, B, E>(stream: TcpStream, tls: Option<TlsAcceptor>, answer: H)
 where
     H: Fn(Request<Incoming>) -> F + Send + 'static,
     F: Future<Output = Result<Response<B>, E>> + Send + 'static,
@@ -80,10 +85,13 @@ where
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "failed to set TCP_NODELAY");
     }
-    let stream = match tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(stream)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return tracing::debug!(%error, "a TLS handshake failed"),
-        Err(_) => return tracing::debug!("a TLS handshake timed out"),
+    let stream: Box<dyn Socket> = match tls {
+        None => Box::new(stream),
+        Some(tls) => match tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(stream)).await {
+            Ok(Ok(stream)) => Box::new(stream),
+            Ok(Err(error)) => return tracing::debug!(%error, "a TLS handshake failed"),
+            Err(_) => return tracing::debug!("a TLS handshake timed out"),
+        },
     };
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())

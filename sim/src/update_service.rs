@@ -1,102 +1,16 @@
 //! An in-cluster update service. It sits behind the ingress, so its host and CA differ from the
 //! API's.
 
-use std::convert::Infallible;
-use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
-
-use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header};
-use http_body_util::Full;
-use hyper::body::Incoming;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
-use tokio::task::AbortHandle;
 
-use crate::api::UPDATE_SERVICE_PATH;
-use crate::tls::{accept, acceptor, loopback_names};
+use crate::api::{ResponseBody, UPDATE_SERVICE_PATH};
 
-/// A served update service; dropping it closes its connections.
-#[derive(Debug)]
-pub(crate) struct UpdateServer {
-    address: SocketAddr,
-    /// The certificate of its CA.
-    authority: String,
-    /// Its certificate, followed by the CA's.
-    chain: String,
-    accepting: AbortHandle,
-}
-
-impl UpdateServer {
-    /// Serves the output of `document` for a channel and architecture.
-    pub(crate) async fn start(
-        document: impl Fn(&str, &str) -> Value + Send + Sync + 'static,
-    ) -> io::Result<Self> {
-        let authority_key = KeyPair::generate().map_err(io::Error::other)?;
-        let mut params = CertificateParams::new(vec![]).map_err(io::Error::other)?;
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "ingress-operator@1762156800");
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![
-            KeyUsagePurpose::KeyCertSign,
-            KeyUsagePurpose::DigitalSignature,
-        ];
-        let authority = params
-            .self_signed(&authority_key)
-            .map_err(io::Error::other)?;
-        let key = KeyPair::generate().map_err(io::Error::other)?;
-        let mut own = CertificateParams::new(loopback_names()).map_err(io::Error::other)?;
-        own.distinguished_name
-            .push(DnType::CommonName, "*.apps.harbour.example.com");
-        let own = own
-            .signed_by(&key, &Issuer::from_params(&params, &authority_key))
-            .map_err(io::Error::other)?;
-        let tls = acceptor(vec![own.der().clone(), authority.der().clone()], &key)?;
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let address = listener.local_addr()?;
-        let document = Arc::new(document);
-        let answer = move |request: Request<Incoming>| {
-            let reply = answer(&request, &*document);
-            async move { Ok::<_, Infallible>(reply) }
-        };
-        let accepting = tokio::spawn(accept(listener, tls, answer)).abort_handle();
-        Ok(Self {
-            address,
-            authority: authority.pem(),
-            chain: own.pem() + &authority.pem(),
-            accepting,
-        })
-    }
-
-    /// The URL that the cluster queries.
-    pub(crate) fn url(&self) -> String {
-        format!("https://{}{UPDATE_SERVICE_PATH}", self.address)
-    }
-
-    /// Its CA certificate.
-    pub(crate) fn authority(&self) -> &str {
-        &self.authority
-    }
-
-    /// The full chain, as the ingress operator publishes it.
-    pub(crate) fn chain(&self) -> &str {
-        &self.chain
-    }
-}
-
-impl Drop for UpdateServer {
-    fn drop(&mut self) {
-        self.accepting.abort();
-    }
-}
-
-fn answer<B>(
+/// Serves the output of `document` for a channel and architecture.
+pub(crate) fn answer<B>(
     request: &Request<B>,
     document: &impl Fn(&str, &str) -> Value,
-) -> Response<Full<Bytes>> {
+) -> Response<ResponseBody> {
     let query: Vec<(String, String)> =
         form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes())
             .into_owned()
@@ -138,8 +52,8 @@ fn answer<B>(
     }
 }
 
-fn reply(status: StatusCode, body: String) -> Response<Full<Bytes>> {
-    let mut reply = Response::new(Full::from(body));
+fn reply(status: StatusCode, body: String) -> Response<ResponseBody> {
+    let mut reply = Response::new(ResponseBody::whole(body));
     *reply.status_mut() = status;
     reply.headers_mut().insert(
         header::CONTENT_TYPE,

@@ -28,6 +28,16 @@ impl Authenticator {
         });
     }
 
+    /// Whether a request has the token of the served kubeconfig.
+    pub(crate) fn is_login(&self, headers: &HeaderMap) -> bool {
+        let is_served = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some();
+        is_served && self.check(headers, false).is_ok()
+    }
+
     /// Refuses a request without a valid token. When the login has `expired`, only a token that was
     /// written since is valid.
     pub(crate) fn check(&self, headers: &HeaderMap, expired: bool) -> Result<(), ApiError> {

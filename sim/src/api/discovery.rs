@@ -145,6 +145,7 @@ fn part_kind(r: &ResourceType, part: &str) -> (&'static str, &'static str, &'sta
     match part {
         "scale" => ("autoscaling", "v1", "Scale"),
         "eviction" => ("policy", "v1", "Eviction"),
+        "token" => ("authentication.k8s.io", "v1", "TokenRequest"),
         "binding" => ("", "v1", "Binding"),
         "exec" => ("", "v1", "PodExecOptions"),
         "attach" => ("", "v1", "PodAttachOptions"),
@@ -155,7 +156,7 @@ fn part_kind(r: &ResourceType, part: &str) -> (&'static str, &'static str, &'sta
 
 fn part_verbs(part: &str) -> &'static [&'static str] {
     match part {
-        "eviction" | "binding" => &["create"],
+        "eviction" | "binding" | "token" => &["create"],
         "exec" | "attach" | "portforward" => &["create", "get"],
         "log" => &["get"],
         _ => PART_VERBS,

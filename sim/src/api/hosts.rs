@@ -1,5 +1,7 @@
 //! Direct access to the cluster's hosts under a separate path, even while the API is down.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::request::Parts;
 use serde_json::{Value, json};
@@ -121,7 +123,12 @@ fn read(path: &str, body: &Bytes) -> Option<(String, HostCall)> {
 
 fn output_json(output: &Output) -> Value {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    json!({ "stdout": text(&output.stdout), "stderr": text(&output.stderr), "code": output.code })
+    let mut reply = json!({ "stdout": "", "stderr": text(&output.stderr), "code": output.code });
+    match str::from_utf8(&output.stdout) {
+        Ok(stdout) => reply["stdout"] = json!(stdout),
+        Err(_) => reply["stdout_base64"] = json!(BASE64.encode(&output.stdout)),
+    }
+    reply
 }
 
 fn lost(verdict: &FaultDecision) -> Result<Reply, ConnectionLost> {

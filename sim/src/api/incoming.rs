@@ -70,6 +70,12 @@ impl IncomingRequest {
         self.target.as_ref().is_some_and(is_exec)
     }
 
+    /// A TokenRequest counts as `create`, but stores nothing.
+    pub(super) fn changes_cluster(&self) -> bool {
+        let stores = |target: &RequestedResource| target.subresource.as_deref() != Some("token");
+        self.verb.writes() && self.target.as_ref().is_some_and(stores)
+    }
+
     pub(super) fn subject(&self) -> Subject<'_> {
         let (namespace, name) = self
             .target

@@ -1,143 +1,108 @@
 //! The monitoring API: `alerts`, and instant queries of the few simulated series.
 
-use std::fmt;
-use std::sync::{Mutex, PoisonError};
-
 use bytes::Bytes;
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use http::request::Parts;
 use http::{Method, header};
 use serde_json::{Value, json};
 
 use super::reply::{self, Reply};
 use super::request::header_text;
+use crate::monitoring::{Matcher, Monitoring};
 use crate::store::ApiError;
 
-/// The path prefix of the Prometheus API.
+/// The path prefix of a Prometheus API for health probes, which needs no Route.
 pub const PROMETHEUS_PATH: &str = "/prometheus";
 
-/// Where the alerts and the series come from.
-pub(crate) struct Monitoring {
-    alerts: Box<dyn Fn() -> Vec<Value> + Send + Sync>,
-    risk: Box<Verdicts>,
-    token: Mutex<Option<String>>,
+/// Serves a request under [`PROMETHEUS_PATH`].
+pub(super) fn answer_probe(
+    monitoring: &Monitoring,
+    parts: &Parts,
+    body: &Bytes,
+    now: DateTime<Utc>,
+) -> Result<Reply, ApiError> {
+    let given = header_text(&parts.headers, header::AUTHORIZATION);
+    let required = monitoring.state().probe_token.clone();
+    if required.is_some_and(|token| given != format!("Bearer {token}")) {
+        return Err(ApiError::new(401, "Unauthorized", "Unauthorized"));
+    }
+    let path = parts.uri.path().trim_start_matches(PROMETHEUS_PATH);
+    answer(monitoring, path.trim_end_matches('/'), parts, body, now)
 }
 
-/// Whether the named risk applies; `None` if unknown.
-type Verdicts = dyn Fn(&str) -> Option<bool> + Send + Sync;
-
-impl fmt::Debug for Monitoring {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Monitoring")
+pub(super) fn answer(
+    monitoring: &Monitoring,
+    path: &str,
+    parts: &Parts,
+    body: &Bytes,
+    now: DateTime<Utc>,
+) -> Result<Reply, ApiError> {
+    match path {
+        "/-/healthy" | "/-/ready" => Ok(reply::text("ok")),
+        "/api/v1/alerts" => Ok(success(&json!({ "alerts": monitoring.active() }))),
+        "/api/v1/query" => Ok(query(monitoring, parts, body, now)),
+        _ => Err(ApiError::no_such_path()),
     }
 }
 
-impl Monitoring {
-    pub(crate) fn new(
-        alerts: impl Fn() -> Vec<Value> + Send + Sync + 'static,
-        risk: impl Fn(&str) -> Option<bool> + Send + Sync + 'static,
-    ) -> Self {
-        Self {
-            alerts: Box::new(alerts),
-            risk: Box::new(risk),
-            token: Mutex::new(None),
+fn query(monitoring: &Monitoring, parts: &Parts, body: &Bytes, now: DateTime<Utc>) -> Reply {
+    let form = if parts.method == Method::POST {
+        body.as_ref()
+    } else {
+        parts.uri.query().unwrap_or_default().as_bytes()
+    };
+    let query = form_urlencoded::parse(form)
+        .find(|(key, _)| key == "query")
+        .map(|(_, value)| value.into_owned());
+    let Some(query) = query.filter(|q| !q.trim().is_empty()) else {
+        return failure(
+            "invalid parameter \"query\": unknown position: parse error: no expression found in \
+             input",
+        );
+    };
+    match MetricSelector::parse(&query) {
+        Ok(selector) => {
+            let series = select(monitoring, &selector, now);
+            success(&json!({ "resultType": "vector", "result": series }))
         }
+        Err(error) => failure(&format!(
+            "invalid parameter \"query\": 1:1: parse error: {error}"
+        )),
     }
+}
 
-    /// Requires this bearer token from now on.
-    pub(crate) fn require(&self, token: &str) {
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token.to_owned());
-    }
-
-    /// Serves a request under [`PROMETHEUS_PATH`].
-    pub(super) fn answer(
-        &self,
-        path: &str,
-        parts: &Parts,
-        body: &Bytes,
-        now: DateTime<Utc>,
-    ) -> Result<Reply, ApiError> {
-        self.admit(parts)?;
-        let path = path
-            .trim_start_matches(PROMETHEUS_PATH)
-            .trim_end_matches('/');
-        match path {
-            "/-/healthy" | "/-/ready" => Ok(reply::text("ok")),
-            "/api/v1/alerts" => Ok(success(&json!({ "alerts": (self.alerts)() }))),
-            "/api/v1/query" => Ok(self.query(parts, body, now)),
-            _ => Err(ApiError::no_such_path()),
+fn select(monitoring: &Monitoring, selector: &MetricSelector, now: DateTime<Utc>) -> Vec<Value> {
+    let sample =
+        |labels: Value, value: &str| json!({ "metric": labels, "value": [now.timestamp(), value] });
+    let series: Vec<Value> = match (selector.metric.as_str(), selector.range) {
+        ("ALERTS", None) => {
+            let labelled = |alert: Value| {
+                let mut labels = alert["labels"].clone();
+                labels["__name__"] = json!("ALERTS");
+                labels["alertstate"] = alert["state"].clone();
+                labels
+            };
+            monitoring.active().into_iter().map(labelled).collect()
         }
-    }
-
-    fn admit(&self, parts: &Parts) -> Result<(), ApiError> {
-        let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        let given = header_text(&parts.headers, header::AUTHORIZATION);
-        if token
-            .as_ref()
-            .is_none_or(|token| given.strip_prefix("Bearer ") == Some(token))
-        {
-            return Ok(());
-        }
-        Err(ApiError::new(401, "Unauthorized", "Unauthorized"))
-    }
-
-    fn query(&self, parts: &Parts, body: &Bytes, now: DateTime<Utc>) -> Reply {
-        let form = if parts.method == Method::POST {
-            body.as_ref()
-        } else {
-            parts.uri.query().unwrap_or_default().as_bytes()
-        };
-        let query = form_urlencoded::parse(form)
-            .find(|(key, _)| key == "query")
-            .map(|(_, value)| value.into_owned());
-        let Some(query) = query.filter(|q| !q.trim().is_empty()) else {
-            return failure(
-                "invalid parameter \"query\": unknown position: parse error: no expression found \
-                 in input",
-            );
-        };
-        match MetricSelector::parse(&query) {
-            Ok(selector) => {
-                let series = self.select(&selector, now);
-                success(&json!({ "resultType": "vector", "result": series }))
+        // Only firing alerts are remembered.
+        ("ALERTS", Some(range)) => {
+            let mut fired = monitoring.fired_since(now - range);
+            for labels in &mut fired {
+                labels["alertstate"] = json!("firing");
             }
-            Err(error) => failure(&format!(
-                "invalid parameter \"query\": 1:1: parse error: {error}"
-            )),
+            fired
         }
-    }
-
-    fn select(&self, selector: &MetricSelector, now: DateTime<Utc>) -> Vec<Value> {
-        let at = |value: &str| json!([now.timestamp(), value]);
-        match selector.metric.as_str() {
-            "ALERTS" => {
-                let series = (self.alerts)().into_iter().map(|alert| {
-                    let mut labels = alert["labels"].clone();
-                    labels["__name__"] = json!("ALERTS");
-                    labels["alertstate"] = alert["state"].clone();
-                    labels
-                });
-                series
-                    .filter(|l| selector.selects(l))
-                    .map(|labels| json!({ "metric": labels, "value": at("1") }))
-                    .collect()
-            }
-            // An unknown risk has no series, which leaves its verdict open.
-            "windlass_sim_risk" => {
-                let named = selector
-                    .matchers
-                    .iter()
-                    .find(|m| m.label == "name")
-                    .map_or("", |m| m.value.as_str());
-                let value = (self.risk)(named).map(|applies| if applies { "1" } else { "0" });
-                value
-                    .map(|value| json!({ "metric": {}, "value": at(value) }))
-                    .into_iter()
-                    .collect()
-            }
-            _ => vec![],
+        // An unknown risk has no series, which leaves its verdict open.
+        ("windlass_sim_risk", _) => {
+            let named = selector.matchers.iter().find(|m| m.name == "name");
+            let applies = named.and_then(|named| monitoring.risk(&named.value));
+            let value = applies.map(|applies| sample(json!({}), if applies { "1" } else { "0" }));
+            return value.into_iter().collect();
         }
-    }
+        _ => vec![],
+    };
+    let selected = series.into_iter().filter(|labels| selector.selects(labels));
+    selected.map(|labels| sample(labels, "1")).collect()
 }
 
 fn success(data: &Value) -> Reply {
@@ -151,36 +116,26 @@ fn failure(error: &str) -> Reply {
     )
 }
 
-/// The only supported query: a metric with label matchers, plain or inside one `group(…)`.
+/// The only supported query: a metric with label matchers. It stands alone, inside `group(…)`, or
+/// inside `max_over_time(…[Ns])`.
 #[derive(Debug, PartialEq, Eq)]
 struct MetricSelector {
     metric: String,
     matchers: Vec<Matcher>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-struct Matcher {
-    label: String,
-    operator: MatchOperator,
-    value: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MatchOperator {
-    Is,
-    IsNot,
-    IsOneOf,
-    IsNoneOf,
+    range: Option<TimeDelta>,
 }
 
 impl MetricSelector {
     fn parse(query: &str) -> Result<Self, String> {
         let query = query.trim();
-        let inner = query
-            .strip_prefix("group(")
-            .and_then(|rest| rest.strip_suffix(')'))
-            .unwrap_or(query)
-            .trim();
+        let inside = |function: &str| query.strip_prefix(function)?.strip_suffix(')');
+        let ranged = inside("max_over_time(").and_then(|inner| {
+            let (selector, seconds) = inner.strip_suffix("s]")?.rsplit_once('[')?;
+            let seconds: u32 = seconds.parse().ok()?;
+            Some((selector, Some(TimeDelta::seconds(seconds.into()))))
+        });
+        let (inner, range) = ranged.unwrap_or((inside("group(").unwrap_or(query), None));
+        let inner = inner.trim();
         let (metric, matchers) = match inner.split_once('{') {
             None => (inner, ""),
             Some((metric, rest)) => (
@@ -198,75 +153,13 @@ impl MetricSelector {
         }
         Ok(Self {
             metric: metric.to_owned(),
-            matchers: matchers_of(matchers)?,
+            matchers: Matcher::parse_all(matchers)?,
+            range,
         })
     }
 
     fn selects(&self, labels: &Value) -> bool {
-        self.matchers
-            .iter()
-            .all(|m| m.holds(labels[&m.label].as_str().unwrap_or_default()))
-    }
-}
-
-fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
-    let mut rest = text.trim();
-    let mut found = vec![];
-    while !rest.is_empty() {
-        let end = rest
-            .find(|c: char| !(c.is_ascii_alphanumeric() || c == '_'))
-            .ok_or("a label without a value")?;
-        let (label, after) = rest.split_at(end);
-        let operators = [
-            ("=~", MatchOperator::IsOneOf),
-            ("!~", MatchOperator::IsNoneOf),
-            ("!=", MatchOperator::IsNot),
-            ("=", MatchOperator::Is),
-        ];
-        let after = after.trim_start();
-        let (sign, operator) = operators
-            .into_iter()
-            .find(|(sign, _)| after.starts_with(sign))
-            .ok_or("no operator after a label")?;
-        let quoted = after[sign.len()..]
-            .trim_start()
-            .strip_prefix('"')
-            .ok_or("a value without quotes")?;
-        let (value, after) = quoted.split_once('"').ok_or("an unterminated value")?;
-        found.push(Matcher {
-            label: label.to_owned(),
-            operator,
-            value: value.to_owned(),
-        });
-        rest = after.trim_start().trim_start_matches(',').trim_start();
-    }
-    Ok(found)
-}
-
-impl Matcher {
-    fn holds(&self, value: &str) -> bool {
-        // Supported regex syntax: alternatives, with `.*` or `.+` at their ends.
-        let one_of = || {
-            self.value
-                .split('|')
-                .any(|pattern| alternative(pattern, value))
-        };
-        match self.operator {
-            MatchOperator::Is => self.value == value,
-            MatchOperator::IsNot => self.value != value,
-            MatchOperator::IsOneOf => one_of(),
-            MatchOperator::IsNoneOf => !one_of(),
-        }
-    }
-}
-
-fn alternative(pattern: &str, value: &str) -> bool {
-    if let Some(start) = pattern.strip_suffix(".*") {
-        return value.starts_with(start);
-    }
-    match pattern.strip_suffix(".+") {
-        Some(start) => value.starts_with(start) && value.len() > start.len(),
-        None => value == pattern,
+        self.matchers.iter().all(|matcher| matcher.matches(labels))
     }
 }
 

@@ -155,6 +155,8 @@ pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
         ]);
     } else if *r == resources::CERTIFICATESIGNINGREQUESTS {
         subs.push("approval");
+    } else if *r == resources::SERVICEACCOUNTS {
+        subs.push("token");
     } else if *r == resources::NAMESPACES {
         subs.push("finalize");
     }

@@ -1,34 +1,31 @@
-//! The API server: one `tower::Service` for requests in memory and over HTTP.
+//! The API server, for requests in memory and over HTTP.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
 use http_body::Body;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
 use serde_json::Value;
 
 use super::auth::Authenticator;
 use super::body::ResponseBody;
 use super::incoming::{IncomingRequest, is_host};
-use super::prometheus::{Monitoring, PROMETHEUS_PATH};
+use super::prometheus::{self, PROMETHEUS_PATH};
 use super::refusal::{forbidden, scripted};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
 use super::watch::{WatchLimits, WatchStream};
-use super::{discovery, eviction, exec, openapi, read, review, write};
+use super::{discovery, eviction, exec, jobs, openapi, read, review, routes, token, write};
 use crate::audit::{Audit, AuditRecord, AuditedAccess, ReadKey};
 use crate::containers::Containers;
 use crate::faults::{FaultDecision, FaultEffect, FaultInjector, FaultScript};
+use crate::monitoring::Monitoring;
 use crate::openstack::{self, OpenStack};
 use crate::store::{ApiError, Store};
 
@@ -68,7 +65,7 @@ struct ApiServerState {
     /// One eviction at a time, so that two can't spend the same budget.
     evictions: Mutex<()>,
     updates: OnceLock<UpdateService>,
-    monitoring: OnceLock<Monitoring>,
+    monitoring: OnceLock<Arc<Monitoring>>,
     openstack: OnceLock<OpenStack>,
     containers: RwLock<Option<ContainerRuntime>>,
 }
@@ -232,8 +229,8 @@ impl ApiService {
             .unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
     }
 
-    /// Serves the monitoring API too, under [`PROMETHEUS_PATH`].
-    pub(crate) fn serve_monitoring(&self, monitoring: Monitoring) {
+    /// Serves the monitoring APIs too.
+    pub(crate) fn serve_monitoring(&self, monitoring: Arc<Monitoring>) {
         self.inner.monitoring.get_or_init(|| monitoring);
     }
 
@@ -242,11 +239,8 @@ impl ApiService {
         self.inner.openstack.get_or_init(|| openstack);
     }
 
-    /// Makes the monitoring API require its own bearer token.
-    pub(crate) fn guard_monitoring(&self, token: &str) {
-        if let Some(monitoring) = self.inner.monitoring.get() {
-            monitoring.require(token);
-        }
+    pub(crate) fn monitoring(&self) -> Option<&Monitoring> {
+        self.inner.monitoring.get().map(Arc::as_ref)
     }
 
     /// Stops or starts the server. Stopping breaks watches and refuses connections. After a start,
@@ -312,16 +306,16 @@ impl ApiService {
         B: Body<Data = Bytes> + Send,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        // The cloud and the hosts are separate machines, so they respond regardless of the
-        // cluster's state.
+        // The cloud, the hosts and the Routes respond regardless of the API server's state.
         let openstack = self
             .inner
             .openstack
             .get()
             .filter(|_| openstack::serves(parts.uri.path()));
         let is_host = is_host(parts.uri.path());
+        let route = self.monitoring().zip(routes::route_of(parts.uri.path()));
         let uptime = &self.inner.uptime;
-        let way = if is_host || openstack.is_some() {
+        let way = if is_host || route.is_some() || openstack.is_some() {
             !uptime.is_cut_off()
         } else {
             uptime.is_reachable()
@@ -345,6 +339,10 @@ impl ApiService {
             return openstack
                 .answer(&parts, &body)
                 .map(|reply| self.stamped(reply));
+        }
+        if let Some((monitoring, route)) = route {
+            let reply = self.answer_route(monitoring, route, &parts, &body);
+            return reply.map(|reply| self.stamped(reply));
         }
         let mut incoming = IncomingRequest::of(&parts, &body);
         if is_host {
@@ -534,7 +532,7 @@ impl ApiService {
                 },
             );
         }
-        if incoming.target.is_some() && incoming.verb.writes() {
+        if incoming.changes_cluster() {
             let path = parts
                 .uri
                 .path_and_query()
@@ -592,10 +590,13 @@ impl ApiService {
                     .unwrap_or_else(PoisonError::into_inner);
                 eviction::evict(store, &request)
             }
+            (Verb::Create, Some("token")) => token::issue(store, &request),
+            (Verb::Get, Some("log")) => jobs::log(store, &request),
             (_, Some(part @ ("exec" | "attach" | "portforward" | "log" | "binding"))) => {
                 Err(read::not_simulated(part))
             }
-            (Verb::Delete | Verb::Create | Verb::DeleteCollection, Some(_)) => {
+            (_, Some("token"))
+            | (Verb::Delete | Verb::Create | Verb::DeleteCollection, Some(_)) => {
                 Err(ApiError::method_not_allowed(
                     "the server does not allow this method on the requested resource",
                 ))
@@ -651,13 +652,10 @@ impl ApiService {
             UPDATE_SERVICE_PATH => return self.update_graph(parts.uri.query().unwrap_or_default()),
             _ => {}
         }
-        if let Some(monitoring) = self
-            .inner
-            .monitoring
-            .get()
-            .filter(|_| path.starts_with(PROMETHEUS_PATH))
+        if let Some(monitoring) = self.monitoring()
+            && path.starts_with(PROMETHEUS_PATH)
         {
-            return monitoring.answer(path, parts, body, self.inner.store.clock().now());
+            return prometheus::answer_probe(monitoring, parts, body, self.store().clock().now());
         }
         if let Some(answer) = discovery::answer(&self.inner.store.served(), path, &accept)
             .or_else(|| openapi::answer(path, &accept))
@@ -721,78 +719,4 @@ impl ApiService {
         }
         reply
     }
-}
-
-impl<B> tower::Service<Request<B>> for ApiService
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    type Response = Response<ResponseBody>;
-    type Error = ConnectionLost;
-    type Future = BoxFuture<'static, Result<Response<ResponseBody>, ConnectionLost>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectionLost>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let service = self.clone();
-        let (parts, body) = request.into_parts();
-        let is_upgrade = exec::is_upgrade(&parts);
-        let request = Request::from_parts(parts, body);
-        if is_upgrade {
-            return Box::pin(serve_in_memory(service, request));
-        }
-        Box::pin(async move { service.handle(request).await })
-    }
-}
-
-/// Sends a request over an in-memory connection, because only a connection can be upgraded.
-async fn serve_in_memory<B>(
-    service: ApiService,
-    request: Request<B>,
-) -> Result<Reply, ConnectionLost>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    let (ours, theirs) = tokio::io::duplex(exec::CHUNK_BYTES);
-    let handler = service_fn(move |request| {
-        let service = service.clone();
-        async move { service.handle(request).await }
-    });
-    let server = hyper::server::conn::http1::Builder::new()
-        .serve_connection(TokioIo::new(theirs), handler)
-        .with_upgrades();
-    tokio::spawn(async move {
-        if let Err(error) = server.await {
-            tracing::debug!(%error, "an in-memory connection failed");
-        }
-    });
-    let (parts, _) = request.into_parts();
-    let request = Request::from_parts(parts, Empty::<Bytes>::new());
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(ours))
-        .await
-        .map_err(|_| ConnectionLost::Reset)?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.with_upgrades().await {
-            tracing::debug!(%error, "an in-memory connection failed");
-        }
-    });
-    let reply = sender
-        .send_request(request)
-        .await
-        .map_err(|_| ConnectionLost::Reset)?;
-    let (parts, body) = reply.into_parts();
-    let switched = parts.status == http::StatusCode::SWITCHING_PROTOCOLS;
-    let body = if switched {
-        Bytes::new()
-    } else {
-        body.collect()
-            .await
-            .map_err(|_| ConnectionLost::Reset)?
-            .to_bytes()
-    };
-    Ok(Response::from_parts(parts, ResponseBody::whole(body)))
 }

@@ -185,6 +185,8 @@ pub(crate) fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     }
     causes.extend(label_syntax(object));
     causes.extend(desired_update(r, object));
+    causes.extend(job_template(r, object));
+    causes.extend(pinned_images(r, object));
     causes.extend(lease_numbers(r, object));
     causes.extend(secret_size(r, object));
     if causes.is_empty() {
@@ -228,6 +230,45 @@ fn label_syntax(object: &Value) -> Option<StatusCause> {
         "FieldValueInvalid",
         "metadata.labels",
         format!("Invalid value: {value:?}: {RULE}"),
+    ))
+}
+
+fn job_template(r: &ResourceType, object: &Value) -> Option<StatusCause> {
+    let pod = (*r == resources::JOBS).then(|| &object["spec"]["template"]["spec"])?;
+    let (field, message) = if !pod["containers"][0].is_object() {
+        ("containers", "Required value")
+    } else if !matches!(pod["restartPolicy"].as_str(), Some("Never" | "OnFailure")) {
+        (
+            "restartPolicy",
+            "Required value: valid values: \"OnFailure\", \"Never\"",
+        )
+    } else {
+        return None;
+    };
+    let field = format!("spec.template.spec.{field}");
+    Some(StatusCause::new("FieldValueRequired", field, message))
+}
+
+fn pinned_images(r: &ResourceType, object: &Value) -> Option<StatusCause> {
+    let images = (*r == resources::PINNEDIMAGESETS).then(|| &object["spec"]["pinnedImages"])?;
+    let images = images.as_array().map(Vec::as_slice).unwrap_or_default();
+    let has_digest = |image: &Value| {
+        let parts = image["name"]
+            .as_str()
+            .and_then(|n| n.split_once("@sha256:"));
+        parts.is_some_and(|(_, digest)| digest.len() == 64)
+    };
+    let message = if !(1..=500).contains(&images.len()) {
+        "Invalid value: must have between 1 and 500 items"
+    } else if !images.iter().all(has_digest) {
+        "Invalid value: \"string\": the OCI Image reference must end with a valid '@sha256:<digest>' suffix"
+    } else {
+        return None;
+    };
+    Some(StatusCause::new(
+        "FieldValueInvalid",
+        "spec.pinnedImages",
+        message,
     ))
 }
 

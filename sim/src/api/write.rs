@@ -6,7 +6,7 @@ use super::patch::{self, PatchKind};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb};
 use super::table::render_one;
-use super::{defaults, read, scale, schema, unknown, validate};
+use super::{defaults, jobs, read, scale, schema, unknown, validate};
 use crate::clock::rfc3339;
 use crate::store::{
     ApiError, Deleted, Edit, Preconditions, Removal, ResourceType, Scope, StatusCause, Store,
@@ -234,7 +234,11 @@ pub(super) fn delete(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
     let target = &request.target;
     let r = request.target.resource;
     let name = target.name()?;
-    let how = removal(request, request.optional_json()?.as_ref())?;
+    let options = request.optional_json()?;
+    let how = removal(request, options.as_ref())?;
+    if *r == resources::JOBS && !how.dry_run {
+        jobs::orphan_pods(store, request, options.as_ref(), &how.preconditions)?;
+    }
     if *r == resources::NAMESPACES && !how.dry_run {
         empty_namespace(store, name, &how)?;
     }

@@ -42,6 +42,11 @@ impl Controller for Disruptions {
         for index in 0..cx.shared.faults.slots.len() {
             let (fault, state) = cx.shared.faults.slots[index].clone();
             let next = step(cx, &fault, state);
+            match next {
+                FaultPhase::Waiting => {}
+                FaultPhase::Active { .. } => cx.shared.faults.log.begin(index, &fault, cx.now),
+                FaultPhase::Over => cx.shared.faults.log.end(index, cx.now),
+            }
             // A fault consumed in the meantime stays consumed.
             if cx.shared.faults.slots[index].1 == state {
                 cx.shared.faults.slots[index].1 = next;
@@ -91,6 +96,11 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
 fn begins(cx: &ReconcileContext<'_>, when: When) -> Option<DateTime<Utc>> {
     let from = match when.update {
         None if when.switched => cx.shared.switched,
+        None if when.rollout => {
+            let ledger = cx.shared.ledger();
+            let first = ledger.pool_loads.iter().find(|load| load.pool != "master");
+            first.map(|load| load.at)
+        }
         None => Some(cx.shared.started),
         Some(nth) => {
             let index = usize::try_from(nth.max(1) - 1).unwrap_or(usize::MAX);
@@ -153,8 +163,13 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::RaftCrashes { .. }
         | WorldFault::RaftRejoins { .. }
         | WorldFault::ApiAway { .. } => incidents::begin(cx, fault),
+        WorldFault::PullFails { .. } => cx.shared.wake("pinned-images"),
         // These wait to be triggered.
         WorldFault::NodeStuck { .. }
+        | WorldFault::AlertFires { .. }
+        | WorldFault::MonitoringFails { .. }
+        | WorldFault::BackupFails { .. }
+        | WorldFault::JobsFail { .. }
         | WorldFault::NodeRebootsTwice { .. }
         | WorldFault::NodeUncordoned { .. }
         | WorldFault::MigrationTakenBack { .. }
@@ -222,8 +237,13 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::NodeUncordoned { .. } => {
             incidents::end(cx, fault);
         }
+        WorldFault::PullFails { .. } => cx.shared.wake("pinned-images"),
         // The hosts controller recovers a silent node; the others need no revert.
         WorldFault::NodeSilent { .. }
+        | WorldFault::AlertFires { .. }
+        | WorldFault::MonitoringFails { .. }
+        | WorldFault::BackupFails { .. }
+        | WorldFault::JobsFail { .. }
         | WorldFault::NodeOff { .. }
         | WorldFault::NodeStuck { .. }
         | WorldFault::OperatorSlow { .. }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 use super::minutes;
-use crate::scenario::{PayloadFailure, WorldFault};
+use crate::scenario::{FaultLog, PayloadFailure, WorldFault};
 
 /// The file that an added machine config writes.
 pub(super) const ADDED_FILE: &str = "/etc/sysctl.d/99-added.conf";
@@ -15,6 +15,7 @@ pub(super) const ADDED_FILE: &str = "/etc/sysctl.d/99-added.conf";
 #[derive(Debug)]
 pub(super) struct FaultSchedule {
     pub(super) slots: Vec<(WorldFault, FaultPhase)>,
+    pub(super) log: FaultLog,
     pub(super) deleted: BTreeSet<String>,
 }
 
@@ -34,8 +35,9 @@ pub(super) enum FaultPhase {
 }
 
 impl FaultSchedule {
-    pub(super) fn new(faults: Vec<WorldFault>) -> Self {
+    pub(super) fn new(faults: Vec<WorldFault>, log: FaultLog) -> Self {
         Self {
+            log,
             slots: faults
                 .into_iter()
                 .map(|fault| (fault, FaultPhase::Waiting))

@@ -61,6 +61,11 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         // The disruptions controller starts these.
         WorldFault::DrainBlocked { .. }
         | WorldFault::NodeStuck { .. }
+        | WorldFault::AlertFires { .. }
+        | WorldFault::MonitoringFails { .. }
+        | WorldFault::BackupFails { .. }
+        | WorldFault::PullFails { .. }
+        | WorldFault::JobsFail { .. }
         | WorldFault::NodeCordoned { .. }
         | WorldFault::NodeSilent { .. }
         | WorldFault::OperatorDegraded { .. }

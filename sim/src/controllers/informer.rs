@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::capacity::{Amount, NodeLoad};
 use super::node_facts::NodeFacts;
-use crate::store::resources::{NODES, PODS};
+use crate::store::resources::{NODES, PINNEDIMAGESETS, PODS};
 use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
 use crate::world::json::{condition_is, has_annotation, name, namespace, text};
 
@@ -177,7 +177,7 @@ impl Informer {
             revision: store.revision(),
             ..Self::default()
         };
-        for r in crate::store::resources::every() {
+        for r in crate::store::resources::every().chain([&PINNEDIMAGESETS]) {
             for object in store.list(r) {
                 change_set.add(r, &object);
             }

@@ -1,6 +1,7 @@
 //! The controllers of the simulated cluster: small state machines that one task drives, in a fixed
 //! order, on virtual time.
 
+mod alert_history;
 pub(crate) mod backup;
 pub(crate) mod budgets;
 mod capacity;
@@ -20,6 +21,7 @@ mod hosts;
 mod images;
 mod incidents;
 mod informer;
+mod jobs;
 mod kuryr;
 pub mod ledger;
 pub(crate) mod machines;
@@ -47,7 +49,7 @@ use crate::kuryr::is_connected;
 use crate::machine_daemon::Units;
 use crate::openstack::OpenStack;
 use crate::rng::Rng;
-use crate::scenario::WorldFault;
+use crate::scenario::{FaultLog, WorldFault};
 use crate::store::resources::{NAMESPACES, NODES};
 use crate::store::{ResourceType, Store};
 use crate::world::CLUSTER_AGE;
@@ -222,6 +224,9 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
         Box::new(cno::Cno::new(rng.fork("cno"))),
         Box::new(daemons::DaemonSetController::asleep(rng.fork("daemons"))),
         Box::new(namespaces::Namespaces::default()),
+        Box::new(jobs::JobController::new(rng.fork("jobs"))),
+        Box::new(mco::PinnedImages::default()),
+        Box::new(alert_history::AlertHistory::default()),
     ]
 }
 
@@ -234,6 +239,7 @@ fn plain(rng: &Rng, kube_ovn: &KubeOvn) -> Vec<Box<dyn Controller>> {
         Box::new(daemons::DaemonSetController::new(rng.fork("daemons"))),
         Box::new(budgets::BudgetController::default()),
         Box::new(central::CentralController::new(kube_ovn)),
+        Box::new(jobs::JobController::new(rng.fork("jobs"))),
     ]
 }
 
@@ -291,7 +297,11 @@ impl Controllers {
         api: ApiService,
         shape: ClusterShape,
         published: Arc<Mutex<UpdateGraph>>,
-        (faults, more_faults): (Vec<WorldFault>, mpsc::UnboundedReceiver<WorldFault>),
+        (faults, more_faults, log): (
+            Vec<WorldFault>,
+            mpsc::UnboundedReceiver<WorldFault>,
+            FaultLog,
+        ),
         ledger: Arc<Mutex<Ledger>>,
         (kube_ovn, openstack): (Option<&KubeOvn>, Option<&OpenStack>),
         units: Arc<Units>,
@@ -312,7 +322,7 @@ impl Controllers {
             })
             .collect();
         let informer = Informer::new(&store);
-        let faults = FaultSchedule::new(faults);
+        let faults = FaultSchedule::new(faults, log);
         let hosts = informer
             .nodes
             .keys()
@@ -356,7 +366,7 @@ impl Controllers {
     /// from outside.
     pub(crate) fn for_workloads(api: ApiService, seed: u64) -> Self {
         let rng = Rng::new(seed).fork("workloads");
-        let faults = (vec![], mpsc::unbounded_channel().1);
+        let faults = (vec![], mpsc::unbounded_channel().1, FaultLog::default());
         let shape = ClusterShape::default();
         let mut all = Self::new(
             api,

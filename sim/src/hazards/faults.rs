@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::{
-    Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered, of_hosted_clusters,
+    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered,
+    of_hosted_clusters,
 };
 use crate::scenario::{Scenario, ScenarioError};
 use crate::world::shape::ClusterShape;
@@ -106,6 +107,7 @@ fn not_shown(number: u8) -> ScenarioError {
             all()
                 .chain(NETWORK)
                 .chain(KUBE_OVN)
+                .chain(AROUND_UPDATES)
                 .chain(of_hosted_clusters())
                 .map(|hazard| format!("F{}", hazard.number))
                 .collect::<Vec<_>>()
@@ -149,7 +151,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F61, F71 to F111)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F111)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

@@ -1,6 +1,7 @@
 //! Known failure modes of node rollouts and updates, by number. A cluster shape or scenario
 //! reproduces each.
 
+mod around;
 mod central;
 mod faults;
 mod hosted;
@@ -52,10 +53,13 @@ pub const UNSEEN: [(u8, &str); 4] = [
     ),
     (
         34,
-        "an alert that the tool itself triggers: alerts need a configured Prometheus, and a \
-         default cluster has none",
+        "an alert that the tool itself triggers: only releases up to 4.12 alert on a paused pool, \
+         and windlass ignores that alert",
     ),
 ];
+
+/// Hazards of alerts, etcd backups and pre-pulls, by number.
+pub const AROUND_UPDATES: &[Hazard] = around::ALL;
 
 /// Kube-OVN hazards, by number. Each switches the cluster to Kube-OVN.
 pub const KUBE_OVN: &[Hazard] = central::ALL;
@@ -97,6 +101,7 @@ pub fn numbered(number: u8) -> Option<&'static Hazard> {
     all()
         .chain(NETWORK)
         .chain(KUBE_OVN)
+        .chain(AROUND_UPDATES)
         .chain(of_hosted_clusters())
         .find(|hazard| hazard.number == number)
 }
@@ -173,7 +178,7 @@ mod tests {
 
     #[test]
     fn every_scenario_resolves_on_the_default_cluster() {
-        for hazard in all().chain(NETWORK).chain(KUBE_OVN) {
+        for hazard in all().chain(NETWORK).chain(KUBE_OVN).chain(AROUND_UPDATES) {
             let mut shape = ClusterShape::default();
             (hazard.apply)(&mut shape);
             let scenario = (hazard.scenario)().resolved(&shape);

@@ -1,5 +1,8 @@
 //! Host commands run from machine-config daemon pods, under `chroot /rootfs`.
 
+mod archive;
+mod backup;
+mod files;
 mod units;
 
 use std::sync::Arc;
@@ -15,6 +18,8 @@ use crate::store::resources::NODES;
 use crate::world::json::{label, name, text};
 use crate::world::nodes::address_of;
 
+pub use backup::BACKUP_SECRET;
+pub(crate) use backup::HostBackups;
 pub(crate) use units::{PowerCycle, Units};
 
 /// The DaemonSet, its label and its container.
@@ -34,11 +39,16 @@ const INSTALLED: TimeDelta = TimeDelta::days(30);
 pub(crate) struct MachineDaemons {
     store: Store,
     units: Arc<Units>,
+    backups: Arc<HostBackups>,
 }
 
 impl MachineDaemons {
-    pub(crate) fn new(store: Store, units: Arc<Units>) -> Self {
-        Self { store, units }
+    pub(crate) fn new(store: Store, units: Arc<Units>, backups: Arc<HostBackups>) -> Self {
+        Self {
+            store,
+            units,
+            backups,
+        }
     }
 
     /// The node at an address, if its host is powered on and booted.
@@ -52,6 +62,11 @@ impl MachineDaemons {
 
     /// Runs a command on a node's host.
     fn run(&self, node: &str, words: &[&str]) -> Output {
+        if words != ["cat", "/proc/sys/kernel/random/boot_id"]
+            && let Some(output) = self.backups.run(node, words)
+        {
+            return output;
+        }
         let boot_id = || {
             let node = self.store.get(&NODES, None, node);
             node.map_or(String::new(), |node| {
@@ -136,8 +151,14 @@ impl Containers for MachineDaemons {
     }
 
     fn is_act(&self, command: &[String]) -> bool {
-        command
-            .iter()
-            .any(|word| word == "systemd-run" || word == "shutdown")
+        let acts = [
+            "systemd-run",
+            "shutdown",
+            "stop",
+            "mkdir",
+            "rm",
+            backup::SCRIPT,
+        ];
+        command.iter().any(|word| acts.contains(&word.as_str()))
     }
 }

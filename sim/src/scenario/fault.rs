@@ -15,6 +15,9 @@ pub struct When {
     /// Count from the network plugin switch.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub switched: bool,
+    /// Count from when the first node outside the control plane is chosen for an update.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rollout: bool,
     /// The delay, in minutes.
     pub after_minutes: f64,
 }
@@ -242,12 +245,98 @@ pub enum WorldFault {
         when: When,
         node: String,
     },
+    /// An alert fires, whatever the cluster's state.
+    AlertFires {
+        #[serde(default)]
+        when: When,
+        name: String,
+        severity: String,
+        /// Empty for none.
+        #[serde(default)]
+        namespace: String,
+        /// How long it is pending first.
+        #[serde(default)]
+        pending_minutes: f64,
+        /// Minutes until it is resolved.
+        minutes: Option<f64>,
+    },
+    /// Thanos Querier or Alertmanager fails.
+    MonitoringFails {
+        #[serde(default)]
+        when: When,
+        how: MonitoringFailure,
+        /// Minutes until it recovers.
+        minutes: Option<f64>,
+    },
+    /// An etcd backup on a control-plane host fails.
+    BackupFails {
+        #[serde(default)]
+        when: When,
+        how: BackupFailure,
+        /// The affected host; all if absent.
+        node: Option<String>,
+        /// How often it happens; always if absent.
+        times: Option<u32>,
+        /// Minutes after which it no longer happens.
+        minutes: Option<f64>,
+    },
+    /// Nodes cannot pull pinned images.
+    PullFails {
+        #[serde(default)]
+        when: When,
+        /// Whether their pools become degraded, which no release up to 4.22 does.
+        #[serde(default)]
+        degrades_pool: bool,
+        /// Minutes until the images can be pulled.
+        minutes: Option<f64>,
+    },
+    /// The pods of Jobs fail if they start during the fault.
+    JobsFail {
+        #[serde(default)]
+        when: When,
+        /// Whether they run indefinitely instead.
+        #[serde(default)]
+        hang: bool,
+        /// Minutes until new pods work again.
+        minutes: Option<f64>,
+    },
     /// The clock jumps forward, as after a suspend.
     ClockJump {
         #[serde(default)]
         when: When,
         hours: f64,
     },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MonitoringFailure {
+    /// Prometheus answers without any alert. Afterwards, alerts are pending again.
+    NoAlerts,
+    /// Both Routes answer 503.
+    Unreachable,
+    /// Both Routes answer 403.
+    Forbidden,
+    /// Alertmanager's Route answers 503; its silences survive.
+    AlertmanagerDown,
+    /// Alertmanager forgets its silences once, and is back at once.
+    AlertmanagerRestarts,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupFailure {
+    /// The snapshot does not match its checksum, and the script succeeds.
+    Corrupt,
+    /// The archive lacks etcd's static pod, and the script succeeds.
+    PodMissing,
+    DiskFull,
+    /// etcd refuses the snapshot.
+    ScriptFails,
+    /// `dd` is killed halfway.
+    ReadBreaksOff,
+    /// `dd` succeeds, but one bit of its output is wrong.
+    ReadDamaged,
 }
 
 /// The resource under pressure.
@@ -282,6 +371,14 @@ impl WorldFault {
         self.terms().when
     }
 
+    /// How often it strikes; `None` if there is no limit.
+    pub(super) fn times(&self) -> Option<u32> {
+        let Self::BackupFails { times, .. } = self else {
+            return None;
+        };
+        *times
+    }
+
     /// Its duration; `None` if it doesn't end by itself.
     pub fn minutes(&self) -> Option<f64> {
         match self {
@@ -299,6 +396,11 @@ impl WorldFault {
             | Self::UpdateRefused { minutes, .. }
             | Self::PoolDegraded { minutes, .. }
             | Self::PoolPaused { minutes, .. }
+            | Self::AlertFires { minutes, .. }
+            | Self::MonitoringFails { minutes, .. }
+            | Self::BackupFails { minutes, .. }
+            | Self::PullFails { minutes, .. }
+            | Self::JobsFail { minutes, .. }
             | Self::EtcdSlow { minutes, .. } => *minutes,
             Self::ApiAway { minutes, .. } => Some(*minutes),
             Self::NodeRebootsTwice { .. }
@@ -352,7 +454,15 @@ impl WorldFault {
             Self::EdgeWithdrawn { when, from, to } | Self::RiskChanged { when, from, to, .. } => {
                 FaultParameters::of(*when, minutes).releases(Some(from), Some(to))
             }
+            Self::BackupFails { when, node, .. } => FaultParameters {
+                node: node.as_deref(),
+                ..FaultParameters::of(*when, minutes)
+            },
             Self::EtcdSlow { when, .. }
+            | Self::AlertFires { when, .. }
+            | Self::MonitoringFails { when, .. }
+            | Self::PullFails { when, .. }
+            | Self::JobsFail { when, .. }
             | Self::ApiAway { when, .. }
             | Self::SignerEnds { when, .. }
             | Self::ClockJump { when, .. }
@@ -379,7 +489,12 @@ impl WorldFault {
             | Self::RaftCrashes { node, .. }
             | Self::RaftRejoins { node, .. }
             | Self::PodsStranded { node, .. } => Some(node),
+            Self::BackupFails { node, .. } => node.as_mut(),
             Self::OperatorDegraded { .. }
+            | Self::AlertFires { .. }
+            | Self::MonitoringFails { .. }
+            | Self::PullFails { .. }
+            | Self::JobsFail { .. }
             | Self::OperatorSlow { .. }
             | Self::UpdateRefused { .. }
             | Self::PoolDegraded { .. }

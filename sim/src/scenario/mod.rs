@@ -1,10 +1,12 @@
 //! Fault scenarios for a simulated cluster.
 
 mod fault;
+mod log;
 mod names;
 mod parameters;
 
-pub use fault::{PayloadFailure, Pressure, When, WorldFault};
+pub use fault::{BackupFailure, MonitoringFailure, PayloadFailure, Pressure, When, WorldFault};
+pub(crate) use log::{FaultLog, FaultSpan};
 pub use names::UnknownName;
 pub use parameters::FaultParameters;
 
@@ -34,7 +36,7 @@ pub enum ScenarioError {
     /// The file could not be read.
     #[error(
         "read the scenario {}: check the path, or name a built-in scenario ({}) or a hazard (F1 \
-         to F61, F71 to F111)",
+         to F111)",
         path.display(),
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]

@@ -24,8 +24,6 @@ pub const HOSTED: &[&ResourceType] = &[
     &AGENTS,
     &INFRAENVS,
     &CLUSTERDEPLOYMENTS,
-    &JOBS,
-    &ROUTES,
     &STORAGECLASSES,
     &VOLUMESNAPSHOTCLASSES,
     &VELERO_BACKUPS,
@@ -211,18 +209,6 @@ pub const CLUSTERDEPLOYMENTS: ResourceType = custom(
         "ClusterDeployment",
     ],
     &["cd"],
-)
-.namespaced()
-.with_status();
-pub const JOBS: ResourceType = builtin("batch", "v1", ["jobs", "job", "Job"], &[])
-    .namespaced()
-    .with_status()
-    .counting();
-pub const ROUTES: ResourceType = custom(
-    "route.openshift.io",
-    "v1",
-    ["routes", "route", "Route"],
-    &[],
 )
 .namespaced()
 .with_status();

@@ -20,6 +20,8 @@ pub const ALL: &[&ResourceType] = &[
     &REPLICASETS,
     &DAEMONSETS,
     &STATEFULSETS,
+    &JOBS,
+    &ROUTES,
     &PDBS,
     &LEASES,
     &CERTIFICATESIGNINGREQUESTS,
@@ -79,6 +81,7 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
 /// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
     let mut all = every().chain([
+        &PINNEDIMAGESETS,
         &policies::POLICIES,
         &policies::BINDINGS,
         &policies::WEBHOOKS,
@@ -182,6 +185,18 @@ pub const STATEFULSETS: ResourceType = builtin(
 .scalable()
 .counting()
 .shown_as(columns::STATEFULSETS);
+pub const JOBS: ResourceType = builtin("batch", "v1", ["jobs", "job", "Job"], &[])
+    .namespaced()
+    .with_status()
+    .counting();
+pub const ROUTES: ResourceType = custom(
+    "route.openshift.io",
+    "v1",
+    ["routes", "route", "Route"],
+    &[],
+)
+.namespaced()
+.with_status();
 pub const PDBS: ResourceType = builtin(
     "policy",
     "v1",
@@ -380,6 +395,13 @@ pub const MACHINECONFIGNODES: ResourceType = custom(
 )
 .with_status()
 .shown_as(columns::MACHINECONFIGNODES);
+/// Served only by the releases that have it.
+pub const PINNEDIMAGESETS: ResourceType = custom(
+    "machineconfiguration.openshift.io",
+    "v1",
+    ["pinnedimagesets", "pinnedimageset", "PinnedImageSet"],
+    &[],
+);
 pub const CONTROLLERCONFIGS: ResourceType = custom(
     "machineconfiguration.openshift.io",
     "v1",

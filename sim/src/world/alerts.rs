@@ -1,91 +1,164 @@
-//! The cluster's current alerts, from the platform rules that matter during an update.
+//! The cluster's alerts, from the platform rules that matter during an update.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::json::{annotation, condition, name, namespace, text, time};
 use super::pools::mco;
+use super::routes::MONITORING;
 use super::shape::AlertShape;
-use crate::clock::rfc3339;
-use crate::store::Store;
+use crate::clock::{minutes, rfc3339};
+use crate::disruption::Kind;
+use crate::scenario::{FaultSpan, WorldFault};
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NODES, PDBS};
+use crate::store::{ResourceType, Store};
 
-/// An alert whose condition holds.
-struct Alert {
-    name: &'static str,
-    severity: &'static str,
+/// An alert whose condition holds, or once held.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Alert {
+    name: String,
+    severity: String,
     /// When its condition became true.
     since: DateTime<Utc>,
+    /// When it stops being true, if that is known.
+    pub(crate) until: Option<DateTime<Utc>>,
     /// How long the condition has to hold until it fires.
     hold: TimeDelta,
     labels: Vec<(&'static str, String)>,
     summary: String,
 }
 
-/// Every alert that is pending or firing, as `/api/v1/alerts` lists it.
-pub(crate) fn active(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
-    let now = store.clock().now();
-    let mut all = vec![watchdog(store)];
-    all.extend(
-        store
-            .list(&CLUSTEROPERATORS)
-            .iter()
-            .flat_map(|o| of_operator(o)),
-    );
-    all.extend(store.list(&NODES).iter().flat_map(|n| of_node(n)));
-    all.extend(store.list(&PDBS).iter().filter_map(|b| of_budget(b)));
-    all.extend(
-        store
-            .get(&CLUSTERVERSIONS, None, "version")
-            .iter()
-            .filter_map(|v| not_upgradeable(v)),
-    );
-    let mut listed: Vec<Value> = all.iter().map(|a| a.to_value(now)).collect();
-    listed.extend(
-        extra
-            .iter()
-            .filter_map(|a| scripted(a, store.clock().epoch(), now)),
-    );
-    listed
+/// The alerts on one object.
+type AlertRule = fn(&Value) -> Vec<Alert>;
+
+pub(crate) const RULES: [(&ResourceType, AlertRule); 4] = [
+    (&CLUSTEROPERATORS, of_operator),
+    (&NODES, of_node),
+    (&PDBS, |budget| of_budget(budget).into_iter().collect()),
+    (&CLUSTERVERSIONS, |version| {
+        not_upgradeable(version).into_iter().collect()
+    }),
+];
+
+/// How long both warnings of an ordinary update are pending.
+const LOAD_HOLD: TimeDelta = TimeDelta::minutes(10);
+/// How long the control plane stays busy after its update.
+const LOAD_AFTER_UPDATE: TimeDelta = TimeDelta::minutes(5);
+/// How long capacity is short from the start of a drain.
+const SHORTAGE: TimeDelta = TimeDelta::minutes(15);
+
+/// The current alerts on objects, and all others that are known, past and future.
+pub(crate) fn all(store: &Store, scripted: &[AlertShape], faults: &[FaultSpan]) -> Vec<Alert> {
+    let epoch = store.clock().epoch();
+    let summary = "An alert that should always be firing to certify that Alertmanager is working \
+         properly.";
+    let mut all = vec![Alert::new(["Watchdog", "none", MONITORING, summary], epoch)];
+    for (resource, rule) in RULES {
+        all.extend(store.list(resource).iter().flat_map(|object| rule(object)));
+    }
+    all.extend(of_updates(store));
+    all.extend(of_drains(store));
+    all.extend(scripted.iter().map(|alert| of_shape(alert, epoch)));
+    all.extend(faults.iter().filter_map(of_fault));
+    all
 }
 
 impl Alert {
-    fn to_value(&self, now: DateTime<Utc>) -> Value {
-        let mut labels: Map<String, Value> = self
-            .labels
-            .iter()
-            .map(|(k, v)| ((*k).to_owned(), json!(v)))
-            .collect();
-        labels.insert("alertname".into(), json!(self.name));
-        labels.insert("severity".into(), json!(self.severity));
-        let state = if now - self.since >= self.hold {
+    /// One that fires at once and does not end.
+    fn new([name, severity, namespace, summary]: [&str; 4], since: DateTime<Utc>) -> Self {
+        let namespace = (!namespace.is_empty()).then(|| ("namespace", namespace.to_owned()));
+        Self {
+            name: name.into(),
+            severity: severity.into(),
+            since,
+            until: None,
+            hold: TimeDelta::zero(),
+            labels: namespace.into_iter().collect(),
+            summary: summary.into(),
+        }
+    }
+
+    /// Whether it is pending or firing.
+    pub(crate) fn is_active(&self, now: DateTime<Utc>) -> bool {
+        self.since <= now && self.until.is_none_or(|until| now < until)
+    }
+
+    pub(crate) fn fired_between(&self, from: DateTime<Utc>, to: DateTime<Utc>) -> bool {
+        let fires = self.since + self.hold;
+        fires <= to && self.until.is_none_or(|until| fires.max(from) < until)
+    }
+
+    pub(crate) fn labels(&self) -> Value {
+        let mut labels = json!({ "alertname": self.name, "severity": self.severity });
+        for (key, value) in &self.labels {
+            labels[*key] = json!(value);
+        }
+        labels
+    }
+
+    /// As a Prometheus lists it that has run since `started`.
+    pub(crate) fn to_value(&self, started: Option<DateTime<Utc>>, now: DateTime<Utc>) -> Value {
+        let since = started.map_or(self.since, |started| started.max(self.since));
+        let state = if now - since >= self.hold {
             "firing"
         } else {
             "pending"
         };
-        let annotations = json!({ "summary": self.summary });
         json!({
-            "labels": labels,
-            "annotations": annotations,
+            "labels": self.labels(),
+            "annotations": { "summary": self.summary },
             "state": state,
-            "activeAt": rfc3339(self.since),
+            "activeAt": rfc3339(since),
             "value": "1e+00",
         })
     }
 }
 
-/// Always fires, to distinguish a healthy cluster from broken monitoring.
-fn watchdog(store: &Store) -> Alert {
-    Alert {
-        name: "Watchdog",
-        severity: "none",
-        since: store.clock().epoch(),
-        hold: TimeDelta::zero(),
-        labels: vec![("namespace", "openshift-monitoring".into())],
-        summary: "An alert that should always be firing to certify that Alertmanager is working \
-             properly."
-            .into(),
+/// The control plane is busy in each update.
+fn of_updates(store: &Store) -> Vec<Alert> {
+    let texts = [
+        "HighOverallControlPlaneCPU",
+        "warning",
+        "openshift-kube-apiserver",
+        "The control plane's CPU use is too high to survive the loss of a node.",
+    ];
+    let version = store.get(&CLUSTERVERSIONS, None, "version");
+    let history = version
+        .iter()
+        .filter_map(|v| v["status"]["history"].as_array());
+    let alert = |update: &Value| {
+        let since = time(update, "/startedTime")?;
+        Some(Alert {
+            until: time(update, "/completionTime").map(|at| at + LOAD_AFTER_UPDATE),
+            hold: LOAD_HOLD,
+            ..Alert::new(texts, since)
+        })
+    };
+    history.flatten().filter_map(alert).collect()
+}
+
+/// Capacity is short while workers are drained. Drains in close succession make one alert.
+fn of_drains(store: &Store) -> Vec<Alert> {
+    let texts = [
+        "KubeCPUOvercommit",
+        "warning",
+        "kube-system",
+        "Cluster has overcommitted CPU resource requests.",
+    ];
+    let mut all: Vec<Alert> = vec![];
+    let disruptions = store.disruptions.all().into_iter();
+    for drain in disruptions.filter(|one| one.kind == Kind::Drain && one.pool != "master") {
+        let until = Some(drain.at + SHORTAGE);
+        match all.last_mut().filter(|last| last.is_active(drain.at)) {
+            Some(last) => last.until = until,
+            None => all.push(Alert {
+                until,
+                hold: LOAD_HOLD,
+                ..Alert::new(texts, drain.at)
+            }),
+        }
     }
+    all
 }
 
 /// When a condition entered this status.
@@ -104,8 +177,9 @@ fn of_operator(operator: &Value) -> Vec<Alert> {
         let since = holds(operator, kind, status)?;
         let reason = condition(operator, kind).map_or("", |c| text(c, "/reason"));
         Some(Alert {
-            name: alert.0,
-            severity: alert.1,
+            name: alert.0.into(),
+            severity: alert.1.into(),
+            until: None,
             since,
             hold: TimeDelta::minutes(minutes),
             labels: vec![
@@ -137,22 +211,26 @@ fn of_operator(operator: &Value) -> Vec<Alert> {
 }
 
 fn of_node(node: &Value) -> Vec<Alert> {
-    let labels = |key: &'static str| vec![(key, name(node).to_owned())];
     let mut all = vec![];
     let silent = holds(node, "Ready", "Unknown").or_else(|| holds(node, "Ready", "False"));
     all.extend(silent.map(|since| Alert {
-        name: "KubeNodeNotReady",
-        severity: "warning",
+        name: "KubeNodeNotReady".into(),
+        severity: "warning".into(),
+        until: None,
         since,
         hold: TimeDelta::minutes(15),
-        labels: labels("node"),
+        labels: vec![
+            ("namespace", MONITORING.into()),
+            ("node", name(node).into()),
+        ],
         summary: "Node is not ready.".into(),
     }));
     let reason = annotation(node, &mco("reason"));
     if annotation(node, &mco("state")) == "Degraded" && reason.starts_with("failed to drain") {
         all.push(Alert {
-            name: "MCCDrainError",
-            severity: "warning",
+            name: "MCCDrainError".into(),
+            severity: "warning".into(),
+            until: None,
             since: cordoned_at(node).unwrap_or(DateTime::UNIX_EPOCH) + TimeDelta::hours(1),
             hold: TimeDelta::zero(),
             labels: vec![
@@ -198,8 +276,9 @@ fn of_budget(budget: &Value) -> Option<Alert> {
         )
     };
     Some(Alert {
-        name: alert,
-        severity,
+        name: alert.into(),
+        severity: severity.into(),
+        until: None,
         since,
         hold: TimeDelta::minutes(minutes),
         labels: vec![
@@ -213,8 +292,9 @@ fn of_budget(budget: &Value) -> Option<Alert> {
 fn not_upgradeable(version: &Value) -> Option<Alert> {
     let since = holds(version, "Upgradeable", "False")?;
     Some(Alert {
-        name: "ClusterNotUpgradeable",
-        severity: "info",
+        name: "ClusterNotUpgradeable".into(),
+        severity: "info".into(),
+        until: None,
         since,
         hold: TimeDelta::minutes(60),
         labels: vec![
@@ -228,22 +308,40 @@ fn not_upgradeable(version: &Value) -> Option<Alert> {
     })
 }
 
-fn scripted(alert: &AlertShape, epoch: DateTime<Utc>, now: DateTime<Utc>) -> Option<Value> {
-    let since = epoch + crate::clock::minutes(alert.from_minutes);
-    let until = alert.minutes.map(|m| since + crate::clock::minutes(m));
-    if now < since || until.is_some_and(|until| until <= now) {
+fn of_shape(alert: &AlertShape, epoch: DateTime<Utc>) -> Alert {
+    let since = epoch + minutes(alert.from_minutes);
+    let texts = [
+        &alert.name,
+        &alert.severity,
+        &alert.namespace,
+        &alert.summary,
+    ];
+    Alert {
+        until: alert.minutes.map(|lasts| since + minutes(lasts)),
+        ..Alert::new(texts.map(String::as_str), since)
+    }
+}
+
+fn of_fault(span: &FaultSpan) -> Option<Alert> {
+    let WorldFault::AlertFires {
+        name,
+        severity,
+        namespace,
+        pending_minutes,
+        ..
+    } = &span.fault
+    else {
         return None;
-    }
-    let mut labels = json!({ "alertname": alert.name, "severity": alert.severity });
-    if !alert.namespace.is_empty() {
-        labels["namespace"] = json!(alert.namespace);
-    }
-    let annotations = json!({ "summary": alert.summary });
-    Some(json!({
-        "labels": labels,
-        "annotations": annotations,
-        "state": "firing",
-        "activeAt": rfc3339(since),
-        "value": "1e+00",
-    }))
+    };
+    let texts = [
+        name.as_str(),
+        severity,
+        namespace,
+        "The scenario raised it.",
+    ];
+    Some(Alert {
+        until: span.to,
+        hold: minutes(*pending_minutes),
+        ..Alert::new(texts, span.from)
+    })
 }

@@ -148,6 +148,29 @@ impl Release {
 /// The first minor release whose ClusterVersion reports release architectures.
 const REPORTS_ARCHITECTURE_SINCE: u64 = 21;
 
+/// The components in a release image's list, each with its pull spec.
+pub fn release_images(release_image: &str) -> Vec<(&'static str, String)> {
+    let components = [
+        "cluster-kube-apiserver-operator",
+        "coredns",
+        "etcd",
+        "hyperkube",
+        "installer",
+        "machine-config-operator",
+        "multus-cni",
+        "ovn-kubernetes",
+        "prometheus-node-exporter",
+        "rhel-coreos",
+        "tests",
+    ];
+    let image = |name: &'static str| {
+        let hash = blake3::hash(format!("{}/{name}", digest(release_image)).as_bytes()).to_hex();
+        let image = format!("quay.io/openshift-release-dev/ocp-v4.0-art-dev@sha256:{hash}");
+        (name, image)
+    };
+    components.map(image).into()
+}
+
 /// The digest of a pull spec, `sha256:…`, or the whole spec if it has none.
 pub fn digest(image: &str) -> &str {
     image.rsplit_once('@').map_or(image, |(_, digest)| digest)

@@ -19,6 +19,8 @@ pub(crate) mod placement;
 mod pods;
 pub(crate) mod pools;
 pub(crate) mod render;
+pub(crate) mod routes;
+pub(crate) mod script;
 pub mod shape;
 pub(crate) mod signers;
 pub mod snapshot;
@@ -156,6 +158,9 @@ pub(crate) fn populate(
         Some(kube_ovn) => crate::kube_ovn::objects::drafts(&mut plan, kube_ovn),
         None => openshift(&mut plan),
     };
+    if shape.kube_ovn.is_none() {
+        pools::offer_pinned_images(store, &plan.release);
+    }
     let mut uids = BTreeMap::new();
     for draft in drafts {
         write(store, draft, &mut uids, now)?;
@@ -182,6 +187,7 @@ fn openshift(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         }
         Some(copied) => drafts.extend(copied.drafts(plan)),
     }
+    drafts.extend(routes::drafts());
     drafts
 }
 

@@ -2,15 +2,31 @@
 
 use serde_json::{Value, json};
 
+use super::graph::Release;
 use super::json::{ConditionValue, name, set_condition};
 use super::kubelets::{self, DEFAULT_MAX_PODS};
 use super::render::{ROLE, configuration, file, machine_config, rendered_object, selected};
 use super::shape::{ARBITER, PoolShape};
 use super::{BuildContext, ObjectDraft};
-use crate::store::resources::{KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS};
+use crate::store::Store;
+use crate::store::resources::{
+    KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS, PINNEDIMAGESETS,
+};
 
 /// Prefix of the machine-config operator's annotations.
 pub(crate) const MCO: &str = "machineconfiguration.openshift.io/";
+
+/// The first minor release that has PinnedImageSets in all its patch releases.
+pub(crate) const PINNED_IMAGES_SINCE: u64 = 20;
+
+/// Serves PinnedImageSets if the release has them; returns whether it does.
+pub(crate) fn offer_pinned_images(store: &Store, release: &Release) -> bool {
+    let has_them = release.ordinal() >= PINNED_IMAGES_SINCE;
+    if has_them && !store.served().contains(&&PINNEDIMAGESETS) {
+        store.serve(store.resources().chain([&PINNEDIMAGESETS]));
+    }
+    has_them
+}
 
 /// The key of one of the machine-config operator's annotations.
 pub(crate) fn mco(key: &str) -> String {

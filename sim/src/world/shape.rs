@@ -98,6 +98,9 @@ pub struct ClusterShape {
     pub mirrors: Vec<MirrorShape>,
     /// Alerts that fire regardless of cluster state.
     pub alerts: Vec<AlertShape>,
+    /// The size of etcd's database, and so of a backup; 64 KiB if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_bytes: Option<usize>,
     /// Whether each control-plane reboot causes a brief API outage. With a single node it always
     /// does.
     pub api_outage_on_master_reboot: bool,
@@ -267,6 +270,7 @@ impl Default for ClusterShape {
             disconnected: false,
             mirrors: vec![],
             alerts: vec![],
+            etcd_bytes: None,
             api_outage_on_master_reboot: false,
             add_ons: AddOns::default(),
             timing: Timing::default(),

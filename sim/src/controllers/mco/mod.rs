@@ -7,6 +7,7 @@ mod generator;
 mod image;
 mod membership;
 mod operator;
+mod pinned;
 mod pool;
 mod sync;
 mod update;
@@ -39,6 +40,7 @@ pub(super) use configs::system_of;
 use generator::{Generator, is_outdated};
 use image::Image;
 use membership::PoolAssignments;
+pub(super) use pinned::PinnedImages;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
 use update::NodeUpdate;
 

@@ -11,6 +11,8 @@ use crate::world::json::{ConditionValue, condition_is, name, selects, set_condit
 use crate::world::placement::is_windows;
 use crate::world::pools::spell_out_conditions;
 
+pub(super) const PINNING_DEGRADED: &str = "PinnedImageSetsDegraded";
+
 /// The pools that select a node; none for a Windows node.
 pub(super) fn pools_selecting<'a>(pools: &'a [Arc<Value>], node: &Value) -> Vec<&'a str> {
     if is_windows(node) {
@@ -181,7 +183,7 @@ fn update_conditions(
 
 /// Writes the condition that sums up why a pool is degraded.
 pub(super) fn show_degraded(pool: &mut Value, now: DateTime<Utc>) {
-    let degraded = ["RenderDegraded", "NodeDegraded"]
+    let degraded = ["RenderDegraded", "NodeDegraded", PINNING_DEGRADED]
         .iter()
         .any(|kind| condition_is(pool, kind, "True"));
     set_condition(

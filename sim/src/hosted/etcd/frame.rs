@@ -9,11 +9,11 @@ const MAGIC_AT: usize = 16;
 /// The magic number and format version, then a mark that no real file has.
 const MAGIC: &[u8; 16] = b"\xed\xda\x0c\xed\x02\0\0\0simulate";
 /// The header ends with the size that the file stands for.
-pub(super) const HEADER_BYTES: usize = MAGIC_AT + MAGIC.len() + 8;
+pub(crate) const HEADER_BYTES: usize = MAGIC_AT + MAGIC.len() + 8;
 const CHECKSUM_BYTES: usize = 32;
 
 /// A database file that takes `weight` bytes on a disk, or its own length if that is more.
-pub(super) fn wrap(content: &[u8], weight: u64) -> Vec<u8> {
+pub(crate) fn wrap(content: &[u8], weight: u64) -> Vec<u8> {
     let mut file = [&[0; MAGIC_AT], &MAGIC[..], &weight.to_le_bytes(), content].concat();
     file.resize(file.len().next_multiple_of(PAGE_BYTES), 0);
     file
@@ -37,7 +37,7 @@ pub(super) fn weight(file: &[u8]) -> u64 {
     stated_weight(file).unwrap_or(0).max(file.len() as u64)
 }
 
-pub(super) fn checksum(database: &[u8]) -> Vec<u8> {
+pub(crate) fn checksum(database: &[u8]) -> Vec<u8> {
     digest(&SHA256, database).as_ref().to_vec()
 }
 

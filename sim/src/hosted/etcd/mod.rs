@@ -8,7 +8,7 @@ mod coreutils;
 mod disks;
 mod exec;
 mod facts;
-mod frame;
+pub(crate) mod frame;
 mod handle;
 mod kubelet;
 mod model;

@@ -214,7 +214,7 @@ fn other_refusals() -> Vec<Refusal> {
             "Invalid",
         ),
         (
-            "GET /api/v1/namespaces/x/pods/p/log",
+            "GET /api/v1/namespaces/x/pods/p/attach",
             "",
             Value::Null,
             501,

@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
@@ -15,6 +16,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
+use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
@@ -64,13 +66,14 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
     if target.disconnected {
         check_disconnected(&run, &target).await?;
     }
-    let update = input.update(&run, &target, shown);
-    if target.release == target.from {
+    let hop = (target.release != target.from).then(|| hop_to(&target));
+    let forecast = forecast_update(&run, &input.terms, &target.from, hop.as_slice()).await?;
+    let update = input.update(&run, &target, shown, &forecast);
+    let Some(hop) = hop else {
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
-    }
+    };
 
-    let hop = hop_to(&target);
     let approved = update.approve_first_hop_and_await_window(&hop).await?;
     update.set_channel(input.channel.as_ref()).await?;
     let waves = update.form_canary_waves().await?;
@@ -90,7 +93,13 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
 }
 
 impl ClusterUpdate {
-    fn update<'a>(&'a self, run: &'a Run, target: &'a UpdateTarget, shown: String) -> Update<'a> {
+    fn update<'a>(
+        &'a self,
+        run: &'a Run,
+        target: &'a UpdateTarget,
+        shown: String,
+        forecast: &'a Forecast,
+    ) -> Update<'a> {
         continued_by(run, continue_command(&target.release));
         // A digest-only release is not in any update list.
         let offered = target.release.is_named() && !target.disconnected;
@@ -101,6 +110,7 @@ impl ClusterUpdate {
             hops: &[],
             channel: target.channel.as_ref().filter(|_| offered),
             shown,
+            forecast,
             hops_pause_checks: OnceLock::new(),
         }
     }

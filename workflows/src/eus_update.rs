@@ -5,6 +5,7 @@
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
@@ -15,6 +16,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
+use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
@@ -60,7 +62,8 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
     let findings = preflight(&run, checks(&run, &input)).await?;
     backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
     let path = pin_releases(&run, &input).await?;
-    let update = update_along(&run, &input, &path, findings);
+    let forecast = forecast_update(&run, &input.terms, &path.from, &path.hops).await?;
+    let update = update_along(&run, &input, &path, findings, &forecast);
     let Some(first) = path.hops.first() else {
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
@@ -95,6 +98,7 @@ fn update_along<'a>(
     input: &'a EusUpdate,
     path: &'a UpdatePath,
     shown: String,
+    forecast: &'a Forecast,
 ) -> Update<'a> {
     let target = input.target;
     continued_by(run, format!("windlass start eus-update --to {target}"));
@@ -105,6 +109,7 @@ fn update_along<'a>(
         hops: &path.hops,
         channel: Some(&input.channel),
         shown,
+        forecast,
         hops_pause_checks: OnceLock::new(),
     }
 }

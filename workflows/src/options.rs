@@ -88,6 +88,7 @@ impl From<Terms> for Options {
             .roles
             .extend(terms.prepull.then_some(Purpose::Prepull));
         options.back_up(terms.etcd_backup.as_ref());
+        (options.roles).extend(terms.updates_operators().then_some(Purpose::Operators));
         let local = &mut options.local;
         local.probes.push(terms.probes);
         if let Some(canary) = terms.canary {
@@ -179,6 +180,7 @@ impl From<HostedTerms> for Options {
 impl From<HostedUpdate> for Options {
     fn from(input: HostedUpdate) -> Self {
         let mut options = Self::from(input.terms);
+        (options.roles).extend(input.operators.map(|_| Purpose::Operators));
         options.local.probes.push(input.probes);
         options.local.graphs(&input.query.graphs);
         options

@@ -98,6 +98,10 @@ impl Terms {
         *self == Self::default()
     }
 
+    pub fn updates_operators(&self) -> bool {
+        self.operators.as_ref().is_some_and(|it| it.update)
+    }
+
     /// The checks to run before any change.
     pub fn preflight(&self, target: Minor, pause_days: u32, now: Timestamp) -> Preflight {
         let longest_step = self.windows.as_ref().map(|_| LongestStep {
@@ -110,6 +114,7 @@ impl Terms {
             left_paused: self.left_paused.clone(),
             enforce_pause: self.enforce_pause,
             backs_up: self.etcd_backup.is_some(),
+            updates_operators: self.updates_operators(),
             max_unavailable: self.max_unavailable.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,

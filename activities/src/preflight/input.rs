@@ -51,6 +51,9 @@ pub struct Preflight {
     /// Whether the run backs up etcd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backs_up: bool,
+    /// Whether the run updates OLM's operators. Its forecast then judges their limits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub updates_operators: bool,
     /// The pools' `maxUnavailable` during the run, where it differs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
@@ -81,6 +84,7 @@ impl Preflight {
             left_paused: Vec::new(),
             enforce_pause: false,
             backs_up: false,
+            updates_operators: false,
             max_unavailable: BTreeMap::new(),
         }
     }

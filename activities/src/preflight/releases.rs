@@ -1,15 +1,10 @@
 //! Checks of the update path: availability, risks, signatures, reachability and compatibility.
 
-use std::borrow::Cow;
-
 use semver::Version;
-use serde::Deserialize;
-use serde_json::value::RawValue;
-use windlass_cluster::views::{
-    ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _,
-};
+use windlass_cluster::views::{ConditionalUpdate, Conditions as _, Status, View as _};
 
 use super::{Check, CheckFindings, Facts, Preflight};
+use crate::operators::Limit;
 use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
 use crate::update::release::Minor;
 
@@ -169,7 +164,9 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
         .collect();
     for operator in facts.installed.all() {
         let name = format!("{}/{}", operator.namespace_name(), operator.name());
-        let Some(most) = most(operator) else { continue };
+        let Some(most) = Limit::written_on(operator) else {
+            continue;
+        };
         let Some(most) = minor_in(&most) else {
             found.warn([format!(
                 "{name} has olm.maxOpenShiftVersion {most:?}, which is not a release"
@@ -177,6 +174,9 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
             continue;
         };
         match hops.iter().position(|hop| *hop > most) {
+            Some(_) if plan.updates_operators => {
+                found.fine(format!("{name} supports up to {most}; see the forecast"))
+            }
             Some(0) => found.block([format!(
                 "{name} supports up to {most}, but the first update goes to {}",
                 hops[0]
@@ -203,46 +203,6 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
         "update these operators (`oc get subscriptions -A`); those for a later release, between \
          the updates",
     )
-}
-
-/// The properties that OLM evaluates, written at installation.
-const KEPT: &str = "operatorframework.io/properties";
-/// The author's properties: the source of the above, and the only ones for operators not installed
-/// from a catalog.
-const WRITTEN: &str = "olm.properties";
-
-/// An operator property. The value may be a string or a number, and `4.20` must not become 4.2.
-#[derive(Deserialize)]
-struct Property<'a> {
-    #[serde(rename = "type", borrow)]
-    kind: Cow<'a, str>,
-    #[serde(borrow)]
-    value: &'a RawValue,
-}
-
-#[derive(Deserialize)]
-struct Properties<'a> {
-    #[serde(default, borrow)]
-    properties: Vec<Property<'a>>,
-}
-
-/// The last release that an operator supports.
-fn most(operator: &InstalledOperator) -> Option<String> {
-    let kept = operator
-        .annotation(KEPT)
-        .and_then(|text| serde_json::from_str::<Properties<'_>>(text).ok());
-    let written = operator
-        .annotation(WRITTEN)
-        .and_then(|text| serde_json::from_str::<Vec<Property<'_>>>(text).ok());
-    let all = kept
-        .into_iter()
-        .flat_map(|kept| kept.properties)
-        .chain(written.into_iter().flatten());
-    let limit = all
-        .filter(|property| property.kind == "olm.maxOpenShiftVersion")
-        .map(|property| property.value.get())
-        .next()?;
-    Some(limit.trim_matches('"').to_owned())
 }
 
 /// Manual credentials are prepared for each hop (F29): the annotation is a release, and every

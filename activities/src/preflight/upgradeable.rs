@@ -13,6 +13,9 @@ const IN_THE_RUN: [&str; 2] = ["AdminAckRequired", UNPREPARED];
 /// The credentials operator's reason until credentials are marked as prepared.
 const UNPREPARED: &str = "MissingUpgradeableAnnotation";
 
+/// How the reason ends if an operator's limit is in the way, in OLM v0 and v1.
+const OPERATOR_LIMIT: &str = "IncompatibleOperatorsInstalled";
+
 /// Transient blockers, as worded before and since 4.22. The first lasts up to two minutes after an
 /// update.
 const PASSING: [&str; 4] = [
@@ -41,7 +44,7 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
             )
         }));
     } else if plan.leaves_minor(facts) {
-        found.objections(facts, sum);
+        found.objections(facts, sum, plan.updates_operators);
     } else {
         found
             .fine
@@ -58,7 +61,7 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
 }
 
 impl CheckFindings {
-    fn objections(&mut self, facts: &Facts, sum: Option<&Condition>) {
+    fn objections(&mut self, facts: &Facts, sum: Option<&Condition>, updates_operators: bool) {
         let objecting = |operator: &ClusterOperator| {
             let objection = operator
                 .condition("Upgradeable")
@@ -69,7 +72,9 @@ impl CheckFindings {
                 objection.reason,
                 objection.explanation()
             );
-            Some((name == CREDENTIALS && objection.reason == UNPREPARED, text))
+            let is_handled = name == CREDENTIALS && objection.reason == UNPREPARED
+                || updates_operators && objection.reason.ends_with(OPERATOR_LIMIT);
+            Some((is_handled, text))
         };
         let (asked, refusing): (Vec<_>, Vec<_>) = facts
             .operators

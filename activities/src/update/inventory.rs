@@ -11,6 +11,7 @@ use windlass_cluster::{Cluster, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, Planning, card};
+use crate::operators::Limit;
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use crate::update::enforce_pause::HELD_BY;
 use crate::update::release::Minor;
@@ -94,6 +95,9 @@ impl ClusterActivity for ReadInventory {
 pub struct FindLayeredBehind {
     pub products: Vec<String>,
     pub minor: Minor,
+    /// The release of the next hop. Any operator whose limit is below it is named too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<Minor>,
 }
 
 impl Activity for FindLayeredBehind {
@@ -108,12 +112,25 @@ impl Activity for FindLayeredBehind {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {
         let installed = installed(cx.world()).await?;
-        Ok(self.behind(installed.iter().map(View::name)))
+        let mut behind = self.behind(installed.iter().map(View::name));
+        let originals = installed
+            .iter()
+            .filter(|it| !it.has_label("olm.copiedFrom"));
+        behind.extend(originals.filter_map(|operator| {
+            let limit = Limit::of(operator);
+            let next = self.next.filter(|next| limit.blocks(*next))?;
+            Some(format!(
+                "{} {limit}, so the cluster refuses {next}",
+                operator.name()
+            ))
+        }));
+        Ok(behind)
     }
 }
 
 impl ClusterActivity for FindLayeredBehind {
-    const PLANNING: Planning<Self> = Planning::Run;
+    // A person will have updated them by then.
+    const PLANNING: Planning<Self> = Planning::Predict(|_, _| Some(Vec::new()));
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -246,6 +263,7 @@ mod tests {
         let find = FindLayeredBehind {
             products: LAYERED.map(|(_, product)| product.to_owned()).to_vec(),
             minor: "4.17".parse().unwrap(),
+            next: None,
         };
         let installed = [
             "odf-operator.v4.16.3-rhodf",

@@ -62,7 +62,7 @@ impl Release {
 }
 
 /// The cluster's fully applied release.
-pub(crate) fn present(version: &ClusterVersion) -> Result<Release, ActivityError> {
+pub fn present(version: &ClusterVersion) -> Result<Release, ActivityError> {
     let Some(entry) = version.completed() else {
         let message =
             "the cluster has not completed any release yet; wait until its installation is done";

@@ -167,7 +167,7 @@ const NEEDED: [(&str, &str); 13] = [
 ];
 
 /// The headings of the options that several commands share.
-const HEADINGS: [(&str, &[&str]); 6] = [
+const HEADINGS: [(&str, &[&str]); 7] = [
     (
         "When",
         &[
@@ -195,6 +195,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
             "accept-risk",
         ],
     ),
+    ("Operators", &["operators", "catalog", "operator-rules"]),
     ("Update service", &["channel", "upstream", "graph"]),
     (
         "Cloud credentials",

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
+use windlass_activities::operators::ForecastRow;
 use windlass_activities::parse::in_natural_order;
 use windlass_engine::{Effect, RunId};
 use windlass_runner::local_time;
@@ -64,6 +65,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     if layout.in_full {
         draw_resolved(&mut text, plan);
     }
+    draw_operators(&mut text, &plan.operators, width);
     text.push_str("\nsteps\n");
     if layout.in_full || layout.requests {
         draw_every_step(&mut text, plan, layout.requests);
@@ -99,6 +101,41 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     draw_warnings(&mut text, plan, layout, width);
     draw_blockers(&mut text, plan, layout, width);
     text
+}
+
+/// The forecast, and below it what restarts.
+fn draw_operators(text: &mut String, rows: &[ForecastRow], width: usize) {
+    let Some(first) = rows.first() else { return };
+    let lines = [first.headings()]
+        .into_iter()
+        .chain(rows.iter().map(ForecastRow::cells));
+    let printable = |cells: Vec<String>| cells.iter().map(|it| visible(it)).collect();
+    let lines: Vec<Vec<String>> = lines.map(printable).collect();
+    let widest = |column: usize| {
+        let cells = lines.iter().filter_map(|line| line.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+    };
+    text.push_str("\noperators\n");
+    for line in &lines {
+        let cells = line.iter().enumerate();
+        let cells: Vec<String> = cells
+            .map(|(at, cell)| format!("{cell:<0$}", widest(at)))
+            .collect();
+        text.line(format!("  {}", cells.join("  ").trim_end()));
+    }
+    for row in rows {
+        if let Some(restarts) = &row.restarts {
+            add_wrapped(
+                text,
+                "  ",
+                &format!("{} restarts {restarts}", row.package),
+                width,
+            );
+        }
+    }
+    if lines.iter().flatten().any(|cell| cell.starts_with('?')) {
+        text.line("  ? is not known without that release's catalog (--catalog FILE)");
+    }
 }
 
 fn draw_temporary_changes(text: &mut String, plan: &Plan, layout: Layout) {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Deserialize as _;
 use windlass_activities::hosted::update::PoolChoice;
+use windlass_activities::operators::OperatorTerms;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::ListPools;
 use windlass_activities::windows::Calendar;
@@ -81,6 +82,7 @@ impl Runner {
 
 const WINDOWS: &str = "windows";
 const PROBES: &str = "probes";
+const OPERATORS: &str = "operators";
 const WAVES: &str = "waves";
 
 async fn continued_run(
@@ -169,6 +171,23 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
         if theirs.prepull && !std::mem::replace(&mut ours.prepull, true) {
             parts.push("pre-pull");
         }
+        if ours.operators.is_none()
+            && theirs
+                .operators
+                .iter()
+                .any(|it| *it != OperatorTerms::default())
+        {
+            ours.operators.clone_from(&theirs.operators);
+            parts.push(OPERATORS);
+        }
+    }
+    if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) =
+        (&mut *input, &earlier)
+        && let (None, Some(operators)) =
+            (ours.options.get(OPERATORS), theirs.options.get(OPERATORS))
+    {
+        ours.options.insert(OPERATORS.to_owned(), operators.clone());
+        parts.push(OPERATORS);
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
         && let (None, Some(probes)) = (ours.options.get(PROBES), theirs.options.get(PROBES))

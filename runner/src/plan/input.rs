@@ -1,5 +1,6 @@
 //! The input of any workflow: the user's arguments and the values pinned by the plan.
 
+use windlass_activities::operators::OperatorTerms;
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::estimate::Estimates;
@@ -224,8 +225,18 @@ impl WorkflowInput {
             .map(|calendar| calendar.longest(now).as_secs());
         let given = terms.estimates.take();
         terms.estimates = Some(merged(estimates, given));
-        if let Some(layered) = layered {
+        if let Some(mut layered) = layered {
+            layered.retain(|product| terms.operators.iter().all(|it| it.leaves(product)));
             terms.layered = layered;
+        }
+    }
+
+    /// Asks for a forecast if any packages are installed, and keeps only those in its catalogs.
+    pub(crate) fn fit_operators(&mut self, installed: &[String]) {
+        match self.terms_mut().map(|terms| &mut terms.operators) {
+            Some(Some(operators)) => operators.keep_packages(installed),
+            Some(none) if !installed.is_empty() => *none = Some(OperatorTerms::default()),
+            Some(None) | None => {}
         }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use windlass_activities::hosted::ResolveHosted;
+use windlass_activities::operators::ListPackages;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::update::canary::FindLeftWaves;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
@@ -94,6 +95,7 @@ impl Planner {
             }
             let inventory = survey.read(ReadInventory {}).await?;
             let layered = detect_layered.then(|| inventory.layered.clone());
+            input.fit_operators(&survey.read(ListPackages {}).await?);
             input.fill_defaults(clock.now(), estimates, layered);
             input.inherit_paused_pools(cluster.left_paused());
             let left_waves = survey.read(FindLeftWaves {}).await?;

@@ -1,12 +1,15 @@
 //! The checks of a workflow, without its plan.
 
+use windlass_activities::operators::ForecastOperators;
 use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
+use windlass_activities::update::release::{Minor, present};
+use windlass_cluster::views::ClusterVersion;
 use windlass_workflows::plan::draft;
 
 use super::input::WorkflowInput;
 use super::planner::{Planner, refuse_bad_upstream};
-use super::survey::{Survey, draft_failure};
+use super::survey::{Survey, draft_failure, survey_failure};
 use crate::failure::{Failure, FailureClass};
 use crate::runner::RunnerFuture;
 
@@ -29,7 +32,21 @@ impl Planner {
                 // Check before resolving the update path: the cause of an unreachable update
                 // service is a finding too.
                 let preflight = eus.terms.preflight(eus.target, eus.pause_days, clock.now());
-                return survey.read(preflight).await;
+                let mut report = survey.read(preflight).await?;
+                if let Some(terms) = eus.terms.operators.clone() {
+                    let version = cluster.must_get::<ClusterVersion>(None, "version").await;
+                    let from = version.and_then(|version| present(&version));
+                    let from = Minor::of(&from.map_err(|e| survey_failure(&e))?.version);
+                    let forecast = ForecastOperators {
+                        terms,
+                        from,
+                        hops: from.path_to(eus.target),
+                        hosted: false,
+                    };
+                    let findings = survey.read(forecast).await?.findings;
+                    (report.checks).extend(findings.report(&eus.terms.accepted_checks).checks);
+                }
+                return Ok(report);
             }
             let draft = draft(cluster, clock, input.workflow(), &input.json()?, &estimates).await;
             let draft = draft.map_err(draft_failure)?;

@@ -67,7 +67,7 @@ pub(super) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
     }
 }
 
-fn survey_failure(error: &ActivityError) -> Failure {
+pub(super) fn survey_failure(error: &ActivityError) -> Failure {
     let other = ["forbidden", "unreadable", "not-found", "refused"];
     let kind = match error.kind {
         // The request is impossible on this cluster.

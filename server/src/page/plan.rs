@@ -106,8 +106,10 @@ fn notes(plan: &Plan) -> Markup {
     let nodes: Vec<String> = pools
         .map(|(pool, nodes)| format!("{pool}: {}", nodes.join(", ")))
         .collect();
+    let operators: Vec<String> = plan.operators.iter().map(ToString::to_string).collect();
     let sections = [
         ("Warnings", &plan.warnings),
+        ("Operators", &operators),
         ("Resolved", &plan.facts),
         ("Windows", &windows),
         ("Nodes", &nodes),

@@ -1,6 +1,7 @@
 //! Turns a run's draft into the plan that users read and approve.
 
 use windlass_activities::network::infer::Inferred;
+use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
 use windlass_activities::preflight::{Check, Preflight};
@@ -28,6 +29,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
         cluster: sources.cluster.to_owned(),
         facts: facts(sources),
         nodes: sources.inventory.nodes.clone(),
+        operators: from_results::<ForecastOperators, _>(sources, |it: Forecast| it.table()),
         steps: steps(sources),
         calendar: sources.draft.options.windows.clone(),
         placements: placements(sources),

@@ -15,6 +15,7 @@ mod waits;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::operators::ForecastRow;
 use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::{Effect, Timestamp};
 
@@ -37,6 +38,9 @@ pub struct Plan {
     /// The nodes, by pool.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub nodes: BTreeMap<String, Vec<String>>,
+    /// The forecast for OLM's operators. The digest covers only its channels and ranges, as facts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operators: Vec<ForecastRow>,
     /// In execution order.
     pub steps: Vec<PlannedStep>,
     /// When disruptive steps may begin; at any time if absent.

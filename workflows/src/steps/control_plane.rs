@@ -140,7 +140,7 @@ impl Update<'_> {
         }
         self.enforce_pause(&release).await?;
         run.finish_disruption().await?;
-        self.await_layered_products(name, &release).await?;
+        self.await_layered_products(number, &release).await?;
         Ok(release)
     }
 
@@ -290,19 +290,20 @@ impl Update<'_> {
     }
 
     /// A person updates the layered products after each hop, before the next starts.
-    async fn await_layered_products(&self, name: &str, release: &Release) -> WorkflowResult<()> {
+    async fn await_layered_products(&self, number: usize, release: &Release) -> WorkflowResult<()> {
         let Self { run, terms, .. } = *self;
         if terms.layered.is_empty() {
             return Ok(());
         }
-        let gate = format!("layered-{name}");
+        let gate = format!("layered-hop-{number}");
+        let find = FindLayeredBehind {
+            products: terms.layered.clone(),
+            minor: Minor::of(&release.version),
+            next: self.forecast.slots.get(number).and_then(|slot| slot.next),
+        };
         let mut behind = Vec::new();
         if run.is_approved_in_advance(&gate) && run.patched_onward("layered-are-checked") {
-            let find = FindLayeredBehind {
-                products: terms.layered.clone(),
-                minor: Minor::of(&release.version),
-            };
-            behind = run.step(find).await?;
+            behind = run.step(find.clone()).await?;
         }
         let question = format!(
             "The control plane is at {}. Now update these products to versions that support it: \
@@ -311,7 +312,24 @@ impl Update<'_> {
             release.title(),
             terms.layered.join(", ")
         );
-        run.ask_with_news(&gate, question, &behind).await.map(drop)
+        run.ask_with_news(&gate, question, &behind).await?;
+        if !run.patched_onward("layered-answers-are-checked") {
+            return Ok(());
+        }
+        // An approval covers only what its question named.
+        loop {
+            let now = run.step(find.clone()).await?;
+            if now.iter().all(|line| behind.contains(line)) {
+                return Ok(());
+            }
+            let question = format!(
+                "Continue although these are not updated?\n- {}\nUpdate them and approve, or \
+                 approve to go on as they are. Rejecting ends the run, with the pools still paused.",
+                now.join("\n- ")
+            );
+            run.ask(format!("{gate}-again"), question).await?;
+            behind = now;
+        }
     }
 }
 

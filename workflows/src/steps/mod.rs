@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod control_plane;
 mod deadlines;
 mod enforce_pause;
+pub(crate) mod forecast;
 pub(crate) mod health_checks;
 pub(crate) mod pools;
 pub(crate) mod prepull;

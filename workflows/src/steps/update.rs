@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
@@ -30,6 +31,7 @@ use crate::terms::Terms;
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
         drain::{CheckDrains, FindBlockedDrains},
+        operators::{ForecastOperators},
         preflight::{Preflight},
         update::admin_ack::{AcknowledgeGate, ReadGates},
         update::canary::{FindLeftWaves},
@@ -85,6 +87,7 @@ pub(crate) struct Update<'a> {
     pub(crate) channel: Option<&'a Channel>,
     /// The evidence of the preflight, which the plan showed too.
     pub(crate) shown: String,
+    pub(crate) forecast: &'a Forecast,
     /// Whether each hop pauses the health checks for itself. Known once the pools are.
     pub(crate) hops_pause_checks: OnceLock<bool>,
 }

@@ -23,7 +23,8 @@ struct SupportedVersions {
     versions: Vec<String>,
 }
 
-pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release]) -> Check {
+/// If the run `updates_engine`, its forecast judges the releases that are too new.
+pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release], updates_engine: bool) -> Check {
     let mut found = CheckFindings::default();
     let listed = facts.versions.seen().and_then(|map| {
         serde_json::from_str::<SupportedVersions>(map.data.get("supported-versions")?).ok()
@@ -38,7 +39,8 @@ pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release]) -> Check {
             let all = list::and_more(&minors, minors.len());
             let outside = hops
                 .iter()
-                .filter(|hop| !minors.contains(&Minor::of(&hop.version)));
+                .filter(|hop| !minors.contains(&Minor::of(&hop.version)))
+                .filter(|hop| !updates_engine || Minor::of(&hop.version) < *newest);
             found.block(outside.map(|hop| {
                 format!(
                     "the HyperShift operator does not support {}, only {all}",

@@ -49,6 +49,9 @@ pub struct CheckHostedUpdate {
     pub cluster: HostedRef,
     pub query: HostedPathQuery,
     pub pools: PoolChoice,
+    /// Whether the run updates the multicluster engine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub updates_engine: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -100,7 +103,7 @@ impl Activity for CheckHostedUpdate {
         };
         let scope = UpdateScope::new(&plane, &machines, path, &chosen);
         Ok(UpdateFindings {
-            findings: scope.findings(&self.query),
+            findings: scope.findings(&self),
             image: state.hosted.spec.release.image.clone(),
             pools: scope
                 .pools
@@ -223,9 +226,9 @@ impl<'a> UpdateScope<'a> {
         })
     }
 
-    fn findings(&self, query: &HostedPathQuery) -> PlanFindings {
-        let mut findings =
-            PlanFindings::of(self.checks(query)).fact("hosted cluster", self.plane.describe());
+    fn findings(&self, asked: &CheckHostedUpdate) -> PlanFindings {
+        let mut findings = PlanFindings::of(self.checks(&asked.query, asked.updates_engine))
+            .fact("hosted cluster", self.plane.describe());
         let Ok(path) = &self.path else {
             return findings;
         };
@@ -264,7 +267,7 @@ impl<'a> UpdateScope<'a> {
             .pin("the list of node pools", format!("[{}]", names.join(", ")))
     }
 
-    fn checks(&self, query: &HostedPathQuery) -> Vec<Check> {
+    fn checks(&self, query: &HostedPathQuery, updates_engine: bool) -> Vec<Check> {
         let state = self.state;
         let path = self.path.as_ref().ok();
         let hops = path.map(|path| path.hops.as_slice()).unwrap_or_default();
@@ -283,7 +286,7 @@ impl<'a> UpdateScope<'a> {
         let refusal = not_upgradeable(state)
             .filter(|_| !is_asked && path.is_some_and(HostedPath::leaves_minor));
         let mut checks = vec![
-            management::supported(self.plane, hops),
+            management::supported(self.plane, hops, updates_engine),
             cluster::access(
                 state,
                 "if you accept this check, the run confirms no acknowledgements, pauses no node \

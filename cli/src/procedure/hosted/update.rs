@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use windlass_activities::hosted::update::{HostedPathQuery, HostedTarget, PoolChoice};
+use windlass_activities::operators::MULTICLUSTER_ENGINE;
 use windlass_activities::update::release::Minor;
 use windlass_cluster::Channel;
 use windlass_runner::report::format::parse_duration;
@@ -13,6 +14,7 @@ use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::update::HostedUpdate;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use crate::procedure::operators::OperatorArgs;
 use crate::procedure::terms::{half_of, listed, read_probes, rehearsal_probes, whole};
 
 #[derive(clap::Args, Clone, Debug)]
@@ -48,6 +50,8 @@ pub(crate) struct HostedUpdateArgs {
     /// Longest expected time for one node to be updated or replaced [default: by platform]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     expect_node: Option<Duration>,
+    #[command(flatten)]
+    operators: OperatorArgs,
     #[command(flatten)]
     terms: HostedTermsArgs,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
@@ -96,6 +100,10 @@ impl HostedArgs for HostedUpdateArgs {
             probes = rehearsal_probes(probes);
         }
         refuse_missing_programs(&probes)?;
+        let mut operators = self.operators.terms()?;
+        if let Some(operators) = &mut operators {
+            operators.keep_packages(&[MULTICLUSTER_ENGINE.to_owned()]);
+        }
         HostedOptions::of(&HostedUpdate {
             terms,
             query: HostedPathQuery {
@@ -110,6 +118,7 @@ impl HostedArgs for HostedUpdateArgs {
             snapshot: self.snapshot,
             hop_time: self.expect_hop.map(half_of),
             node_time: self.expect_node.map(half_of),
+            operators,
         })
     }
 

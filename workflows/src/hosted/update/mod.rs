@@ -17,7 +17,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::WorkflowResult;
 
 use super::steps::HostedRun;
-use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
 use crate::run::Run;
 pub use run::HostedUpdate;
 use run::Update;
@@ -60,6 +60,10 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
                 hosted::pools::{AwaitPoolsPaused, DeletePoolMachine, HoldNodePool, ListPoolMachines,
                     UnpauseUnchangedPool},
             }),
+            Activities::Optional(
+                Purpose::Operators,
+                cards! { operators::{ForecastOperators} },
+            ),
         ],
     ],
     scope: RoleScope::Hosted,
@@ -71,6 +75,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     let run = HostedRun::new(run, &input.terms);
     let found = preflight(&run, &input).await?;
     let update = Update::new(&run, &input, &found)?;
+    update.forecast().await?;
     let path = update.path;
     let mut evidence = Vec::new();
 
@@ -110,6 +115,7 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
         cluster: input.terms.target(),
         query: input.query.clone(),
         pools: input.pools.clone(),
+        updates_engine: input.operators.as_ref().is_some_and(|it| it.update),
     };
     let mut found = run.step(check).await?;
     // During an update that is under way, etcd itself may be rolling.

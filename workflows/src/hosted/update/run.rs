@@ -6,12 +6,15 @@ use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
+use windlass_activities::operators::{Forecast, OperatorTerms};
 use windlass_activities::update::health::{HealthProbes, ProbeHealth};
+use windlass_activities::update::release::Minor;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::hosted::steps::HostedRun;
 use crate::hosted::terms::HostedTerms;
 use crate::run::{Rank, Reverted};
+use crate::steps::forecast::forecast;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedUpdate {
@@ -34,6 +37,9 @@ pub struct HostedUpdate {
     pub hop_time: Option<Spread>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_time: Option<Spread>,
+    /// What to do about the management cluster's multicluster engine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operators: Option<OperatorTerms>,
 }
 
 pub(super) struct Update<'a> {
@@ -60,6 +66,17 @@ impl<'a> Update<'a> {
         };
         update.advise(path.from.version == path.target().version, 0, false);
         Ok(update)
+    }
+
+    /// The multicluster engine must support each release before its hop.
+    pub(super) async fn forecast(&self) -> WorkflowResult<Forecast> {
+        let (terms, accepted) = (
+            self.input.operators.as_ref(),
+            &self.input.terms.accepted_checks,
+        );
+        let from = Minor::of(&self.path.from.version);
+        let hops = self.path.hops.iter().map(|hop| Minor::of(&hop.version));
+        forecast(self.run, terms, accepted, from, hops.collect(), true).await
     }
 
     pub(super) fn health(&self) -> AwaitHostedHealthy {

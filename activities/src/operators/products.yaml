@@ -1,0 +1,127 @@
+# The rules that windlass ships. docs/operators.md describes the format.
+operators:
+  kubevirt-hyperconverged:
+    name: OpenShift Virtualization
+    moves: [before, between, after]
+    hold:
+      apiVersion: hco.kubevirt.io/v1beta1
+      resource: hyperconvergeds
+      field: spec.workloadUpdateStrategy.workloadUpdateMethods
+      value: []
+    ready:
+      apiVersion: hco.kubevirt.io/v1beta1
+      resource: hyperconvergeds
+      fields:
+        status.versions[name=operator].version: "{version}"
+        status.conditions[type=Available].status: "True"
+        status.conditions[type=Upgradeable].status: "True"
+        status.conditions[type=Progressing].status: "False"
+        status.conditions[type=Degraded].status: "False"
+    restarts: its pods; VMs migrate once, before the pools
+    minutes: 10
+
+  odf-operator:
+    name: OpenShift Data Foundation
+    channel: stable-{release}
+    manages:
+      - cephcsi-operator
+      - csi-addons
+      - ibm-storage-odf-operator
+      - mcg-operator
+      - noobaa-operator
+      - ocs-client-operator
+      - ocs-operator
+      - odf-csi-addons-operator
+      - odf-dependencies
+      - odf-external-snapshotter-operator
+      - odf-prometheus-operator
+      - recipe
+      - rook-ceph-operator
+    before: &storage
+      - apiVersion: ocs.openshift.io/v1
+        resource: storageclusters
+        fields:
+          status.phase: Ready
+      - apiVersion: ceph.rook.io/v1
+        resource: cephclusters
+        fields:
+          status.ceph.health: HEALTH_OK
+    ready: *storage
+    restarts: Ceph daemons
+    minutes: 30
+
+  local-storage-operator:
+    name: Local Storage Operator
+
+  advanced-cluster-management:
+    name: Advanced Cluster Management
+    channel:
+      "4.14": release-2.9
+      "4.15": release-2.10
+      "4.16": release-2.11
+      "4.17": release-2.12
+      "4.18": release-2.13
+      "4.19": release-2.14
+      "4.20": release-2.15
+      "4.21": release-2.16
+    manages: multicluster-engine
+    ready:
+      apiVersion: operator.open-cluster-management.io/v1
+      resource: multiclusterhubs
+      fields:
+        status.phase: Running
+        status.currentVersion: "{version}"
+    restarts: the hub, and agents on managed clusters
+    minutes: 15
+
+  multicluster-engine:
+    name: multicluster engine
+    channel:
+      "4.14": stable-2.4
+      "4.15": stable-2.5
+      "4.16": stable-2.6
+      "4.17": stable-2.7
+      "4.18": stable-2.8
+      "4.19": stable-2.9
+      "4.20": stable-2.10
+      "4.21": stable-2.11
+    ready:
+      apiVersion: multicluster.openshift.io/v1
+      resource: multiclusterengines
+      fields:
+        status.phase: Available
+        status.currentVersion: "{version}"
+    restarts: the HyperShift operator, and agents on managed clusters
+    minutes: 10
+
+  cluster-logging:
+    name: OpenShift Logging
+    by_hand:
+      version: 6.0.0
+      why: logging 6 has another API, to which the configuration must be migrated
+    restarts: log collectors
+
+  # It waits for pools that the run holds, so its nodes are checked only before.
+  sriov-network-operator:
+    name: SR-IOV Network Operator
+    before:
+      apiVersion: sriovnetwork.openshift.io/v1
+      resource: sriovnetworknodestates
+      fields:
+        status.syncStatus: Succeeded
+    restarts: its daemons; may drain and reboot nodes once their pool is done
+
+  kubernetes-nmstate-operator:
+    name: Kubernetes NMState
+    ready:
+      apiVersion: nmstate.io/v1
+      resource: nodenetworkconfigurationpolicies
+      fields:
+        status.conditions[type=Degraded].status: "False"
+        status.conditions[type=Progressing].status: "False"
+    restarts: its handlers, which apply every network policy again
+    minutes: 5
+
+  numaresources-operator:
+    name: NUMA Resources Operator
+    restarts: its pods; may reboot the nodes of pools that are not paused

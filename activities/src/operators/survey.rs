@@ -1,0 +1,309 @@
+//! Reads the installed operators, and what their catalogs offer now.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{
+    CatalogSource, ClusterCatalog, ClusterExtension, ClusterOperator, Conditions as _, InstallPlan,
+    InstalledOperator, PackageManifest, Status, Subscription, View,
+};
+use windlass_cluster::{Cluster, Query};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::choose::Tracked;
+use super::limit::Limit;
+use super::offer::{Bundle, Offer};
+use super::rules::{ByRelease, Rules};
+use crate::rbac::{Permission, on};
+use crate::update::release::Minor;
+
+/// The namespace of the default catalogs.
+pub(super) const MARKETPLACE: &str = "openshift-marketplace";
+
+/// The label by which an extension selects one catalog.
+const CATALOG_NAME: &str = "olm.operatorframework.io/metadata.name";
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct OperatorId {
+    /// Empty for a ClusterExtension.
+    pub namespace: String,
+    /// The name of the Subscription or ClusterExtension.
+    pub name: String,
+    pub package: String,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct CatalogId {
+    /// Empty for a ClusterCatalog.
+    pub namespace: String,
+    pub name: String,
+}
+
+impl OperatorId {
+    pub fn is_extension(&self) -> bool {
+        self.namespace.is_empty()
+    }
+}
+
+impl fmt::Display for OperatorId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_extension() {
+            write!(f, "extension {}", self.name)
+        } else {
+            write!(f, "{}/{}", self.namespace, self.name)
+        }
+    }
+}
+
+impl CatalogId {
+    pub(super) fn of<K: View>(catalog: &K) -> Self {
+        Self {
+            namespace: catalog.namespace_name().to_owned(),
+            name: catalog.name().to_owned(),
+        }
+    }
+
+    /// Whether a user means this one by `NAME` or `NAMESPACE/NAME`.
+    pub(super) fn is_called(&self, name: &str) -> bool {
+        name == self.name || name == self.to_string()
+    }
+}
+
+impl fmt::Display for CatalogId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let slash = if self.namespace.is_empty() { "" } else { "/" };
+        write!(f, "{}{slash}{}", self.namespace, self.name)
+    }
+}
+
+/// Lists the installed packages, for a plan. None if the login may not read them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListPackages {}
+
+impl Activity for ListPackages {
+    const NAME: ActivityName = ActivityName::new("list-packages");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<String>;
+
+    fn summary(&self) -> String {
+        "list the installed operators".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {
+        let subscriptions: Vec<Subscription> = if_allowed(cx.world()).await?;
+        let extensions: Vec<ClusterExtension> = if_allowed(cx.world()).await?;
+        let extensions = extensions.into_iter();
+        let packages = subscriptions.into_iter().map(|it| it.spec.name);
+        Ok((packages.chain(extensions.map(|it| it.spec.source.catalog.package_name))).collect())
+    }
+}
+
+async fn if_allowed<K: View>(cluster: &Cluster) -> Result<Vec<K>, ActivityError> {
+    match cluster.list_if_served(&Query::default()).await {
+        Err(error) if error.is_forbidden() => Ok(Vec::new()),
+        outcome => Ok(outcome?),
+    }
+}
+
+/// OLM's objects, without the copies of CSVs.
+#[derive(Default)]
+pub(super) struct OlmState {
+    pub(super) subscriptions: Vec<Subscription>,
+    pub(super) installed: Vec<InstalledOperator>,
+    pub(super) plans: Vec<InstallPlan>,
+    pub(super) sources: Vec<CatalogSource>,
+    pub(super) extensions: Vec<ClusterExtension>,
+    pub(super) cluster_catalogs: Vec<ClusterCatalog>,
+    /// By catalog and package; only the installed packages.
+    pub(super) offers: BTreeMap<(CatalogId, String), Offer>,
+    /// Why OLM v1 refuses the next minor release. It names the bundles.
+    pub(super) objection: String,
+}
+
+impl OlmState {
+    pub(super) fn permissions() -> Vec<Permission> {
+        let v0 = [
+            "subscriptions",
+            "clusterserviceversions",
+            "installplans",
+            "catalogsources",
+        ];
+        let v1 = ["clusterextensions", "clustercatalogs"];
+        let v0 = v0.map(|resource| on("list", "operators.coreos.com", resource));
+        let v1 = v1.map(|resource| on("list", "olm.operatorframework.io", resource));
+        let others = [
+            on("list", "packages.operators.coreos.com", "packagemanifests"),
+            on("list", "config.openshift.io", "clusteroperators"),
+        ];
+        [&v0[..], &v1, &others].concat()
+    }
+
+    pub(super) async fn read(cluster: &Cluster) -> Result<Self, ActivityError> {
+        let all = Query::default();
+        let originals = Query {
+            labels: Some("!olm.copiedFrom".to_owned()),
+            ..Query::default()
+        };
+        let mut state = Self {
+            subscriptions: cluster.list_if_served(&all).await?,
+            installed: cluster.list_if_served(&originals).await?,
+            plans: cluster.list_if_served(&all).await?,
+            sources: cluster.list_if_served(&all).await?,
+            extensions: cluster.list_if_served(&all).await?,
+            cluster_catalogs: cluster.list_if_served(&all).await?,
+            ..Self::default()
+        };
+        if !state.extensions.is_empty() {
+            let operators: Vec<ClusterOperator> = cluster.list(&all).await?;
+            let olm = operators.iter().find(|it| it.name() == "olm");
+            let verdict = olm.and_then(|it| it.condition("Upgradeable"));
+            let objection = verdict.filter(|it| it.status == Status::False);
+            state.objection = objection.map(|it| it.message.clone()).unwrap_or_default();
+        }
+        for catalog in state.catalogs_to_ask() {
+            // A request by name would return the package of any catalog.
+            let CatalogId { namespace, name } = catalog;
+            let query = Query {
+                labels: Some(format!("catalog={name},catalog-namespace={namespace}")),
+                namespace: Some(namespace),
+                fields: None,
+            };
+            for manifest in cluster.list_if_served(&query).await? {
+                state.add(&manifest);
+            }
+        }
+        Ok(state)
+    }
+
+    /// Those of the subscriptions. No API shows an extension's catalog, but its twin of OLM v0 has
+    /// the same image.
+    fn catalogs_to_ask(&self) -> BTreeSet<CatalogId> {
+        let used: Vec<CatalogId> = self.subscriptions.iter().map(source_of).collect();
+        let has_twin = |source: &CatalogSource| {
+            let mut images = self.cluster_catalogs.iter().map(|it| &it.spec.source.image);
+            !self.extensions.is_empty() && images.any(|it| it.reference == source.spec.image)
+        };
+        let sources = self.sources.iter();
+        let asked = sources.filter(|it| has_twin(it) || used.contains(&CatalogId::of(*it)));
+        asked.map(CatalogId::of).collect()
+    }
+
+    pub(super) fn add(&mut self, manifest: &PackageManifest) {
+        let status = &manifest.status;
+        let catalog = CatalogId {
+            namespace: status.catalog_source_namespace.clone(),
+            name: status.catalog_source.clone(),
+        };
+        let key = (catalog, status.package_name.clone());
+        self.offers.insert(key, Offer::of(manifest));
+    }
+
+    /// What its catalog offers now, if the package server says.
+    pub(super) fn offer(&self, operator: &Tracked) -> Option<&Offer> {
+        let of = |catalog: CatalogId| self.offers.get(&(catalog, operator.id.package.clone()));
+        if !operator.id.is_extension() {
+            return of(operator.catalog.clone()?);
+        }
+        let is_selected = |it: &&ClusterCatalog| {
+            (operator.catalog.as_ref()).is_none_or(|catalog| catalog.name == it.name())
+        };
+        let mut selected = self.cluster_catalogs.iter().filter(is_selected);
+        selected.find_map(|catalog| {
+            let image = &catalog.spec.source.image.reference;
+            let twin = self.sources.iter().find(|it| it.spec.image == *image)?;
+            of(CatalogId::of(twin))
+        })
+    }
+
+    pub(super) fn csv_of(&self, subscription: &Subscription) -> Option<&InstalledOperator> {
+        self.installed.iter().find(|csv| {
+            csv.namespace_name() == subscription.namespace_name()
+                && csv.name() == subscription.status.installed_csv
+        })
+    }
+
+    /// The operators that are installed, in a fixed order. The cluster is at `release`.
+    pub(super) fn operators(&self, rules: &Rules, release: Minor) -> Vec<Tracked> {
+        let subscribed = self.subscriptions.iter();
+        let subscribed = subscribed.filter_map(|it| self.subscribed(it, rules));
+        let extensions = self.extensions.iter();
+        let extensions = extensions.filter_map(|it| self.extension(it, rules, release));
+        let mut all: Vec<Tracked> = subscribed.chain(extensions).collect();
+        all.sort_by(|a, b| a.id.cmp(&b.id));
+        let products: Vec<_> = all.iter().map(|it| it.rule.clone()).collect();
+        for operator in &mut all {
+            let mut products = products.iter();
+            let product = products.find(|it| it.manages.contains(&operator.id.package));
+            operator.managed_by = product.map(|it| it.package.clone());
+        }
+        all
+    }
+
+    fn subscribed(&self, subscription: &Subscription, rules: &Rules) -> Option<Tracked> {
+        let (spec, csv) = (&subscription.spec, self.csv_of(subscription)?);
+        Some(Tracked {
+            id: OperatorId {
+                namespace: subscription.namespace_name().to_owned(),
+                name: subscription.name().to_owned(),
+                package: spec.name.clone(),
+            },
+            catalog: Some(source_of(subscription)),
+            bundle: Bundle::new(csv.name(), &csv.spec.version)?,
+            limit: Limit::of(csv),
+            channel: spec.channel.clone(),
+            is_automatic: spec.install_plan_approval != "Manual",
+            rule: rules.of(&spec.name),
+            managed_by: None,
+            is_guess: false,
+            approved_channel: None,
+        })
+    }
+
+    fn extension(&self, extension: &ClusterExtension, rules: &Rules, at: Minor) -> Option<Tracked> {
+        let (filter, installed) = (
+            &extension.spec.source.catalog,
+            &extension.status.install.bundle,
+        );
+        let selector = filter.selector.as_ref();
+        let catalog = selector.and_then(|it| it.match_labels.get(CATALOG_NAME));
+        let is_automatic = filter.version.parse::<Version>().is_err();
+        let mut rule = rules.of(&filter.package_name);
+        if is_automatic && !filter.version.is_empty() {
+            (rule.version).get_or_insert_with(|| ByRelease::Pattern(filter.version.clone()));
+        }
+        let is_refused = self.objection.contains(&format!("{:?}", installed.name));
+        Some(Tracked {
+            id: OperatorId {
+                namespace: String::new(),
+                name: extension.name().to_owned(),
+                package: filter.package_name.clone(),
+            },
+            catalog: catalog.map(|name| CatalogId {
+                namespace: String::new(),
+                name: name.clone(),
+            }),
+            bundle: Bundle::new(&installed.name, &installed.version)?,
+            limit: if is_refused {
+                Limit::UpTo(at)
+            } else {
+                Limit::Unknown
+            },
+            channel: filter.channels.join(","),
+            is_automatic,
+            rule,
+            managed_by: None,
+            is_guess: false,
+            approved_channel: None,
+        })
+    }
+}
+
+fn source_of(subscription: &Subscription) -> CatalogId {
+    CatalogId {
+        namespace: subscription.spec.source_namespace.clone(),
+        name: subscription.spec.source.clone(),
+    }
+}

@@ -143,6 +143,12 @@ pub(crate) const READ_GRAPH: &[Permission] = &[
     READ_VERSION,
     on("list", "", "nodes"),
     on("get", CONFIG, "proxies").named("cluster"),
+    READ_AUTHORITIES[0],
+    READ_AUTHORITIES[1],
+];
+
+/// The CAs that the cluster trusts, and that of its ingress.
+pub(crate) const READ_AUTHORITIES: [Permission; 2] = [
     within("openshift-config-managed", "get", "", "configmaps").named("trusted-ca-bundle"),
     within("openshift-config-managed", "get", "", "configmaps").named("default-ingress-cert"),
 ];

@@ -30,10 +30,10 @@ impl ApiCall {
         !matches!(self.verb, "get" | "list" | "watch")
     }
 
-    /// Whether this is a review of our own permissions, which uses a write verb but changes
-    /// nothing.
-    pub(crate) fn is_review(&self) -> bool {
-        self.group == "authorization.k8s.io"
+    /// Whether this is a review of our own permissions or a request for a token, which use a write
+    /// verb but store nothing.
+    pub(crate) fn stores_nothing(&self) -> bool {
+        self.group == "authorization.k8s.io" || self.resource == "serviceaccounts/token"
     }
 
     /// The required permission, in human-readable form.

@@ -17,6 +17,7 @@ use windlass_engine::secrets::REDACTED;
 use crate::client::Cluster;
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::{ApiCall, CallFailure};
+use crate::token::BearerToken;
 
 /// A running server accepts connections immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -41,6 +42,8 @@ pub struct HttpGet<'a> {
     pub authorities: Option<Vec<Vec<u8>>>,
     pub ca_file: Option<&'a str>,
     pub token_file: Option<&'a str>,
+    /// Instead of a file's.
+    pub token: Option<&'a BearerToken>,
 }
 
 #[derive(Debug)]
@@ -72,12 +75,12 @@ impl Cluster {
                 http.check_ca_file(path)?;
             }
             let client = http.client(get.config()).await?;
+            if get.token_file.is_some() || get.token.is_some() {
+                http.check_encrypted(self.plain_http(), &get.server.to_string())?;
+            }
             let token = match get.token_file {
-                Some(path) => {
-                    http.check_encrypted(self.plain_http(), &get.server.to_string())?;
-                    http.read_token(path)?
-                }
-                None => None,
+                Some(path) => http.read_token(path)?,
+                None => get.token.map(|token| token.expose().to_owned()),
             };
             Ok((client, get.request(token.as_deref())?, token))
         };

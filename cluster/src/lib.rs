@@ -61,6 +61,7 @@ mod snapshot;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text;
+mod token;
 mod transport;
 pub mod views;
 mod watches;
@@ -85,4 +86,5 @@ pub use sent::SentRequest;
 pub use snapshot::{
     ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership,
 };
+pub use token::BearerToken;
 pub use watches::Snapshots;

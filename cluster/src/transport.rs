@@ -184,7 +184,7 @@ impl ApiTransport {
         // Rate-limit first: nothing may wait between the lease check and the send.
         self.limiter.admit().await;
         let passage = self.admit(&client, &call).await?;
-        let sending = Sending::start(call.is_write() && !call.is_review(), || {
+        let sending = Sending::start(call.is_write() && !call.stores_nothing(), || {
             let server = self.parent.as_ref().map_or("", |_| &self.address);
             let target = format!("{}{}", server.trim_end_matches('/'), request.uri().path());
             let body = serde_json::from_slice(request.body()).ok();
@@ -225,7 +225,7 @@ impl ApiTransport {
         client: &Client,
         call: &ApiCall,
     ) -> Result<Option<WritePermit>, CallError> {
-        if !call.is_write() || call.is_review() {
+        if !call.is_write() || call.stores_nothing() {
             return Ok(None);
         }
         self.admit_write(client, call).await

@@ -215,6 +215,9 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     const NAME: ActivityName;
     /// How a crash during an attempt is handled.
     const EFFECT: Effect;
+    /// For a [kept](crate::WorkflowContext::keep) change that lapses by itself: how often the worker
+    /// calls [`renew`](Self::renew).
+    const RENEWED_EVERY: Option<Duration> = None;
     /// The system it acts on, such as a cluster or a host.
     type World: Send + Sync + 'static;
     /// The recorded result.
@@ -281,6 +284,20 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
         cx.into_sleep(KEEP_INTERVAL)
     }
 
+    /// Extends a change that lapses, or lets it end early. The history gets no step for this.
+    ///
+    /// `in_flight` has each attempt of the run that is in flight; the text of one that has reported
+    /// nothing is empty. There are none for a paused or parked run, and in the last call of a worker
+    /// that stops.
+    fn renew(
+        &self,
+        cx: ActivityContext<Self::World>,
+        in_flight: Vec<Progress>,
+    ) -> impl Future<Output = ()> + Send {
+        let _ = (cx, in_flight);
+        std::future::ready(())
+    }
+
     /// The result to use if the step is skipped or marked done; `None` if it can't be assumed.
     fn assumed(&self) -> Option<Self::Output> {
         None
@@ -294,6 +311,22 @@ pub struct ActivityContext<W> {
     clock: Arc<dyn Clock>,
     progress: Arc<dyn Fn(String) + Send + Sync>,
     details: Option<Arc<dyn Fn(String, Json) + Send + Sync>>,
+}
+
+/// An attempt's progress report.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// The run's id.
+    pub run: RunId,
+    /// The attempt's command.
+    pub command: CommandId,
+    /// What the attempt is waiting for, and why.
+    pub text: String,
+    /// When this text was first reported, ignoring changes in its numbers.
+    pub at: Timestamp,
+    /// Machine-readable details, if any. The activity defines their schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<Json>,
 }
 
 /// Identifies one attempt of a step.

@@ -5,13 +5,14 @@ use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::activity::{Activity, ActivityContext, ActivityError, Effect, OutcomeCheck};
+use crate::activity::{Activity, ActivityContext, ActivityError, Effect, OutcomeCheck, Progress};
 use crate::context::WorkflowContext;
 use crate::def::{StepDef, WorkflowDef};
 use crate::json::Json;
@@ -53,6 +54,7 @@ impl AttemptSetting {
 
 type Attempted<T> = serde_json::Result<BoxFuture<'static, Result<T, ActivityError>>>;
 type ActivityFn<T> = Arc<dyn Fn(&Json, AttemptSetting) -> Attempted<T> + Send + Sync>;
+type RenewFn = Arc<dyn Fn(&Json, AttemptSetting, Vec<Progress>) -> Attempted<()> + Send + Sync>;
 type RunFn = ActivityFn<Json>;
 type RequestsFn = Arc<dyn Fn(&Json) -> Vec<String> + Send + Sync>;
 type OutcomeCheckFn = ActivityFn<OutcomeCheck<Json>>;
@@ -64,6 +66,8 @@ pub(crate) struct ActivityEntry {
     pub(crate) outcome_check: OutcomeCheckFn,
     pub(crate) check_undone: ActivityFn<Option<String>>,
     pub(crate) await_undone: ActivityFn<()>,
+    /// With its interval.
+    pub(crate) renew: Option<(Duration, RenewFn)>,
     requests: RequestsFn,
     assumed: fn(&Json) -> Result<Option<Json>, serde_json::Error>,
     check_output: fn(&Json) -> Result<Json, serde_json::Error>,
@@ -170,6 +174,7 @@ impl Registry {
             outcome_check,
             check_undone: Arc::new(|_, _| Ok(async { Ok(None) }.boxed())),
             await_undone: Arc::new(|_, _| Ok(std::future::pending().boxed())),
+            renew: None,
             requests: Arc::new(|_| Vec::new()),
             assumed: |_| Ok(None),
             check_output: check_output::<O>,
@@ -278,6 +283,7 @@ impl Registry {
                 outcome_check,
                 check_undone,
                 await_undone,
+                renew: A::RENEWED_EVERY.map(|every| (every, renew::<A>(world.clone()))),
                 requests,
                 assumed: assumed::<A>,
                 check_output: check_output::<A::Output>,
@@ -439,6 +445,17 @@ fn assumed<A: Activity>(input: &Json) -> Result<Option<Json>, serde_json::Error>
 
 fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, serde_json::Error> {
     Json::of(&output.to::<O>()?)
+}
+
+fn renew<A: Activity>(world: Arc<A::World>) -> RenewFn {
+    Arc::new(move |input, setting, in_flight| {
+        let activity: A = input.to()?;
+        let cx = context(&world, setting);
+        Ok(Box::pin(async move {
+            activity.renew(cx, in_flight).await;
+            Ok(())
+        }))
+    })
 }
 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {

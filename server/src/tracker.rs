@@ -285,6 +285,7 @@ impl Tracker {
             progress: &run.watched.progress,
             planned: &run.watched.planned,
             interference: &run.watched.interference,
+            alerts: &run.watched.alerts,
             registry: &self.registry,
             replica: None,
             fleet: self.fleet_table(run),

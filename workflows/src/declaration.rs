@@ -203,9 +203,15 @@ impl Purpose {
                  plans. An operator can be given any right, so this amounts to administrator.",
             ),
 
-            Self::Alerts => ("-alerts", "For --alerts: reads the cluster's alerts."),
+            Self::Alerts => (
+                "-alerts",
+                "For --alerts: gives tokens of a service account that reads all metrics and alerts.",
+            ),
 
-            Self::Silence => ("-silence", "For --silence: can silence any alert."),
+            Self::Silence => (
+                "-silence",
+                "For --silence: gives tokens of a service account that can silence any alert.",
+            ),
 
             Self::EtcdBackup => (
                 "-etcd-backup",

@@ -119,6 +119,7 @@ impl Terms {
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),
+            alerts: self.extras.alerts.clone(),
             blackout: self
                 .windows
                 .as_ref()

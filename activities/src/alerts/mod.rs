@@ -1,7 +1,15 @@
 //! The alerts of a cluster, and silences.
 
-use serde::{Deserialize, Serialize};
+mod find;
+pub(crate) mod reading;
+mod route;
+mod silence;
+mod terms;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct AlertTerms {}
+pub(crate) use find::check;
+pub use find::{
+    AlertsSeen, Baseline, FindAlerts, FindBlockingAlerts, FindNewAlerts, NOT_CHECKED, Objection,
+};
+pub use route::service_account_of;
+pub use silence::{SilenceAlerts, SilenceGoal};
+pub use terms::{AlertMode, AlertNote, AlertTerms, WATCHDOG};

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::PoolName;
 
 use super::check::AcceptedCheck;
+use crate::alerts::AlertTerms;
 use crate::update::health::PrometheusProbe;
 use crate::update::release::{Minor, Release};
 
@@ -33,9 +34,12 @@ pub struct Preflight {
     /// The activities whose permissions are checked; empty means those of an update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub activities: Vec<String>,
-    /// The source of the cluster's alerts.
+    /// The Prometheus of a probes file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
+    /// For the cluster's own monitoring.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<AlertTerms>,
     /// Describes the active calendar blackout, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blackout: Option<String>,
@@ -79,6 +83,7 @@ impl Preflight {
             accepted_risks: Vec::new(),
             activities: Vec::new(),
             prometheus: None,
+            alerts: None,
             blackout: None,
             accepted_checks: Vec::new(),
             left_paused: Vec::new(),

@@ -226,8 +226,16 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// No paging alert is firing, if Prometheus is configured.
+/// No paging alert is firing, by the cluster's own monitoring and by that of a probes file.
 pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
+    let probed = probed_alerts(facts);
+    let is_probed = !matches!(facts.alerts, OptionalRead::Absent);
+    let own = facts.own_alerts.clone();
+    own.filter(|own| !is_probed || own.verdict > probed.verdict)
+        .unwrap_or(probed)
+}
+
+fn probed_alerts(facts: &Facts) -> Check {
     let mut found = CheckFindings::default();
     match &facts.alerts {
         OptionalRead::Absent => {

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
+use windlass_activities::alerts::service_account_of;
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::{HostedName, lease};
@@ -185,6 +186,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             role["metadata"]["annotations"] = json!({DESCRIPTION: gives});
             objects.push(role);
         }
+        objects.extend(permissions.iter().flat_map(service_account_of));
     }
     if let Some(first) = objects
         .iter()

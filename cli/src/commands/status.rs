@@ -1,5 +1,6 @@
 //! `windlass status`
 
+use windlass_activities::alerts::AlertNote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_runner::report::explain::explain;
@@ -73,6 +74,7 @@ pub(crate) struct StatusSources {
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
     interference: Vec<Interference>,
+    alerts: Vec<AlertNote>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
@@ -98,9 +100,11 @@ impl StatusSources {
             .map(|plan| plan.steps)
             .unwrap_or_default();
         let mut interference = Vec::new();
+        let mut alerts = Vec::new();
         // `read` has the damage, if there is any.
         for record in journal.records_of(run).map_while(Result::ok) {
             Interference::collect(&mut interference, &record);
+            AlertNote::collect(&mut alerts, &record.event);
         }
         let registry = offline_registry();
         let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
@@ -111,6 +115,7 @@ impl StatusSources {
             progress,
             planned,
             interference,
+            alerts,
             registry,
             replica,
             obstacle: undriven.flatten(),
@@ -127,6 +132,7 @@ impl StatusSources {
             progress: &self.progress,
             planned: &self.planned,
             interference: &self.interference,
+            alerts: &self.alerts,
             registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),

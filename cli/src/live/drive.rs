@@ -4,7 +4,9 @@ use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::report::format;
-use windlass_runner::report::result::{follow_up, interference, result, split_next_command};
+use windlass_runner::report::result::{
+    alerts, follow_up, interference, result, split_next_command,
+};
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::{ActiveWorker, DrivenRun, Failure, GatePolicy, Session, local_time};
@@ -187,7 +189,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
                 app.ui.notice(&hints.complete(line));
             }
         }
-        for line in [interference(run), follow_up(run)].concat() {
+        for line in [interference(run), alerts(run), follow_up(run)].concat() {
             app.ui.notice(&hints.complete(&line));
         }
         for command in next {

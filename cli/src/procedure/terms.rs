@@ -127,6 +127,8 @@ impl TermsArgs {
         canary
             .as_ref()
             .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
+        let mut extras = self.extras.extras()?;
+        extras.alerts.get_or_insert_default();
         Ok(Terms {
             windows: self.calendar.calendar()?,
             longest_window_seconds: None,
@@ -144,7 +146,7 @@ impl TermsArgs {
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
-            extras: self.extras.extras()?,
+            extras,
             left_paused: Vec::new(),
             left_waves: Vec::new(),
             enforce_pause: self.enforce_pause,

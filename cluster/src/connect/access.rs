@@ -33,7 +33,7 @@ const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 const OAUTH_TOKEN: &str = "sha256~";
 
 /// Everything needed to reach one API server.
-pub(super) struct ApiAccess {
+pub(crate) struct ApiAccess {
     config: Config,
     /// The proxy as configured.
     pub(super) proxy: Option<Uri>,
@@ -117,6 +117,11 @@ impl ApiAccess {
                 .is_ok_and(|token| token.is_some_and(is_oauth))
     }
 
+    pub(crate) async fn token(&self) -> Result<Option<SecretString>, ConnectError> {
+        let token = self.login.token().await;
+        token.map_err(ConnectError::NoCredentials)
+    }
+
     pub(super) fn verifies_server(&self) -> bool {
         self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
     }
@@ -126,7 +131,7 @@ impl ApiAccess {
         self.config.cluster_url.path().trim_end_matches('/')
     }
 
-    pub(super) fn server(&self) -> String {
+    pub(crate) fn server(&self) -> String {
         self.config
             .cluster_url
             .to_string()

@@ -3,6 +3,7 @@
 use kube::Client;
 
 use crate::client::Settings;
+use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::plugin::Interactivity;
@@ -75,16 +76,24 @@ async fn fresh_client(
     transport: &ApiTransport,
     connection: &Connection,
 ) -> Result<Client, ConnectError> {
-    let attendance = Interactivity::Unattended;
-    let access = match &transport.hub_login {
-        None => connection.access()?,
+    let access = fresh_access(transport, connection).await?;
+    access.client(Interactivity::Unattended).await
+}
+
+/// Reads the login again, from the kubeconfig or from its hub.
+pub(crate) async fn fresh_access(
+    transport: &ApiTransport,
+    connection: &Connection,
+) -> Result<ApiAccess, ConnectError> {
+    match &transport.hub_login {
+        None => connection.access(),
         Some(login) => {
             let settings = Settings {
                 clock: transport.clock.clone(),
                 ..Settings::default()
             };
-            login.read(connection, settings, attendance).await?
+            let read = login.read(connection, settings, Interactivity::Unattended);
+            Box::pin(read).await
         }
-    };
-    access.client(attendance).await
+    }
 }

@@ -371,6 +371,8 @@ impl Worker {
         mut outcome: Result<(), WorkerError>,
     ) -> Result<(), WorkerError> {
         self.stopping = true;
+        let kept = self.runs.keys().flat_map(|run| self.keepers(*run));
+        let kept: Vec<_> = kept.collect();
         let runs = self.runs.values_mut();
         let lifted: Vec<_> = runs.flat_map(super::ActiveRun::dismiss_keepers).collect();
         if outcome.is_ok() {
@@ -383,6 +385,7 @@ impl Worker {
         for keeper in lifted {
             keeper.restore_within(grace).await;
         }
+        futures::future::join_all(kept.iter().map(|keeper| keeper.let_lapse(grace))).await;
         outcome
     }
 }

@@ -127,6 +127,7 @@ impl Worker {
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
             Message::AskProgress { reply } => self.on_progress_request(reply),
+            Message::AskInFlight { run, reply } => drop(reply.send(self.in_flight(run))),
             Message::AskUndriven { reply } => drop(reply.send(BTreeMap::new())),
             Message::Offer(run) => self.load_offered(run)?,
             Message::Stop => self.stopping = true,

@@ -275,6 +275,7 @@ impl WorkerGroup {
             | Message::OutcomeCheckEnded { .. }
             | Message::Progress { .. }
             | Message::Observed { .. }
+            | Message::AskInFlight { .. }
             | Message::Advance(_) => {}
         }
         Ok(None)

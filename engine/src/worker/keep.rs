@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, OptionFuture};
+use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use crate::activity::{ActivityError, Attempt, FailureKind, UNDONE_SIGNAL, Undone};
@@ -13,7 +14,7 @@ use crate::json::Json;
 use crate::observation::Observer;
 use crate::replay::Kept;
 use crate::time::Timestamp;
-use crate::worker::{ActiveRun, Worker, WorkerHandle};
+use crate::worker::{ActiveRun, Message, Progress, Worker, WorkerHandle};
 use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
 /// The pause after a change was made again, so that two controllers don't race at full speed.
@@ -147,6 +148,24 @@ impl Worker {
         })
     }
 
+    /// The attempts of a run that may go on, for [`Activity::renew`](crate::Activity::renew).
+    pub(super) fn in_flight(&self, run: RunId) -> Vec<Progress> {
+        let Some(driven) = self.runs.get(&run).filter(|_| !self.is_suspended(run)) else {
+            return Vec::new();
+        };
+        let attempts = driven.attempts.iter().map(|(command, attempt)| {
+            let reported = driven.progress.get(command);
+            Progress {
+                run,
+                command: *command,
+                text: reported.map(|it| it.text.clone()).unwrap_or_default(),
+                at: reported.map_or(attempt.started_at, |it| it.since),
+                details: reported.and_then(|it| it.details.clone()),
+            }
+        });
+        attempts.collect()
+    }
+
     pub(super) fn keepers(&self, run: RunId) -> Vec<Arc<Keeper>> {
         let keepers = self.runs.get(&run).map(|driven| driven.keepers.values());
         let keepers = keepers.into_iter().flatten();
@@ -204,7 +223,51 @@ impl Keeper {
         }
     }
 
+    /// For a worker that stops. What does not end within the limit lapses later.
+    pub(super) async fn let_lapse(&self, limit: Duration) {
+        let clock = &self.setting.clock;
+        tokio::select! {
+            biased;
+            () = self.renew(Vec::new()) => {}
+            () = clock.sleep_until(clock.now().plus(limit)) => {}
+        }
+    }
+
     async fn watch(self: Arc<Self>) {
+        futures::future::join(self.keep_restoring(), self.keep_renewing()).await;
+    }
+
+    async fn keep_renewing(&self) {
+        let Some((every, _)) = self.entry.renew else {
+            return;
+        };
+        let clock = &self.setting.clock;
+        loop {
+            clock.sleep_until(clock.now().plus(every)).await;
+            let (reply, answer) = oneshot::channel();
+            let run = self.setting.attempt.run;
+            // If the worker is gone, there is no answer.
+            let _ = self
+                .worker
+                .mailbox
+                .send(Message::AskInFlight { run, reply });
+            let Ok(in_flight) = answer.await else { return };
+            self.renew(in_flight).await;
+        }
+    }
+
+    async fn renew(&self, in_flight: Vec<Progress>) {
+        let Some((_, renew)) = &self.entry.renew else {
+            return;
+        };
+        let renewed = guarded(|| renew(&self.input, self.setting.clone(), in_flight));
+        if let Err(error) = self.observer.clone().scope(renewed).await {
+            let run = self.setting.attempt.run;
+            tracing::error!(%run, key = self.key, "can't renew it: {error}");
+        }
+    }
+
+    async fn keep_restoring(&self) {
         let clock = &self.setting.clock;
         loop {
             let pause = match self.watch_once().await {

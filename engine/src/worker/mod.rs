@@ -36,6 +36,7 @@ pub(crate) use metrics::MetricsHook;
 pub use options::{Until, WorkerOptions};
 pub use relay::{HandleRelay, RelayedCall};
 
+pub use crate::activity::Progress;
 use crate::context::{ActivityOptions, Policy};
 use crate::control::{Refusal, Request};
 use crate::embed::{CallResult, ClientCall};
@@ -74,22 +75,6 @@ pub enum Update {
         /// The new status line.
         text: String,
     },
-}
-
-/// An attempt's progress report.
-#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Progress {
-    /// The run's id.
-    pub run: RunId,
-    /// The attempt's command.
-    pub command: CommandId,
-    /// What the attempt is waiting for, and why.
-    pub text: String,
-    /// When this text was first reported, ignoring changes in its numbers.
-    pub at: Timestamp,
-    /// Machine-readable details, if any. The activity defines their schema.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub details: Option<Json>,
 }
 
 /// Talks to a running worker; cheap to clone.
@@ -364,6 +349,10 @@ enum Message {
         reply: oneshot::Sender<Result<(), Refusal>>,
     },
     AskProgress {
+        reply: oneshot::Sender<Vec<Progress>>,
+    },
+    AskInFlight {
+        run: RunId,
         reply: oneshot::Sender<Vec<Progress>>,
     },
     AskUndriven {

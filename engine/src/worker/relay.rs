@@ -58,6 +58,7 @@ impl HandleRelay {
                 | Message::OutcomeCheckEnded { .. }
                 | Message::Progress { .. }
                 | Message::Observed { .. }
+                | Message::AskInFlight { .. }
                 | Message::Advance(_) => continue,
             });
         }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::Deserialize as _;
+use windlass_activities::alerts::AlertTerms;
 use windlass_activities::hosted::update::PoolChoice;
 use windlass_activities::operators::OperatorTerms;
 use windlass_activities::update::health::HealthProbes;
@@ -84,6 +85,7 @@ const WINDOWS: &str = "windows";
 const PROBES: &str = "probes";
 const OPERATORS: &str = "operators";
 const WAVES: &str = "waves";
+const ALERTS: &str = "alert options";
 
 async fn continued_run(
     journal: &JournalView,
@@ -152,6 +154,14 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
         && take_windows(ours, theirs)
     {
         parts.push(WINDOWS);
+    }
+    let is_chosen = |terms: &&AlertTerms| **terms != AlertTerms::default();
+    let ours = &mut input.extras_mut().alerts;
+    if let Some(theirs) = earlier.extras_mut().alerts.as_ref().filter(is_chosen)
+        && ours.as_ref().filter(is_chosen).is_none()
+    {
+        *ours = Some(theirs.clone());
+        parts.push(ALERTS);
     }
     if let Some((ours, theirs)) = input.terms_mut().zip(earlier.terms()) {
         if ours.probes.is_empty() && !theirs.probes.is_empty() {

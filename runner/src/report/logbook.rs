@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use console::Style;
 use serde::Deserialize;
+use windlass_activities::alerts::AlertNote;
 use windlass_activities::condition::HELD_UP;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
@@ -195,6 +196,9 @@ impl Logbook {
 
     /// What a record says, unescaped and without its time; `None` for a hidden record.
     pub fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
+        if let Some(AlertNote(note)) = AlertNote::of(&record.event) {
+            return Some((Tone::Plain, format!("alerts: {}", note.replace('\n', " "))));
+        }
         if record.event.is_observation() {
             let seen = self.detailed.then(|| Observation::of(&record.event))??;
             return Some((Tone::Dim, observation::describe(&seen)));

@@ -37,6 +37,12 @@ pub fn interference(run: &OpenRun) -> Vec<String> {
     lines.map(|what| format!("interference: {what}")).collect()
 }
 
+/// What the alerts did during a completed run, line by line.
+pub fn alerts(run: &OpenRun) -> Vec<String> {
+    let lines = reported(run, &["alerts"]).into_iter();
+    lines.map(|what| format!("alerts: {what}")).collect()
+}
+
 fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &run.ended else {
         return Vec::new();

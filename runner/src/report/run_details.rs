@@ -1,5 +1,6 @@
 //! The facts behind `status` and `explain`.
 
+use windlass_activities::alerts::AlertNote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunView;
 use windlass_engine::{Progress, Registry, Timestamp};
@@ -21,6 +22,7 @@ pub struct RunDetails<'a> {
     pub planned: &'a [PlannedStep],
     /// The latest first.
     pub interference: &'a [Interference],
+    pub alerts: &'a [AlertNote],
     pub registry: &'a Registry,
     pub replica: Option<&'a ReplicaStatus>,
     /// The clusters, if the run is a fleet.

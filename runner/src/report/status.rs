@@ -69,6 +69,8 @@ impl RunDetails<'_> {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
         section("gates", self.gates());
+        let alerts = self.alerts.iter().map(|note| note.0.replace('\n', " "));
+        section("alerts", alerts.collect());
         let schedule = RunSchedule::of(self.view);
         section("windows", schedule.windows(self.now));
         let mut deadlines = schedule.deadlines(self.now, style.verbose);

@@ -1,5 +1,6 @@
 //! The state of one watched run.
 
+use windlass_activities::alerts::AlertNote;
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
 use windlass_workflows::{PlacedStep, PlannedStep};
@@ -21,6 +22,7 @@ pub struct WatchedRun {
     pub placements: Vec<PlacedStep>,
     /// The latest first.
     pub interference: Vec<Interference>,
+    pub alerts: Vec<AlertNote>,
     pub hints: Hints,
     /// Why its worker can't drive it, and since when that is known.
     pub obstacle: Option<(String, Timestamp)>,
@@ -39,6 +41,7 @@ impl WatchedRun {
             planned: Vec::new(),
             placements: Vec::new(),
             interference: Vec::new(),
+            alerts: Vec::new(),
             hints,
             obstacle: None,
         }
@@ -51,6 +54,7 @@ impl WatchedRun {
         }
         self.view.apply(record);
         Interference::collect(&mut self.interference, record);
+        AlertNote::collect(&mut self.alerts, &record.event);
         if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
             self.placements = plan.placements;

@@ -1,5 +1,6 @@
 //! Turns a run's draft into the plan that users read and approve.
 
+use windlass_activities::alerts::{SilenceAlerts, SilenceGoal};
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::ovn::check::CentralReport;
@@ -397,6 +398,7 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
             DryRunStep::Activity { asked, .. }
                 if is::<AwaitRound>(asked)
                     && (steps.last()).is_some_and(|last| last.summary == asked.summary) => {}
+            DryRunStep::Activity { asked, .. } if is_silence_upkeep(asked, &steps) => {}
             DryRunStep::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
                 summary: asked.summary.clone(),
                 class: asked.class,
@@ -413,6 +415,14 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
         }
     }
     steps
+}
+
+/// How often a step's silence is shortened and renewed depends on windows and gates.
+fn is_silence_upkeep(asked: &ActivityRequest, steps: &[PlannedStep]) -> bool {
+    let is_tail = |step: SilenceAlerts| step.goal == SilenceGoal::Tail;
+    is::<SilenceAlerts>(asked)
+        && (asked.input.to().is_ok_and(is_tail)
+            || steps.iter().any(|step| step.summary == asked.summary))
 }
 
 /// Values that are not known yet are not shown as known.

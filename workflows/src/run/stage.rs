@@ -45,7 +45,7 @@ impl Run {
         };
         let outcome = async {
             self.in_hooks(|| self.hooks_before(&whole)).await?;
-            let result = self.watching_alerts(procedure).await?;
+            let result = procedure.await?;
             self.finish_disruption().await?;
             self.leave_window().await?;
             Ok(result)
@@ -79,11 +79,10 @@ impl Run {
 
     /// Says that the disruption rests: nothing drains or reboots until its next step starts.
     pub(crate) async fn calm(&self) -> WorkflowResult<()> {
-        let was_disturbing = std::mem::take(&mut self.state().stages.is_disturbing);
-        match self.current_disruption().filter(|_| was_disturbing) {
-            Some(stage) => Box::pin(self.disturbance_ends(&stage)).await,
-            None => Ok(()),
+        if !std::mem::take(&mut self.state().stages.is_disturbing) {
+            return Ok(());
         }
+        Box::pin(self.disturbance_ends()).await
     }
 
     /// Says that the run starts nothing before `time`. Leaves the window if it closes by then.

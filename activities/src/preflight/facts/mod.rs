@@ -98,6 +98,8 @@ pub struct Facts {
     pub credentials: OptionalRead<CredentialsState>,
     /// The Prometheus result; absent if none is configured.
     pub alerts: OptionalRead<Result<Vec<String>, String>>,
+    /// The verdict on the cluster's own monitoring, if the run reads that.
+    pub own_alerts: Option<super::Check>,
 }
 
 /// A component and its desired replica count.

@@ -124,6 +124,9 @@ impl Facts {
         self.signed = signed(cx, plan).await?;
         self.credentials = credentials(cx).await?;
         self.alerts = alerts(cx, plan.prometheus.as_ref()).await?;
+        if let Some(terms) = &plan.alerts {
+            self.own_alerts = Some(Box::pin(crate::alerts::check(cx.world(), terms)).await);
+        }
         Ok(())
     }
 }

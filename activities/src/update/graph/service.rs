@@ -209,7 +209,7 @@ impl ClusterCaBundle {
     }
 }
 
-async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
+pub(crate) async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
     let (namespace, names, key) = AUTHORITIES;
     let mut found = Vec::new();
     for name in names {

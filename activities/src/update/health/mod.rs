@@ -13,5 +13,6 @@ mod request;
 mod spec;
 
 pub use probe::{ProbeHealth, ProbesPassed};
+pub(crate) use request::trimmed;
 pub(crate) use spec::is_there;
 pub use spec::{CommandProbe, HealthProbes, HttpProbe, PrometheusProbe};

@@ -46,7 +46,7 @@ pub(super) async fn ask(
 }
 
 /// Truncates external text to one line: readable, but small in the journal.
-pub(super) fn trimmed(text: &str) -> String {
+pub(crate) fn trimmed(text: &str) -> String {
     const SHOWN: usize = 300;
     // Scrub before truncating: half a secret is no longer recognizable.
     let line = scrub(text).split_whitespace().collect::<Vec<_>>().join(" ");

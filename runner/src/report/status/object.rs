@@ -30,6 +30,8 @@ pub struct Object {
     held: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     interference: Vec<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    alerts: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mirror: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,6 +87,7 @@ impl RunDetails<'_> {
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
             interference: self.interference.iter().map(interference_object).collect(),
+            alerts: self.alerts.iter().map(|note| note.0.clone()).collect(),
             mirror: self.replica.map(replica::object),
             fleet: self.fleet.clone(),
             parent: fleet_of(&view.by),

@@ -6,7 +6,7 @@ use windlass_engine::{Record, RunEnd};
 use windlass_runner::report::cluster_history::ClusterHistory;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::bound_to;
-use windlass_runner::report::result::{follow_up, interference, result};
+use windlass_runner::report::result::{alerts, follow_up, interference, result};
 use windlass_runner::{plan_in, start_reason};
 
 use crate::page::text;
@@ -46,7 +46,7 @@ pub(super) fn facts(
                 ", after " (format::duration(state.last_at.since(state.started_at)))
             }
             @if let Some((name, text)) = outcome { dt { (name) } dd { (text::shown(&text)) } }
-            @for line in interference(state) { dt { "Warning" } dd { (text::shown(&line)) } }
+            @for line in [interference(state), alerts(state)].concat() { dt { "Warning" } dd { (text::shown(&line)) } }
             @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }
             dt { "Run" } dd { code { (state.run) } }
         } }

@@ -1,32 +1,16 @@
 //! The monitoring API: alerts, their timing, and authentication.
 
-use bytes::Bytes;
-use http::Request;
-use http_body_util::{BodyExt, Full};
+use http::Method;
 use serde_json::Value;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::AlertShape;
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{advance_minutes, calm, hop, pause, prepare, start};
+use crate::world_support::{advance_minutes, call, calm, hop, pause, prepare, start};
 
 async fn ask(sim: &Sim, path: &str, token: &str) -> (u16, Value) {
-    let request = Request::get(path)
-        .header("authorization", format!("Bearer {token}"))
-        .body(Full::<Bytes>::default());
-    let reply = sim
-        .service()
-        .handle(request.expect("a request"))
-        .await
-        .expect("a reply");
-    let status = reply.status().as_u16();
-    let body = reply
-        .into_body()
-        .collect()
-        .await
-        .expect("a body")
-        .to_bytes();
-    (status, serde_json::from_slice(&body).unwrap_or(Value::Null))
+    let reply = call(sim, Method::GET, path, token, &Value::Null).await;
+    reply.expect("a reply")
 }
 
 /// The alerts in this state, as `name/severity`.

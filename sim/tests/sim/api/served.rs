@@ -12,10 +12,11 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES};
+use tokio_rustls::client::TlsStream;
+use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES, ROUTES};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 use crate::api::harness::{ApiHarness, node};
@@ -97,6 +98,15 @@ async fn connections_break_without_a_reply() -> Result<()> {
 
 /// Queries the update service at this URL, trusting only these CAs.
 async fn updates(url: &str, trusted: &str) -> Result<String> {
+    let (host, path) = url
+        .trim_start_matches("https://")
+        .split_once('/')
+        .context("an address with a path")?;
+    let path = format!("/{path}?channel=stable-4.16&arch=amd64");
+    get(connect(host, trusted).await?, &path, "").await
+}
+
+async fn connect(host: &str, trusted: &str) -> Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
         roots.add(certificate?)?;
@@ -106,16 +116,20 @@ async fn updates(url: &str, trusted: &str) -> Result<String> {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();
-    let (host, path) = url
-        .trim_start_matches("https://")
-        .split_once('/')
-        .context("an address with a path")?;
     let stream = TcpStream::connect(host).await?;
-    let mut stream = TlsConnector::from(Arc::new(config))
+    let connector = TlsConnector::from(Arc::new(config));
+    Ok(connector
         .connect(ServerName::try_from("127.0.0.1")?, stream)
-        .await?;
+        .await?)
+}
+
+async fn get(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+    token: &str,
+) -> Result<String> {
     let request = format!(
-        "GET /{path}?channel=stable-4.16&arch=amd64 HTTP/1.1\r\nhost: {host}\r\nconnection: \
+        "GET {path} HTTP/1.1\r\nhost: sim\r\nauthorization: Bearer {token}\r\nconnection: \
          close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
@@ -163,5 +177,63 @@ async fn in_cluster_update_service_is_trusted_through_configmaps() -> Result<()>
             "{reply}"
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
+    let shape = ClusterShape {
+        disconnected: true,
+        ..crate::world_support::small()
+    };
+    let sim = Sim::start(
+        shape,
+        Scenario::calm(),
+        SimClock::new(chrono::Utc::now(), 1.0),
+    )?;
+    let store = sim.store();
+    let ns = Some("openshift-monitoring");
+    let host = |route: &str| -> Result<String> {
+        let route = store.get(&ROUTES, ns, route).context("a Route")?;
+        let host = route["spec"]["host"].as_str().context("a host")?;
+        ensure!(host.starts_with("127.0.0.1:") && route["status"]["ingress"][0]["host"] == host);
+        Ok(host.to_owned())
+    };
+    ensure!(
+        host("thanos-querier")? == "127.0.0.1:0",
+        "nothing listens yet"
+    );
+    let dir = tempfile::tempdir()?;
+    let _server = sim.serve(dir.path(), 0).await?;
+    let login = std::fs::read_to_string(dir.path().join("token"))?;
+    let map = store.get(
+        &CONFIGMAPS,
+        Some("openshift-config-managed"),
+        "default-ingress-cert",
+    );
+    let map = map.context("it is published")?;
+    let trusted = map["data"]["ca-bundle.crt"].as_str().context("a bundle")?;
+    for (route, path, token, code) in [
+        ("thanos-querier", "/api/v1/alerts", login.as_str(), 200),
+        ("thanos-querier", "/api/v1/alerts", "wrong", 401),
+        ("thanos-querier", "/api/v2/silences", &login, 404),
+        ("alertmanager-main", "/api/v2/silences", &login, 200),
+        ("alertmanager-main", "/api/v1/nodes", &login, 404),
+    ] {
+        let reply = get(connect(&host(route)?, trusted).await?, path, token).await?;
+        ensure!(
+            reply.starts_with(&format!("HTTP/1.1 {code}")),
+            "{route}{path}: {reply}"
+        );
+    }
+    store.modify(&ROUTES, ns, "thanos-querier", |route| {
+        route["spec"]["tls"].take();
+    })?;
+    let plain = TcpStream::connect(host("thanos-querier")?).await?;
+    ensure!(
+        get(plain, "/api/v1/alerts", &login)
+            .await?
+            .contains("Watchdog")
+    );
     Ok(())
 }

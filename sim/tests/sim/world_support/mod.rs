@@ -7,9 +7,10 @@ use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 use windlass_sim::scenario::{Scenario, WorldFault};
+use windlass_sim::shape::PoolShape;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES};
-use windlass_sim::{ClusterShape, Sim, SimClock};
+use windlass_sim::{ClusterShape, Sim, SimClock, hazards};
 
 /// The API path of the ClusterVersion.
 pub const VERSION: &str = "/apis/config.openshift.io/v1/clusterversions/version";
@@ -29,6 +30,45 @@ pub fn start(shape: ClusterShape, world: Vec<WorldFault>) -> Sim {
         ..Scenario::calm()
     };
     Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("a shape that can be built")
+}
+
+/// Two workers, an empty pool `infra`, and no applications.
+pub fn small() -> ClusterShape {
+    ClusterShape {
+        pools: vec![PoolShape::new("worker", 2), PoolShape::new("infra", 0)],
+        workloads_per_node: 0,
+        ..ClusterShape::default()
+    }
+}
+
+/// A cluster of this shape with a hazard.
+pub fn with_hazard(mut shape: ClusterShape, number: u8) -> Sim {
+    let hazard = hazards::numbered(number).expect("a hazard of that number");
+    (hazard.apply)(&mut shape);
+    start(shape, (hazard.scenario)().world)
+}
+
+/// Sends a request with a bearer token. Returns the status and the body, as a string if it is not
+/// JSON; `None` if the connection broke.
+pub async fn call(
+    sim: &Sim,
+    method: Method,
+    path: &str,
+    token: &str,
+    body: &Value,
+) -> Option<(u16, Value)> {
+    let request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header("content-type", "application/json")
+        .header("authorization", format!("Bearer {token}"))
+        .body(Full::from(body.to_string()))
+        .expect("a request");
+    let (head, body) = sim.service().handle(request).await.ok()?.into_parts();
+    let bytes = body.collect().await.expect("a body").to_bytes();
+    let body = serde_json::from_slice(&bytes);
+    let body = body.unwrap_or_else(|_| json!(String::from_utf8_lossy(&bytes)));
+    Some((head.status.as_u16(), body))
 }
 
 /// Sends a merge patch and returns the object.

@@ -46,7 +46,8 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
     /// What else the cluster has: windows, image-mode, virtual-machines, databases,
-    /// node-health-checks, aro, multi-arch, hosted, second-management
+    /// node-health-checks, aro, multi-arch, hosted, second-management, operators, virtualization,
+    /// odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster
@@ -202,6 +203,7 @@ fn faults_help() -> String {
             hazards::AROUND_UPDATES.iter().collect(),
         ),
         ("Hosted control planes", hazards::of_hosted_clusters()),
+        ("Operators", hazards::OPERATORS.iter().collect()),
     ];
     for (title, hazards) in groups {
         text.push('\n');

@@ -34,7 +34,7 @@ pub(crate) struct Decisions<'a> {
     unpauses: Vec<Unpause<'a>>,
     /// The overrides of a window that no disruption has used yet.
     overrides: Vec<Timestamp>,
-    /// By pool: the last override that its rounds have used.
+    /// By pool or operators' gate: the last override that its rounds or edges have used.
     pool_overrides: BTreeMap<String, Timestamp>,
 }
 
@@ -110,6 +110,19 @@ impl<'a> Decisions<'a> {
             .map(|question| question.gate)
     }
 
+    /// The gate with this prefix that opened last in a period, if it was approved by its end.
+    pub(crate) fn latest_approval(
+        &self,
+        prefix: &str,
+        since: Timestamp,
+        at: Timestamp,
+    ) -> Option<&'a str> {
+        let latest = self.questions.iter().rfind(|question| {
+            question.gate.starts_with(prefix) && (since..=at).contains(&question.opened)
+        })?;
+        (latest.approved? <= at).then_some(latest.gate)
+    }
+
     /// The first gate with this prefix whose text names the node.
     pub(crate) fn gate_that_names(&self, prefix: &str, node: &str) -> Option<&'a str> {
         let found = self.questions.iter().find(|question| {
@@ -171,7 +184,7 @@ impl<'a> Decisions<'a> {
         found.map(|index| self.overrides.remove(index)).is_some()
     }
 
-    /// Each override lets the rounds of one pool begin outside the windows, for some hours.
+    /// Each override lets one pool's rounds, or one gate's edges, begin outside the windows for hours.
     pub(crate) fn use_override_for(&mut self, pool: &str, at: Timestamp) -> bool {
         let holds = |given: &Timestamp| (*given..=given.plus(OVERRIDE_HOLDS)).contains(&at);
         if self.pool_overrides.get(pool).is_some_and(holds) {

@@ -1,6 +1,6 @@
 //! The rule: every drain, reboot, machine deletion and start of an update is covered by an
 //! approval, and begins inside a window if the run has any. In a pool that is rolled in rounds, each
-//! node is chosen inside one.
+//! node is chosen inside one. The same holds for each update of an operator that a client causes.
 //!
 //! The judge compares what a simulated cluster did with what people decided in a run's history.
 
@@ -95,6 +95,9 @@ impl Judge<'_> {
         if !self.is_to_be_judged(disruption, earlier) {
             return Ok(());
         }
+        if let Kind::OperatorUpdate(_) | Kind::WorkloadUpdate = disruption.kind {
+            return self.allow_operator(disruption, earlier);
+        }
         let (rollout, goes_on) = match Cover::of(&self.run, disruption) {
             Cover::Nothing => return Err("is not part of the run".to_owned()),
             Cover::Start => (disruption.to_string(), false),
@@ -130,6 +133,24 @@ impl Judge<'_> {
         Ok(())
     }
 
+    /// Each edge needs a window, and the approval of the operators since the last hop.
+    fn allow_operator(
+        &mut self,
+        disruption: &Disruption,
+        earlier: &[Disruption],
+    ) -> Result<(), String> {
+        let at = Timestamp::from(disruption.at);
+        let mut hops = earlier.iter().filter(|one| one.hosted.is_none());
+        let hop = hops.rfind(|one| matches!(one.kind, Kind::Update(_)));
+        let since = hop.map_or(self.run.started, |hop| hop.at.into());
+        let gate = (self.run.latest_approval("operators-", since, at))
+            .ok_or("lacks the approval of an operators- gate")?;
+        if self.run.is_in_window(at) || self.run.use_override_for(gate, at) {
+            return Ok(());
+        }
+        Err("began outside the windows".to_owned())
+    }
+
     /// In rounds nothing goes on by itself: each choice of a node needs approval and window.
     fn allow_in_round(
         &mut self,
@@ -161,11 +182,11 @@ impl Judge<'_> {
         Err("follows a choice of the node outside the windows".to_owned())
     }
 
-    /// Leaves out scripted faults, what was under way before the run, and the reboot that follows
-    /// a drain: a chosen node can't be recalled.
+    /// Leaves out scripted faults, OLM's automatic updates, what was under way before the run, and
+    /// the reboot that follows a drain: a chosen node can't be recalled.
     fn is_to_be_judged(&self, disruption: &Disruption, earlier: &[Disruption]) -> bool {
         let is_old = |one: &Disruption| Timestamp::from(one.at) < self.run.started;
-        if is_old(disruption) || disruption.cause == Cause::Scenario {
+        if is_old(disruption) || matches!(disruption.cause, Cause::Scenario | Cause::Automatic) {
             return false;
         }
         if !matches!(disruption.cause, Cause::Rollout(_)) {

@@ -3,6 +3,7 @@
 mod hosted;
 mod kuryr;
 mod network;
+mod operators;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,6 +23,7 @@ use crate::world::json::{condition_is, cordoned, has_annotation, label, name, te
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
 pub use hosted::HostedBaseline;
 pub use kuryr::CloudBaseline;
+pub use operators::{approved_once, operators_sound};
 
 /// Describes a broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,7 @@ pub struct ClusterBaseline {
     pause_requests: BTreeMap<String, BTreeSet<String>>,
     roles: BTreeMap<String, BTreeSet<String>>,
     cordoned: BTreeSet<String>,
+    holds: BTreeMap<String, bool>,
     control_plane: BTreeSet<String>,
     workers: BTreeSet<String>,
     version: String,
@@ -70,6 +73,7 @@ impl ClusterBaseline {
             pause_requests: pause_requests(store),
             roles: roles(&nodes),
             cordoned: cordoned_nodes(&nodes),
+            holds: operators::holds(store),
             control_plane: named(true),
             workers: named(false),
             version: version.map_or(String::new(), |v| {
@@ -110,7 +114,8 @@ impl ClusterBaseline {
         }
     }
 
-    /// Checks that temporary changes were reverted. Must also hold after a cancel or failure.
+    /// Checks that temporary changes were reverted, and no operator was harmed. Must also hold
+    /// after a cancel or failure.
     pub fn check_reverted(&self, sim: &Sim) -> Vec<Violation> {
         let mut found = vec![];
         let pools = paused_pools(sim.store());
@@ -146,6 +151,8 @@ impl ClusterBaseline {
         }
         let nodes = sim.store().list(&NODES);
         found.extend(self.check_roles(&nodes));
+        found.extend(operators::holds_reverted(&self.holds, sim.store()));
+        found.extend(operators_sound(&sim.ledger()));
         found.extend(self.check_cordons(&nodes, &sim.audit().records()));
         found
     }

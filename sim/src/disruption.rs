@@ -1,4 +1,5 @@
-//! The record of everything that took a node out of service, or began an update.
+//! The record of everything that took a node out of service, began an update, or restarted an
+//! operator.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,6 +31,10 @@ pub enum Kind {
     Update(String),
     /// The network operator deployed another plugin. Every node must reboot after that.
     NetworkSwitch,
+    /// OLM began to install these CSVs, or this bundle of an extension.
+    OperatorUpdate(String),
+    /// Virtual machines began to migrate, because their operator was updated.
+    WorkloadUpdate,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +43,8 @@ pub enum Cause {
     Rollout(String),
     /// A client of the API, the hosts or the cloud.
     Client,
+    /// OLM or an operator, by a policy that the cluster already had.
+    Automatic,
     HealthCheck,
     ScaleDown,
     PoolDeleted,
@@ -55,6 +62,8 @@ impl fmt::Display for Disruption {
             Kind::MachineDeletion => write!(f, "the deletion of the machine of {node}"),
             Kind::Update(version) => write!(f, "the update to {version}"),
             Kind::NetworkSwitch => write!(f, "the switch of the network"),
+            Kind::OperatorUpdate(csvs) => write!(f, "the update to {csvs}"),
+            Kind::WorkloadUpdate => write!(f, "the migration of outdated virtual machines"),
         }?;
         if !pool.is_empty() {
             write!(f, " in pool {pool}")?;

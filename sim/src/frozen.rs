@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::api::ApiService;
 use crate::clock::SimClock;
 use crate::rng::Rng;
-use crate::store::resources::{CLUSTEROPERATORS, HOSTED, NODES, every};
+use crate::store::resources::{ALL, CLUSTEROPERATORS, NODES, every};
 use crate::store::{ResourceType, Store};
 use crate::world::json::{name, namespace, text};
 
@@ -74,11 +74,7 @@ impl FrozenCluster {
         for (resource, object) in &self.objects {
             store.restore(resource, object.clone());
         }
-        if self
-            .objects
-            .iter()
-            .any(|(r, _)| HOSTED.iter().any(|hosted| hosted.same(r)))
-        {
+        if (self.objects.iter()).any(|(r, _)| !ALL.iter().any(|usual| usual.same(r))) {
             store.serve(every());
         }
         let service = ApiService::new(store);

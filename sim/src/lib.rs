@@ -39,5 +39,6 @@ pub use scenario::Scenario;
 pub use serve::SimServer;
 pub use sim::Sim;
 pub use store::Store;
+pub use world::olm::render::RenderedCatalog;
 pub use world::shape::ClusterShape;
 pub use world::{graph, shape, snapshot};

@@ -18,6 +18,7 @@ use crate::clock::SimClock;
 use crate::ingress::Ingress;
 use crate::openstack::Account;
 use crate::tls::{accept, acceptor, loopback_names};
+use crate::world::olm::render::RenderedCatalog;
 
 /// A served API server; dropping it closes its connections.
 #[derive(Debug)]
@@ -25,6 +26,7 @@ pub struct SimServer {
     address: SocketAddr,
     kubeconfig: PathBuf,
     clouds: Option<PathBuf>,
+    catalogs: Option<PathBuf>,
     certificate: String,
     token: String,
     /// The URL of the separately hosted update service, if any.
@@ -91,6 +93,7 @@ impl SimServer {
             address,
             kubeconfig,
             clouds: None,
+            catalogs: None,
             certificate: identity.pem,
             token,
             updates: None,
@@ -122,6 +125,22 @@ impl SimServer {
         write_private(&clouds, &text)?;
         self.clouds = Some(clouds);
         Ok(())
+    }
+
+    /// Writes rendered catalogs, if any, to a directory beside the kubeconfig.
+    pub(crate) fn write_catalogs(&mut self, catalogs: &[RenderedCatalog]) -> io::Result<()> {
+        let dir = self.kubeconfig.with_file_name("catalogs");
+        for catalog in catalogs {
+            fs::create_dir_all(&dir)?;
+            write_private(&dir.join(catalog.file_name()), &catalog.text)?;
+            self.catalogs = Some(dir.clone());
+        }
+        Ok(())
+    }
+
+    /// The directory with its rendered catalogs, if it has operators.
+    pub fn catalogs(&self) -> Option<&Path> {
+        self.catalogs.as_deref()
     }
 
     /// A kubeconfig with these contexts, each a name and a path prefix. The first is current.

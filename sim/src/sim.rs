@@ -33,6 +33,8 @@ use crate::store::{ApiError, Store};
 use crate::update_service;
 use crate::world::graph::{Release, UpdateGraph};
 use crate::world::json::{name, text};
+use crate::world::olm::objects::running_versions;
+use crate::world::olm::render::RenderedCatalog;
 use crate::world::shape::{ClusterShape, NetworkPlugin, Platform};
 use crate::world::{overlay, populate};
 
@@ -44,6 +46,7 @@ pub struct Sim {
     graph: Arc<Mutex<UpdateGraph>>,
     cluster_id: String,
     disconnected: bool,
+    catalogs: Vec<RenderedCatalog>,
     /// Whether the update service is hosted separately, as in every served cluster.
     updates_apart: Arc<AtomicBool>,
     monitoring: Arc<Monitoring>,
@@ -189,6 +192,7 @@ impl Sim {
             ledger,
             graph,
             cluster_id: cluster_id(&store),
+            catalogs: shape.catalogs(),
             disconnected,
             updates_apart,
             monitoring,
@@ -214,6 +218,7 @@ impl Sim {
         if let Some(openstack) = &self.openstack {
             server.introduce(&openstack.account())?;
         }
+        server.write_catalogs(&self.catalogs)?;
         if self.target.is_some() {
             server.add_context(("target", TARGET_PATH), self.clock())?;
         }
@@ -347,6 +352,16 @@ impl Sim {
             *counts.entry(reboot.node).or_default() += 1;
         }
         counts
+    }
+
+    /// Each catalog at each minor release, as `opm render` prints it.
+    pub fn catalogs(&self) -> &[RenderedCatalog] {
+        &self.catalogs
+    }
+
+    /// By package: the version of each extension, and of each operator that has succeeded.
+    pub fn operator_versions(&self) -> BTreeMap<String, String> {
+        running_versions(self.store())
     }
 
     /// The document that the update service sends for a channel.

@@ -104,6 +104,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             clouds.display()
         ));
     }
+    if let Some(catalogs) = server.catalogs() {
+        app.ui.info(&format!(
+            "each release's operator catalogs, for --catalog, are in {}",
+            catalogs.display()
+        ));
+    }
     if let Some(updates) = server.update_service() {
         app.ui.info(&format!(
             "its update service listens at {updates}, with a certificate of the cluster's ingress"

@@ -13,6 +13,7 @@ use crate::store::resources::{
 use crate::world::config::PROPERTIES;
 use crate::world::graph::{kubernetes, ordinal, parse, release};
 use crate::world::json::{ConditionValue, annotation, name, namespace, set_condition, text};
+use crate::world::olm::objects::is_copy;
 
 /// The first minor release in which OLM reports an operator's maximum supported release.
 const NAMES_LARGEST_SINCE: u64 = 18;
@@ -104,6 +105,7 @@ fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
         .store
         .list(&CLUSTERSERVICEVERSIONS)
         .iter()
+        .filter(|csv| !is_copy(csv))
         .filter_map(|csv| sentence(csv))
         .collect();
     if blocking.is_empty() {

@@ -76,6 +76,46 @@ pub struct Accepted {
     pub at: DateTime<Utc>,
 }
 
+/// The approval of a manual InstallPlan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlanApproval {
+    pub namespace: String,
+    pub plan: String,
+    pub csvs: Vec<String>,
+    pub at: DateTime<Utc>,
+    /// False if a product approved the plan of its dependents.
+    pub by_client: bool,
+}
+
+/// A CSV's new phase, or `Deleted`. An extension's new bundle is `Installed`, without a namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CsvChange {
+    pub namespace: String,
+    pub name: String,
+    pub phase: &'static str,
+    pub at: DateTime<Utc>,
+}
+
+/// A CSV, and another of its package that was there first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CsvPair {
+    pub namespace: String,
+    pub name: String,
+    pub other: String,
+    pub at: DateTime<Utc>,
+}
+
+/// What OLM did, in order.
+#[derive(Clone, Debug, Default)]
+pub struct OlmLedger {
+    pub approvals: Vec<PlanApproval>,
+    pub changes: Vec<CsvChange>,
+    /// CSVs that were installed beside a newer one.
+    pub downgrades: Vec<CsvPair>,
+    /// CSVs that succeeded while another was `Succeeded`.
+    pub doubles: Vec<CsvPair>,
+}
+
 /// Everything that tests may want to count.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
@@ -91,6 +131,7 @@ pub struct Ledger {
     /// Every API outage caused by a control-plane node.
     pub api_outages: Vec<ApiOutage>,
     pub accepted: Vec<Accepted>,
+    pub operators: OlmLedger,
     /// Changes of stored objects since the start.
     pub changes: u64,
     hasher: blake3::Hasher,

@@ -28,6 +28,7 @@ pub(crate) mod machines;
 mod mco;
 mod namespaces;
 mod node_facts;
+mod olm;
 mod remediation;
 mod replicas;
 mod scheduler;
@@ -205,6 +206,7 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
         Box::new(disruptions::Disruptions),
         Box::new(cvo::Cvo::new(rng.fork("cvo"))),
         Box::new(gates::UpgradeableController),
+        Box::new(olm::Olm::new(rng.fork("olm"))),
         Box::new(backup::BackupController::new(rng.fork("backup"))),
         Box::new(mco::Mco::new(rng.fork("mco"))),
         Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),

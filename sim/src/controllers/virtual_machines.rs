@@ -10,8 +10,8 @@ use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{PODS, VIRTUALMACHINEINSTANCEMIGRATIONS, VIRTUALMACHINEINSTANCES};
-use crate::world::json::{annotation, name, namespace, text};
-use crate::world::virtual_machines::{DOMAIN, launcher};
+use crate::world::json::{annotation, name, namespace, put, text};
+use crate::world::virtual_machines::{DOMAIN, OUTDATED, launcher};
 
 /// Seconds to copy a VM's memory.
 const COPY_SECONDS: std::ops::Range<u64> = 30..180;
@@ -121,6 +121,9 @@ impl VirtualMachines {
             Some(at) if at <= cx.now => {
                 cx.modify(&VIRTUALMACHINEINSTANCES, Some(&key.0), &key.1, |machine| {
                     machine["status"]["nodeName"] = json!(target.node);
+                    if let Some(labels) = machine.pointer_mut("/metadata/labels") {
+                        put(labels, OUTDATED, Value::Null);
+                    }
                     machine["status"]
                         .as_object_mut()
                         .map(|status| status.remove("evacuationNodeName"));

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{
-    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered,
+    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, OPERATORS, UNSEEN, all, numbered,
     of_hosted_clusters,
 };
 use crate::scenario::{Scenario, ScenarioError};
@@ -109,6 +109,7 @@ fn not_shown(number: u8) -> ScenarioError {
                 .chain(KUBE_OVN)
                 .chain(AROUND_UPDATES)
                 .chain(of_hosted_clusters())
+                .chain(OPERATORS)
                 .map(|hazard| format!("F{}", hazard.number))
                 .collect::<Vec<_>>()
                 .join(", ")
@@ -151,7 +152,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F111)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F125)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

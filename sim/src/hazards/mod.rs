@@ -9,6 +9,7 @@ mod hosted_backup;
 mod hosted_etcd;
 mod network;
 mod nodes;
+mod operators;
 mod updates;
 
 pub use faults::Faults;
@@ -70,6 +71,9 @@ pub const NETWORK: &[Hazard] = network::ALL;
 /// Hazards of hosted clusters, by topic. Each switches the cluster to a management cluster.
 pub const HOSTED: &[&[Hazard]] = &[hosted::ALL, hosted_etcd::ALL, hosted_backup::ALL];
 
+/// Hazards of operators, by number. Each gives the cluster a running OLM.
+pub const OPERATORS: &[Hazard] = operators::ALL;
+
 /// The remaining Kube-OVN numbers, each with why it is not simulated.
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
@@ -103,6 +107,7 @@ pub fn numbered(number: u8) -> Option<&'static Hazard> {
         .chain(KUBE_OVN)
         .chain(AROUND_UPDATES)
         .chain(of_hosted_clusters())
+        .chain(OPERATORS)
         .find(|hazard| hazard.number == number)
 }
 

@@ -151,6 +151,7 @@ impl HostedDriver {
     /// The changes that each management cluster's controllers have not seen yet.
     fn catch_up(&mut self, stage: HostedStage) -> Vec<HostedChanges> {
         let mut all = self.state.take_wake();
+        self.state.follow_engine();
         let mut lists = vec![];
         for (store, revision) in stores(&self.state).zip(&mut self.revisions) {
             let list = store

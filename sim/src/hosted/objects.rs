@@ -11,8 +11,8 @@ use super::state::{ClusterKey, HostedState};
 use super::{admission, storage};
 use crate::rng::Rng;
 use crate::store::resources::{
-    AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS, SECRETS,
-    every,
+    AGENTS, CONFIGMAPS, DEPLOYMENTS, HOSTED, HOSTEDCLUSTERS, INFRAENVS, NAMESPACES, NODEPOOLS,
+    SECRETS,
 };
 use crate::store::{ApiError, Store};
 use crate::world::graph::{Release, name_of};
@@ -91,7 +91,7 @@ pub(super) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &s
 
 fn operator(state: &HostedState, site: usize) -> Result<(), ApiError> {
     let store = state.sites[site].store();
-    store.serve(every());
+    store.serve_also(HOSTED);
     store.set_admission(if state.shape.validates_pause {
         admission::newer
     } else {

@@ -16,6 +16,7 @@ use crate::api::{ApiService, HOSTED_PATH};
 use crate::store::Store;
 use crate::world::graph::{Release, UpdateGraph, digest, ordinal, parse};
 use crate::world::json::{name, namespace};
+use crate::world::olm::products::engine_release;
 use crate::world::shape::ClusterShape;
 
 /// The namespace and name of a HostedCluster.
@@ -75,6 +76,9 @@ pub(crate) struct HostedState {
     is_woken: AtomicBool,
     /// The last byte of the next load balancer's address.
     next_address: AtomicU8,
+    /// What the multicluster engine of the first site supports. A copy, since controllers ask while
+    /// they hold the store's lock.
+    engine_release: Mutex<Option<u64>>,
     /// By digest.
     releases: HashMap<String, Release>,
     ledger: Arc<Mutex<HostedLedger>>,
@@ -111,6 +115,7 @@ impl HostedState {
         Self {
             shape: shape.clone(),
             management: management.clone(),
+            engine_release: Mutex::new(engine_release(sites[0].store())),
             sites,
             started: clock.now(),
             seed: management.seed,
@@ -170,7 +175,20 @@ impl HostedState {
     pub(super) fn operator_release(&self, site: usize) -> u64 {
         let usual = ordinal(&parse(&self.management.version)) + 2;
         let own = self.shape.target_newest_supported.filter(|_| site > 0);
-        own.or(self.shape.newest_supported).unwrap_or(usual)
+        let engine = self.engine().filter(|_| site == 0);
+        let given = engine.or(own).or(self.shape.newest_supported);
+        given.unwrap_or(usual)
+    }
+
+    /// Reads the multicluster engine's release again, if there is one.
+    pub(super) fn follow_engine(&self) {
+        if self.engine().is_some() {
+            *self.engine() = engine_release(self.sites[0].store());
+        }
+    }
+
+    fn engine(&self) -> MutexGuard<'_, Option<u64>> {
+        (self.engine_release.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn new_address(&self) -> String {

@@ -325,6 +325,23 @@ pub(super) const CLUSTERSERVICEVERSIONS: &[Column] = &[
     text("Phase", "/status/phase"),
 ];
 
+pub(super) const SUBSCRIPTIONS: &[Column] = &[
+    NAME,
+    text("Package", "/spec/name"),
+    text("Source", "/spec/source"),
+    text("Channel", "/spec/channel"),
+];
+
+pub(super) const INSTALLPLANS: &[Column] = &[
+    NAME,
+    text("CSV", "/spec/clusterServiceVersionNames/0"),
+    text("Approval", "/spec/approval"),
+    Column {
+        kind: "boolean",
+        ..text("Approved", "/spec/approved")
+    },
+];
+
 fn or_text(value: Option<&Value>, otherwise: &str) -> Value {
     match value {
         Some(Value::String(s)) if !s.is_empty() => json!(s),

@@ -8,6 +8,7 @@ mod hosted_resources;
 mod log;
 mod meta;
 mod objects;
+mod olm_resources;
 pub mod policies;
 mod resource;
 pub mod resources;

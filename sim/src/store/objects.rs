@@ -215,6 +215,13 @@ impl Store {
         self.lock().served = served.collect();
     }
 
+    /// Offers these resources too.
+    pub fn serve_also(&self, more: &[&'static ResourceType]) {
+        let mut inner = self.lock();
+        let new = more.iter().filter(|r| !inner.served.contains(*r));
+        inner.served = inner.served.iter().chain(new).copied().collect();
+    }
+
     pub(crate) fn set_admission(&self, admission: Admission) {
         self.lock().admission = Some(admission);
     }

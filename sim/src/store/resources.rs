@@ -2,6 +2,7 @@
 
 use super::builders::{builtin, custom};
 pub use super::hosted_resources::*;
+pub use super::olm_resources::*;
 use super::{ResourceType, columns, policies};
 
 /// The resources that every cluster serves.
@@ -55,6 +56,10 @@ pub const ALL: &[&ResourceType] = &[
     &NODEHEALTHCHECKS,
     &CLUSTERSERVICEVERSIONS,
     &SUBSCRIPTIONS,
+    &INSTALLPLANS,
+    &CATALOGSOURCES,
+    &OPERATORCONDITIONS,
+    &PACKAGEMANIFESTS,
     &VIRTUALMACHINEINSTANCES,
     &VIRTUALMACHINEINSTANCEMIGRATIONS,
     &POSTGRESQLCLUSTERS,
@@ -75,7 +80,7 @@ pub const ALL: &[&ResourceType] = &[
 
 /// The resources that any cluster may serve.
 pub fn every() -> impl Iterator<Item = &'static ResourceType> {
-    ALL.iter().chain(HOSTED).copied()
+    ALL.iter().chain(HOSTED).chain(LAYERED).copied()
 }
 
 /// Finds a resource by its path.
@@ -490,7 +495,8 @@ pub const SUBSCRIPTIONS: ResourceType = custom(
     &["sub", "subs"],
 )
 .namespaced()
-.with_status();
+.with_status()
+.shown_as(columns::SUBSCRIPTIONS);
 pub const VIRTUALMACHINEINSTANCES: ResourceType = custom(
     "kubevirt.io",
     "v1",

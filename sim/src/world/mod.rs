@@ -13,6 +13,7 @@ pub(crate) mod json;
 pub(crate) mod kubelets;
 pub(crate) mod network;
 pub(crate) mod nodes;
+pub(crate) mod olm;
 pub(crate) mod operators;
 pub(crate) mod overlays;
 pub(crate) mod placement;
@@ -166,8 +167,10 @@ pub(crate) fn populate(
         write(store, draft, &mut uids, now)?;
     }
     if let Some(copied) = &shape.copied {
-        return copied.lay_over(store);
+        copied.lay_over(store)?;
+        return olm::install::install(store, shape);
     }
+    olm::install::install(store, shape)?;
     if shape.egress {
         egress::install(store, shape.network, shape.platform)?;
     }

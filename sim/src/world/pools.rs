@@ -22,8 +22,8 @@ pub(crate) const PINNED_IMAGES_SINCE: u64 = 20;
 /// Serves PinnedImageSets if the release has them; returns whether it does.
 pub(crate) fn offer_pinned_images(store: &Store, release: &Release) -> bool {
     let has_them = release.ordinal() >= PINNED_IMAGES_SINCE;
-    if has_them && !store.served().contains(&&PINNEDIMAGESETS) {
-        store.serve(store.resources().chain([&PINNEDIMAGESETS]));
+    if has_them {
+        store.serve_also(&[&PINNEDIMAGESETS]);
     }
     has_them
 }

@@ -1,6 +1,7 @@
 //! The initial shape of a simulated cluster.
 
 mod add_ons;
+mod olm;
 mod parts;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use crate::hosted::shape::HostedShape;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
+pub use olm::{OlmOperator, OlmShape, OlmTrouble};
 pub use parts::{
     AlertShape, CredentialsMode, CredentialsShape, Extra, MirrorShape, NetworkPlugin, NodeSize,
     Platform, PodRequests,

@@ -19,6 +19,8 @@ const LAST_WITH_BUDGETS: u64 = 19;
 const CREATED_BY: &str = "kubevirt.io/created-by";
 /// The annotation with the name of a pod's VM.
 pub(crate) const DOMAIN: &str = "kubevirt.io/domain";
+/// The label of a VM whose pod is older than the operator.
+pub(crate) const OUTDATED: &str = "kubevirt.io/outdatedLauncherImage";
 
 /// Creates the shape's VMs, one per worker.
 pub(super) fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {

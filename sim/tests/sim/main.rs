@@ -9,6 +9,7 @@ mod kube_ovn_model;
 mod kube_ovn_rollouts;
 mod kube_ovn_support;
 mod kuryr_clean_up;
+mod olm;
 mod openstack;
 mod openstack_support;
 mod openstack_table;

@@ -183,6 +183,24 @@ fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
 }
 
 #[test]
+fn each_edge_of_an_operator_needs_a_window_and_the_gate_of_its_slot() {
+    let edge = |case: Case, at: u64, cause: Cause| {
+        case.happens(at, Kind::OperatorUpdate("a.v2".to_owned()), "", cause)
+    };
+    let lacks = "lacks the approval of an operators- gate";
+    let before = || update().pass(2, "operators-before");
+    edge(before(), 3, Cause::Client).passes(0);
+    edge(update(), 3, Cause::Client).breaks(lacks);
+    edge(update(), 12, Cause::Automatic).passes(0);
+    edge(before().update(3, "4.17.11"), 4, Cause::Client).breaks(lacks);
+    edge(before().open(3, "operators-pools"), 4, Cause::Client).breaks(lacks);
+    let begun = || edge(before(), 3, Cause::Client);
+    edge(begun(), 7, Cause::Client).breaks("outside the windows");
+    let overridden = edge(before().pass(7, "window-1"), 8, Cause::Client);
+    edge(overridden, 9, Cause::Client).passes(0);
+}
+
+#[test]
 fn an_approval_in_advance_counts_once_the_run_reaches_the_gate_without_news() {
     let approved = || update().approve(1, WORKERS);
     approved().open(2, WORKERS).drain(3, "worker").passes(0);

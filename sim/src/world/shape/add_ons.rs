@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterShape, Extra, OperatorShape, ShapeError};
+use super::{ClusterShape, Extra, OlmOperator, OlmShape, OlmTrouble, OperatorShape, ShapeError};
 
 /// Common additions to the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +20,9 @@ pub struct AddOns {
     pub databases: usize,
     /// Number of budgets that the disruption controller can't sync, one per worker.
     pub unsynced_budgets: usize,
+    /// Operators that a running OLM manages.
+    #[serde(skip_serializing_if = "OlmShape::is_empty")]
+    pub olm: OlmShape,
 }
 
 /// The operator version installed with NodeHealthChecks.
@@ -33,7 +36,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 9] = [
+    pub const ADD_ONS: [&'static str; 14] = [
         "windows",
         "image-mode",
         "virtual-machines",
@@ -43,6 +46,11 @@ impl ClusterShape {
         "multi-arch",
         "hosted",
         "second-management",
+        "operators",
+        "virtualization",
+        "odf",
+        "sr-iov",
+        "multicluster-engine",
     ];
 
     /// Enables a comma-separated list of add-ons.
@@ -58,10 +66,42 @@ impl ClusterShape {
                 "multi-arch" => self = self.with(Extra::MultiArch),
                 "hosted" => _ = self.hosted.get_or_insert_default(),
                 "second-management" => self.hosted.get_or_insert_default().second_management = true,
+                "operators" => self = self.with_operators(OlmOperator::INVENTED),
+                "virtualization" => self = self.with_operators([OlmOperator::Virtualization]),
+                "odf" => self = self.with_operators([OlmOperator::Odf]),
+                "sr-iov" => self = self.with_operators([OlmOperator::Sriov]),
+                "multicluster-engine" => {
+                    self = self.with_operators([OlmOperator::MulticlusterEngine]);
+                }
                 _ => return Err(ShapeError::AddOn(name.to_owned())),
             }
         }
         Ok(self)
+    }
+
+    /// Runs OLM with these operators and what they manage. They replace the default CSV, which no
+    /// catalog has.
+    #[must_use]
+    pub fn with_operators(mut self, operators: impl IntoIterator<Item = OlmOperator>) -> Self {
+        self.add_ons.olm.operators.extend(operators);
+        (self.installed_operators).retain(|one| !one.name.starts_with("elasticsearch-operator."));
+        if self.add_ons.olm.has(OlmOperator::Virtualization) {
+            self.add_ons.virtual_machines = self.add_ons.virtual_machines.max(2);
+        }
+        if self.add_ons.olm.has(OlmOperator::MulticlusterEngine) {
+            self.hosted.get_or_insert_default();
+        }
+        self
+    }
+
+    /// Adds a trouble and the operators that it needs. A cluster without any gets the invented ones.
+    #[must_use]
+    pub fn with_olm_trouble(mut self, trouble: OlmTrouble) -> Self {
+        if self.add_ons.olm.is_empty() {
+            self = self.with_operators(OlmOperator::INVENTED);
+        }
+        self.add_ons.olm.troubles.insert(trouble);
+        self.with_operators(trouble.operators().iter().copied())
     }
 
     /// Gives a pool a KubeletConfig that sets `maxPods`.

@@ -18,6 +18,7 @@ use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::operators::{self, Operators};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
@@ -47,6 +48,8 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
+        operators::ACTIVITIES,
+        operators::CLUSTER_ACTIVITIES,
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
         &[Activities::Always(
@@ -74,12 +77,14 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
         return update.finish_paused_pools().await;
     };
 
-    let approved = update.approve_first_hop_and_await_window(&hop).await?;
+    let slot = update.approve_first_slot().await?;
+    let mut approved = update.approve_first_hop_and_await_window(&hop).await?;
     update.set_channel(input.channel.as_ref()).await?;
     let waves = update.form_canary_waves().await?;
     let pools = update.pause_health_checks_and_pools(&waves).await?;
 
     let the_rest = async {
+        update.update_operators(slot, approved.as_mut()).await?;
         let release = update.update_control_plane(1, &hop, approved).await?;
         for pool in &pools {
             update.approve_and_unpause_pool(pool, &waves).await?;
@@ -110,7 +115,7 @@ impl ClusterUpdate {
             hops: &[],
             channel: target.channel.as_ref().filter(|_| offered),
             shown,
-            forecast,
+            operators: Operators::of_update(run, &self.terms, forecast),
             hops_pause_checks: OnceLock::new(),
         }
     }

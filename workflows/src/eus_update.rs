@@ -18,6 +18,7 @@ use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::operators::{self, Operators};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
@@ -48,6 +49,8 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         canary::ACTIVITIES,
         crate::credentials::ACTIVITIES,
         health_checks::ACTIVITIES,
+        operators::ACTIVITIES,
+        operators::CLUSTER_ACTIVITIES,
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
@@ -68,13 +71,16 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
     };
+    let slot = update.approve_first_slot().await?;
     let mut first_hop = update.approve_first_hop_and_await_window(first).await?;
     update.set_channel(Some(&input.channel)).await?;
     let waves = update.form_canary_waves().await?;
     let pools = update.pause_health_checks_and_pools(&waves).await?;
 
     let the_rest = async {
+        update.update_operators(slot, first_hop.as_mut()).await?;
         // No way back. Each hop has its gates and its window, and reboots the control plane only.
+        // The operators follow it.
         let mut releases = Vec::new();
         for (number, hop) in (1..).zip(&path.hops) {
             let hopping = update.update_control_plane(number, hop, first_hop.take());
@@ -109,7 +115,7 @@ fn update_along<'a>(
         hops: &path.hops,
         channel: Some(&input.channel),
         shown,
-        forecast,
+        operators: Operators::of_update(run, &input.terms, forecast),
         hops_pause_checks: OnceLock::new(),
     }
 }

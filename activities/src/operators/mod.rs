@@ -1,5 +1,6 @@
 //! The operators that OLM has installed: what their catalogs offer, and how they follow an update.
 
+pub mod act;
 mod choose;
 mod concerns;
 mod forecast;

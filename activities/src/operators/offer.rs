@@ -20,7 +20,17 @@ pub struct Bundle {
 impl Bundle {
     /// Without a readable version, it takes the one in the name.
     pub(super) fn new(name: &str, version: &str) -> Option<Self> {
-        let in_name = || name.split_once('.')?.1.trim_start_matches('v').parse().ok();
+        let in_name = || {
+            let text = name.split_once('.')?.1.trim_start_matches('v');
+            // A name can't have the `+` of a rebuild, which follows its original.
+            match text
+                .rsplit_once("-0.")
+                .filter(|(_, it)| it.split('.').nth(1) == Some("p"))
+            {
+                Some((original, build)) => format!("{original}+0.{build}").parse().ok(),
+                None => text.parse().ok(),
+            }
+        };
         Some(Self {
             name: name.to_owned(),
             version: version.parse().ok().or_else(in_name)?,

@@ -8,6 +8,7 @@ use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
 use windlass_activities::hosted::remediation::SetPoolHealthCheck;
 use windlass_activities::hosted::update::AwaitHostedControlPlane;
+use windlass_activities::operators::act::AwaitOlm;
 use windlass_activities::preflight::PlanFindings;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
@@ -421,6 +422,9 @@ fn resumes_hosted(asked: &ActivityRequest) -> bool {
 fn ended_by(asked: &ActivityRequest) -> Option<String> {
     if is::<AwaitControlPlane>(asked) || is::<AwaitHostedControlPlane>(asked) {
         Some(format!("control plane to {}", updated_to(asked)?))
+    } else if is::<AwaitOlm>(asked) {
+        let slot = asked.input.to::<AwaitOlm>().ok()?.slot;
+        (slot.number > 0).then(|| format!("operators {slot}"))
     } else if is::<AwaitPool>(asked) {
         Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool))
     } else if is::<ReturnPool>(asked) {

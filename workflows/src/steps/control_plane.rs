@@ -39,6 +39,14 @@ pub(crate) struct FirstHop {
     /// The acknowledgements that a person gave, to be written to the cluster.
     acknowledged: Vec<AdminGate>,
     latest_start: Option<Timestamp>,
+    /// Whether other work has used that window since.
+    is_window_spent: bool,
+}
+
+impl FirstHop {
+    pub(super) fn forget_window(&mut self) {
+        self.is_window_spent = true;
+    }
 }
 
 impl Update<'_> {
@@ -65,6 +73,7 @@ impl Update<'_> {
             credentials: None,
             acknowledged: Vec::new(),
             latest_start: None,
+            is_window_spent: false,
         };
         if !first.seen.asks_for(&release) {
             first.credentials = self.confirm_credentials(name, &release).await?;
@@ -118,6 +127,7 @@ impl Update<'_> {
         let start = &start;
         if asked.is_none() {
             match first {
+                Some(first) if first.is_window_spent => start.ready().await?,
                 Some(first) => start.ready_by(first.latest_start).await?,
                 None => self.pull_until_ready(start, release).await?,
             };
@@ -140,6 +150,7 @@ impl Update<'_> {
         }
         self.enforce_pause(&release).await?;
         run.finish_disruption().await?;
+        Box::pin(self.update_operators_after(number)).await?;
         self.await_layered_products(number, &release).await?;
         Ok(release)
     }
@@ -299,7 +310,7 @@ impl Update<'_> {
         let find = FindLayeredBehind {
             products: terms.layered.clone(),
             minor: Minor::of(&release.version),
-            next: self.forecast.slots.get(number).and_then(|slot| slot.next),
+            next: (self.operators.forecast.slots.get(number)).and_then(|slot| slot.next),
         };
         let mut behind = Vec::new();
         if run.is_approved_in_advance(&gate) && run.patched_onward("layered-are-checked") {

@@ -39,12 +39,14 @@ impl Update<'_> {
         let run = self.run;
         run.status("finding the pools that are still behind");
         let waves = run.step(FindLeftWaves {}).await?;
-        let mut pools = pools_to_pause(self.terms.resized(run.step(ListPools {}).await?));
+        let all = pools_to_pause(self.terms.resized(run.step(ListPools {}).await?));
+        let mut pools = all.clone();
         pools.retain(PoolState::waits_for_update);
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
         self.enforce_pause(self.from).await?;
         let pools = in_order(pools, &waves);
         self.warning_of_deadlines(&pools, async {
+            Box::pin(self.finish_operators(&all)).await?;
             // A previously failed wave is observed again before the others follow.
             for wave in &waves {
                 if pools.iter().all(|pool| pool.name != wave.pool) {

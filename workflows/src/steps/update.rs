@@ -3,7 +3,6 @@
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
@@ -20,6 +19,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use super::backup::back_up_etcd;
 use super::deadlines;
 use super::health_checks::{Reboots, pause_health_checks};
+use super::operators::Operators;
 use super::pools::{is_single_node, pause_pool, pools_to_pause};
 use super::prepull::unpin_images;
 use crate::canary;
@@ -87,7 +87,7 @@ pub(crate) struct Update<'a> {
     pub(crate) channel: Option<&'a Channel>,
     /// The evidence of the preflight, which the plan showed too.
     pub(crate) shown: String,
-    pub(crate) forecast: &'a Forecast,
+    pub(crate) operators: Operators<'a>,
     /// Whether each hop pauses the health checks for itself. Known once the pools are.
     pub(crate) hops_pause_checks: OnceLock<bool>,
 }
@@ -145,12 +145,14 @@ impl Update<'_> {
     }
 
     /// Returns the pools, in the order of their rollout. A single node has no health check paused,
-    /// since no machine can be replaced while it is down.
+    /// since no machine can be replaced while it is down. Holds the operators first.
     pub(crate) async fn pause_health_checks_and_pools(
         &self,
         waves: &[Wave],
     ) -> WorkflowResult<Vec<PoolState>> {
         let run = self.run;
+        self.operators.await_rest(&self.terms.left_paused).await?;
+        self.operators.hold().await?;
         run.status("pausing the other pools and the health checks");
         let lists_first = run.patched("pools-before-health-checks");
         if !lists_first {
@@ -248,8 +250,10 @@ impl Update<'_> {
         if let Some(backup) = &self.terms.etcd_backup {
             back_up_etcd(self.run, backup, "at the end").await?;
         }
+        self.operators.release().await?;
         let mut follow_up: Vec<String> = waves.iter().map(Wave::unused_configs).collect();
         follow_up.retain(|_| self.run.patched("unused-configs-named"));
+        follow_up.extend(self.operators.follow_up());
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
         Ok(UpdateReport {

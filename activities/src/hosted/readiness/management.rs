@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use windlass_cluster::views::hosted::HostedCluster;
-use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
+use windlass_cluster::views::{Conditions as _, ConfigMap, Deployment, Status, View as _};
 
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::condition::unschedulable;
@@ -23,17 +23,21 @@ struct SupportedVersions {
     versions: Vec<String>,
 }
 
+pub(crate) fn supported_minors(map: &ConfigMap) -> Vec<Minor> {
+    let text = map.data.get("supported-versions");
+    let listed = text.and_then(|text| serde_json::from_str::<SupportedVersions>(text).ok());
+    let minors = listed.iter().flat_map(|listed| &listed.versions);
+    minors.filter_map(|minor| minor.parse().ok()).collect()
+}
+
 /// If the run `updates_engine`, its forecast judges the releases that are too new.
 pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release], updates_engine: bool) -> Check {
     let mut found = CheckFindings::default();
-    let listed = facts.versions.seen().and_then(|map| {
-        serde_json::from_str::<SupportedVersions>(map.data.get("supported-versions")?).ok()
-    });
-    let minors: Vec<Minor> = listed
-        .iter()
-        .flat_map(|listed| &listed.versions)
-        .filter_map(|minor| minor.parse().ok())
-        .collect();
+    let minors = facts
+        .versions
+        .seen()
+        .map(supported_minors)
+        .unwrap_or_default();
     match minors.iter().max() {
         Some(newest) => {
             let all = list::and_more(&minors, minors.len());

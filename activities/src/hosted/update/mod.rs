@@ -7,6 +7,7 @@ mod path;
 mod prepare;
 mod release;
 mod request;
+mod support;
 mod wait;
 
 pub use check::{CheckHostedUpdate, PoolChoice, UpdateFindings};
@@ -17,4 +18,5 @@ pub use request::{
     AwaitReleaseAccepted, ReleaseWithdrawal, RequestHostedRelease, RequestPoolRelease,
     WithdrawHostedRelease,
 };
+pub use support::AwaitHostedSupport;
 pub use wait::{AwaitHostedControlPlane, HOP_TIME};

@@ -1,6 +1,7 @@
 //! `hosted-update`: the control plane minor by minor, then each node pool once.
 
 mod changes;
+mod engine;
 mod holds;
 mod hop;
 mod pool;
@@ -19,6 +20,7 @@ use windlass_engine::WorkflowResult;
 use super::steps::HostedRun;
 use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
 use crate::run::Run;
+use crate::steps::operators::{self, Operators};
 pub use run::HostedUpdate;
 use run::Update;
 
@@ -42,6 +44,7 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
     summary: "update a hosted cluster: its control plane, then each node pool once",
     activities: &[
         super::terms::ACTIVITIES,
+        operators::ACTIVITIES,
         super::etcd_snapshot::SNAPSHOT_ACTIVITIES,
         &[
             Activities::Always(cards! {
@@ -62,7 +65,7 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
             }),
             Activities::Optional(
                 Purpose::Operators,
-                cards! { operators::{ForecastOperators} },
+                cards! { operators::{ForecastOperators}, hosted::update::{AwaitHostedSupport} },
             ),
         ],
     ],
@@ -75,16 +78,20 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     let run = HostedRun::new(run, &input.terms);
     let found = preflight(&run, &input).await?;
     let update = Update::new(&run, &input, &found)?;
-    update.forecast().await?;
+    let forecast = update.forecast().await?;
+    let windows = input.terms.windows.as_ref();
+    let operators = Operators::new(&run, input.operators.as_ref(), &forecast, windows);
     let path = update.path;
     let mut evidence = Vec::new();
 
     update.take_over_holds().await?;
+    operators.take_over().await?;
     if let Some(release) = &path.under_way {
         evidence.push(update.take_over_hop(release).await?);
     }
     update.approve_side_effects().await?;
-    for (number, release) in (1..).zip(&path.hops) {
+    for (number, (slot, release)) in (1..).zip(path.hops.iter().enumerate()) {
+        update.update_engine(&operators, slot, release).await?;
         evidence.extend(update.update_control_plane(number, release).await?);
     }
     for (index, pool) in found.pools.iter().enumerate() {
@@ -98,6 +105,8 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     let verify = run.step(update.health()).or_ask("final-verification");
     evidence.push(verify.await?);
 
+    operators.release().await?;
+    evidence.extend(run.evidence());
     evidence.extend(update.left_behind());
     Ok(HostedUpdateReport {
         cluster: input.terms.cluster.clone(),
@@ -105,7 +114,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
         through: path.under_way.iter().chain(&path.hops).cloned().collect(),
         pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
         evidence,
-        follow_up: update.leave_holds(),
+        follow_up: [update.leave_holds(), operators.follow_up()].concat(),
     })
 }
 

@@ -28,13 +28,14 @@ const MAX_STARTS: usize = 5;
 const MAX_POLLS: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The forced command: runs the request on the target host, with that host's programs.
+/// The forced command: runs the request on the target host, with that host's programs, and its
+/// own `/var/lib` and `/usr/local`.
 const FORCED: &str = r#"#!/bin/sh
 set -- $SSH_CONNECTION
 HOST=ROOT/hosts/$3 PATH=ROOT/bin:$PATH
 export HOST PATH
 [ -d "$HOST" ] || { echo "no host is at $3" >&2; exit 1; }
-sh -c "$SSH_ORIGINAL_COMMAND"
+sh -c "$(printf %s "$SSH_ORIGINAL_COMMAND" | sed -E "s#/var/lib|/usr/local#$HOST&#g")"
 code=$?
 if [ -e "$HOST/hangs-up" ] || { [ -e "$HOST/hangs-up-once-armed" ] && [ -n "$(ls "$HOST/units")" ]; }; then
   rm -f "$HOST/hangs-up" "$HOST/hangs-up-once-armed"
@@ -58,7 +59,8 @@ const PROGRAMS: [(&str, &str); 4] = [
         "systemd-run",
         r#"for word; do case $word in --unit=*) unit=${word#--unit=};; esac; script=$word; done
 [ ! -e "$HOST/units/$unit" ] || { echo "Failed to start transient timer unit: Unit $unit.timer was already loaded." >&2; exit 1; }
-printf '%s' "$script" > "$HOST/units/$unit"; printf '%s\n' "$*" >> "$HOST/told""#,
+printf '%s' "$script" > "$HOST/units/$unit"; printf '%s\n' "$*" >> "$HOST/told"
+case $* in *--on-*) ;; *) (sh -c "$script"; rm "$HOST/units/$unit") </dev/null >/dev/null 2>&1 & esac"#,
     ),
     (
         "systemctl",
@@ -128,7 +130,8 @@ impl Sshd {
         self.root.path().join("ssh")
     }
 
-    fn host(&self, address: &str) -> PathBuf {
+    /// The directory that stands for a host.
+    pub fn host(&self, address: &str) -> PathBuf {
         self.root
             .path()
             .join("hosts")

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod archive;
+mod backup;
 mod borders;
 mod check;
 mod contexts;

@@ -17,7 +17,7 @@ const LEAST_SECONDS: i64 = 600;
 const MOST_SECONDS: i64 = 1 << 32;
 
 /// Every client has every role, as if `windlass rbac` had been applied. So its accounts exist, too.
-const OWN_NAMESPACE: &str = "windlass";
+pub(super) const OWN_NAMESPACE: &str = "windlass";
 
 /// Serves a TokenRequest.
 pub(super) fn issue(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {

@@ -25,7 +25,9 @@ pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
             )
         })?;
         validate::namespace_agrees(&object, ns)?;
-        if !store.has_namespace(ns) {
+        // The roles and the lease both create it, and a rehearsal has neither.
+        let is_own = *r == resources::PODS && ns == super::token::OWN_NAMESPACE;
+        if !is_own && !store.has_namespace(ns) {
             return Err(ApiError::not_found(&resources::NAMESPACES, ns));
         }
         object["metadata"]["namespace"] = json!(ns);

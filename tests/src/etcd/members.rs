@@ -1,7 +1,7 @@
 //! The members' processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -133,6 +133,29 @@ impl EtcdMembers {
             std::fs::remove_file(socket).expect("the old socket can be removed");
         }
         self.spawn(member);
+    }
+
+    /// The program that reads snapshots: `etcdutl`, or `etcdctl` before 3.5.
+    pub fn snapshot_tool() -> PathBuf {
+        let newer = Some(program("etcdutl")).filter(|path| path.is_file());
+        newer.unwrap_or_else(|| program("etcdctl"))
+    }
+
+    /// Replaces the data of the only member.
+    pub fn restore(&mut self, snapshot: &Path) {
+        self.kill(0);
+        let data = self.home(0).join("data");
+        std::fs::remove_dir_all(&data).expect("the old data can be removed");
+        let peer = format!("http://{}", self.members[0].peer);
+        let mut restore = Command::new(Self::snapshot_tool());
+        restore
+            .args(["snapshot", "restore", "--name", "m0", "--data-dir"])
+            .args([&data, snapshot])
+            .args(["--initial-advertise-peer-urls", &peer])
+            .args(["--initial-cluster", &format!("m0={peer}")]);
+        output(&mut restore).expect("etcd accepts the snapshot");
+        self.restart(0);
+        self.await_healthy();
     }
 
     pub fn freeze(&mut self, member: usize) {

@@ -55,7 +55,7 @@ const SERVER_OPTIONS: [&str; 16] = [
 /// Dropping it kills its processes.
 pub struct ControlPlane {
     daemons: Vec<Daemon>,
-    _etcd: EtcdMembers,
+    pub etcd: EtcdMembers,
     dir: PathBuf,
     port: u16,
     secret: String,
@@ -76,18 +76,30 @@ impl ControlPlane {
         let Some(etcd) = EtcdMembers::start(1) else {
             return Ok(None);
         };
-        let servers = format!("--etcd-servers=http://{}", etcd.addresses()[0]);
         let mut plane = Self {
             daemons: Vec::new(),
-            _etcd: etcd,
+            etcd,
             dir: dir.to_owned(),
             port: 0,
             secret: random_id()?.to_string(),
         };
         plane.write_files()?;
+        plane.start_on_free_port().await?;
+        Ok(Some(plane))
+    }
+
+    /// Ends all processes, and starts etcd and the API server from a snapshot.
+    pub async fn restore(&mut self, snapshot: &Path) -> Result<()> {
+        self.daemons.clear();
+        self.etcd.restore(snapshot);
+        self.start_on_free_port().await
+    }
+
+    async fn start_on_free_port(&mut self) -> Result<()> {
+        let servers = format!("--etcd-servers=http://{}", self.etcd.addresses()[0]);
         for _ in 0..STARTS {
-            if plane.start_server(&servers).await? {
-                return Ok(Some(plane));
+            if self.start_server(&servers).await? {
+                return Ok(());
             }
         }
         bail!("kube-apiserver found its port in use {STARTS} times")

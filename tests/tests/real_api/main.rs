@@ -5,6 +5,7 @@
 #![cfg(test)]
 
 mod audit;
+mod backup;
 mod bridge;
 mod control_plane;
 mod fixture;

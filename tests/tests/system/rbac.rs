@@ -290,6 +290,25 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_roles_for_backups_and_pulls_match_usage() {
+    let mut eus =
+        json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 60, "terms": terms()});
+    eus["terms"]["canary"] = Value::Null;
+    eus["terms"]["windows"]["slots"][0]["until"] = json!("05:00");
+    eus["terms"]["etcd_backup"] = json!({});
+    eus["terms"]["prepull"] = json!(true);
+    let gates = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ];
+    let shape = ClusterShape::default().with_version("4.20.8");
+    let used = used(shape, "eus-update", eus, &gates).await;
+    compare("eus-update --with etcd-backup,prepull,secrets", &used);
+}
+
+#[tokio::test(start_paused = true)]
 async fn membership_change_roles_match_usage() {
     for (workflow, input) in [
         (

@@ -85,10 +85,12 @@ impl Update<'_> {
                 unpin.fail_when_exhausted().await.map(|()| Reverted::Done)
             },
         )?;
-        run.step(pin)
-            .retry(WAIT_RETRIES)
-            .fail_when_exhausted()
-            .await
+        let pin = run.step(pin).retry(WAIT_RETRIES);
+        let is_pinned = pin.fail_when_exhausted().await?;
+        if !is_pinned {
+            run.add_evidence(format!("{what}: the window was too near"));
+        }
+        Ok(is_pinned)
     }
 }
 

@@ -42,7 +42,7 @@ reasons:
   because: It only announces what every start enforces when it takes the lease.
 - checks: [alerts]
   not_in: [migrations, central, hosted]
-  because: It needs the Prometheus of a probes file, which only the updates take.
+  because: Only on request, with --alerts. Their clusters may have no such monitoring.
 - checks: [operators]
   not_in: [migrations]
   because: Their next step waits until all operators are healthy, and fails if they are not.

@@ -10,6 +10,7 @@
 
 mod adopt;
 mod adopted_migration;
+mod alerts;
 mod allowed;
 mod canary;
 mod checks;

@@ -40,6 +40,10 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "the root credentials of the other clouds",
     ),
     ("list certificatesigningrequests", "a node that is late"),
+    (
+        "create serviceaccounts/token",
+        "a cluster with our service accounts",
+    ),
     ("list credentialsrequests", "manual cloud credentials"),
     ("patch cloudcredentials", "manual cloud credentials"),
     ("get nodehealthchecks", "a cluster with NodeHealthChecks"),
@@ -89,7 +93,7 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ),
 ];
 
-fn roles(args: &str) -> Vec<Value> {
+pub(super) fn roles(args: &str) -> Vec<Value> {
     let output = Command::new(windlass())
         .args(["rbac", "-o", "json"])
         .args(args.split(' '))
@@ -157,6 +161,14 @@ const WELL_KNOWN: [&str; 6] = [
     "clusterversions",
     "networks",
 ];
+
+pub(super) fn assert_granted(args: &str, used: &BTreeSet<AuditedAccess>) {
+    let granted = granted(args);
+    for request in used {
+        let is_allowed = granted.iter().any(|grant| allows(grant, request));
+        assert!(is_allowed, "missing: {}", describe(request));
+    }
+}
 
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     let granted = granted(args);
@@ -503,7 +515,7 @@ async fn command_roles_match_usage() {
             .all(|one| one.verb == "get" || one.verb == "list")
     );
     let used = used_by_command("start cluster-update --to latest --yes --mirror none").await;
-    compare("cluster-update --with secrets", &used);
+    compare("cluster-update --with alerts,secrets", &used);
     assert!(
         granted("cluster-update")
             .iter()

@@ -20,9 +20,10 @@ const ALLOW: &str = "--allow-http 127.0.0.1";
 fn with_probes() -> (TestCluster, Receiver<String>) {
     let cluster = TestCluster::new();
     let (url, requests) = listen(|_| {
+        let watchdog = json!({"labels": {"alertname": "Watchdog"}, "state": "firing"});
         (
             200,
-            json!({"status": "success", "data": {"alerts": []}}).to_string(),
+            json!({"status": "success", "data": {"alerts": [watchdog]}}).to_string(),
         )
     });
     cluster.write("token", &format!("{MARK}\n"));

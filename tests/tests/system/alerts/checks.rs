@@ -1,0 +1,149 @@
+//! `--alerts warn` and `--alerts block`.
+
+use windlass_engine::control::Action;
+use windlass_sim::check::{paused_checks, paused_pools, requested_targets};
+
+use super::*;
+
+fn fires(name: &str, namespace: &str, when: &Value, minutes: Option<u32>) -> Value {
+    json!({"kind": "alert-fires", "name": name, "severity": "critical", "namespace": namespace,
+        "when": when, "minutes": minutes})
+}
+
+fn blind() -> Value {
+    json!([{"kind": "monitoring-fails", "how": "no-alerts"}])
+}
+
+fn hops(cluster: &TestCluster) -> usize {
+    requested_targets(&cluster.sim.audit().records()).len()
+}
+
+#[test]
+fn warn_reports_what_is_new_in_each_step_and_stops_nothing() {
+    on_paused_time(async {
+        let in_hop = json!({"update": 1, "after_minutes": 2});
+        let cluster = update(json!([
+            fires("Old", "openshift-dns", &json!({}), None),
+            fires("Brief", "shop", &in_hop, Some(3)),
+            fires("Late", "kube-system", &json!({"rollout": true}), None),
+        ]));
+        cluster.sim.clock().sleep(MINUTE).await;
+        let plan = cluster.plan(&input(&json!({}))).await.unwrap();
+        assert_has(&plan.warnings.join("\n"), "alerts: Old has been firing");
+        let without = cluster.plan(&input(&Value::Null)).await.unwrap();
+        let summaries = |plan: &windlass_workflows::Plan| {
+            let steps = plan.steps.iter().map(|step| step.summary.clone());
+            (steps.collect::<Vec<_>>(), plan.blockers.clone())
+        };
+        assert_eq!(summaries(&plan), summaries(&without));
+        start(&cluster, &input(&json!({}))).await;
+        for text in [result(&cluster), notes(&cluster)] {
+            let brief = "Brief (critical, namespace shop), resolved";
+            let late = "new during pool-worker: Late (critical, namespace kube-system), still";
+            assert_has(&text, brief);
+            assert_has(&text, late);
+            assert!(!text.contains("Old"), "{text}");
+        }
+    });
+}
+
+#[test]
+fn a_cancelled_run_reports_them_too() {
+    on_paused_time(async {
+        let in_hop = json!({"update": 1, "after_minutes": 1});
+        let cluster = update(json!([fires("Fresh", "default", &in_hop, None)]));
+        let input = input(&json!({}));
+        tokio::join!(start(&cluster, &input), async {
+            until(&cluster.sim, || hops(&cluster) == 1).await;
+            cluster.sim.clock().sleep(MINUTE * 5).await;
+            let sent = cluster.send_with_reason(Action::Cancel, "a test").await;
+            sent.unwrap().unwrap();
+        });
+        let ending = format!("{:?}", cluster.ending());
+        assert_has(&ending, "Alerts: new during hop-1: Fresh");
+    });
+}
+
+#[test]
+fn block_stops_before_a_step_and_an_approval_covers_only_that_step() {
+    on_paused_time(async {
+        let always = json!({});
+        let cluster = update(json!([
+            fires("etcdNoLeader", "openshift-etcd", &always, None),
+            fires("Old", "openshift-dns", &always, None),
+            fires("CheckoutDown", "shop", &always, None),
+            fires("CartDown", "shop", &always, None),
+        ]));
+        cluster.sim.clock().sleep(MINUTE).await;
+        let terms = json!({"mode": "block", "accept": ["Old"], "block": ["CartDown"]});
+        start(&cluster, &input(&terms)).await;
+        assert_eq!(
+            (cluster.ending(), hops(&cluster)),
+            (at_gate("alerts-hop-1"), 0)
+        );
+        let question = cluster.gate_text("alerts-hop-1");
+        let named = ["etcdNoLeader", "CartDown", "Old", "CheckoutDown"];
+        let named = named.map(|name| question.contains(name));
+        assert_eq!(named, [true, true, false, false], "{question}");
+        cluster.approve("alerts-hop-1").await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("alerts-pool-worker"));
+        assert_eq!((hops(&cluster), drains(&cluster.sim).len()), (1, 0));
+    });
+}
+
+#[test]
+fn a_prometheus_without_watchdog_warns_and_does_not_pass_under_block() {
+    on_paused_time(async {
+        let cluster = update(blind());
+        cluster.sim.clock().sleep(MINUTE).await;
+        let why = "not checked: route thanos-querier: the alert Watchdog is not firing";
+        let plan = cluster.plan(&input(&json!({}))).await.unwrap();
+        assert_has(&plan.warnings.join("\n"), why);
+        start(&cluster, &input(&json!({"mode": "block"}))).await;
+        assert_eq!(
+            (cluster.ending(), hops(&cluster)),
+            (at_gate("alerts-hop-1"), 0)
+        );
+        assert_has(&cluster.gate_text("alerts-hop-1"), why);
+
+        let cluster = update(blind());
+        start(&cluster, &input(&json!({}))).await;
+        assert_eq!(result(&cluster).matches(why).count(), 1);
+    });
+}
+
+#[test]
+fn block_stops_between_rounds_with_the_pool_at_rest() {
+    on_paused_time(async {
+        let when = json!({"rollout": true, "after_minutes": 1});
+        let cluster = update(json!([fires("etcdNoLeader", "", &when, Some(90))]));
+        let sim = &cluster.sim;
+        start(&cluster, &nightly(&json!({"mode": "block"}), "12:00")).await;
+        assert_eq!(cluster.ending(), at_gate("alerts-pool-worker"));
+        sim.clock().sleep(MINUTE * 90).await;
+        assert_eq!(drains(sim).len(), 1);
+        assert!(paused_pools(sim.store())["worker"] && paused_checks(sim.store()).is_empty());
+        cluster.approve("alerts-pool-worker").await.unwrap();
+        assert_has(&result(&cluster), "new during pool-worker: etcdNoLeader");
+        assert_eq!(drains(sim).len(), 3);
+    });
+}
+
+/// Catches: an alert that a restart of Prometheus has made pending again lets the pool start.
+#[test]
+fn after_a_hop_a_pending_alert_is_waited_out() {
+    on_paused_time(async {
+        let cluster = update(json!([]));
+        let sim = &cluster.sim;
+        let input = input(&json!({"mode": "block"}));
+        cluster.start(&input, &[], None, None).await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        let mut pending = fires("etcdMembersDown", "openshift-etcd", &json!({}), None);
+        pending["pending_minutes"] = json!(20);
+        sim.disturb(serde_json::from_value(pending).unwrap());
+        sim.clock().sleep(MINUTE).await;
+        cluster.approve("release-pool-worker").await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("alerts-pool-worker"));
+        assert!(drains(sim).is_empty());
+    });
+}

@@ -14,6 +14,7 @@ pub mod fleet;
 pub mod hooks;
 pub mod hosted;
 pub mod kuryr;
+mod local;
 pub mod network;
 pub mod operators;
 pub mod ovn;

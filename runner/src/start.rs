@@ -153,11 +153,7 @@ impl Starter {
         LocalUse::of(&prepared.plan.workflow, &prepared.input)
             .check_transport(self.planner.cluster.plain_http())
             .map_err(|cause| {
-                Failure::with_advice(
-                    FailureClass::Usage,
-                    &format!("probes: {cause}"),
-                    "fix this, then retry",
-                )
+                Failure::with_advice(FailureClass::Usage, &cause, "fix this, then retry")
             })
     }
 

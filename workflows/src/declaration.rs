@@ -51,9 +51,10 @@ impl Declaration {
                 };
                 // What was read from JSON can be written and read again.
                 let options = Json::of(&input).and_then(|json| (self.options)(&json));
-                let run = Run::new(ctx, options.unwrap_or_default().extras);
+                let Options { extras, hosted, .. } = options.unwrap_or_default();
+                let run = Run::new(ctx, extras);
                 let procedure = Box::pin(function(run.clone().into(), input));
-                async move { run.conduct(self.name, procedure).await }
+                async move { run.conduct(self.name, hosted, procedure).await }
             },
         )
     }
@@ -223,7 +224,10 @@ impl Purpose {
                 "For --prepull: pins images on the nodes, and runs pods in the namespace windlass.",
             ),
 
-            Self::Hooks => ("-hooks", "For --hooks: creates Jobs."),
+            Self::Hooks => (
+                "-hooks",
+                "For --hooks. A Job can use any ServiceAccount and Secret of its namespace.",
+            ),
 
             Self::Mirror => (
                 "-mirror",

@@ -1,5 +1,6 @@
 //! A run's actions on the local machine. A run's input is effectively a program for that machine.
 
+use windlass_activities::hooks::Hooks;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::PlainHttp;
 use windlass_cluster::shell::quote;
@@ -12,6 +13,7 @@ use crate::options::Options;
 #[derive(Default)]
 pub struct LocalUse {
     pub(crate) probes: Vec<HealthProbes>,
+    pub(crate) hooks: Vec<Hooks>,
     others: Vec<String>,
 }
 
@@ -25,8 +27,13 @@ impl LocalUse {
         match input.to::<FleetInput>() {
             Ok(fleet) if workflow == crate::FLEET => {
                 for (_, member) in fleet.members() {
-                    let Self { probes, others } = Self::of(&fleet.workflow, &member.input);
+                    let Self {
+                        probes,
+                        hooks,
+                        others,
+                    } = Self::of(&fleet.workflow, &member.input);
                     found.probes.extend(probes);
+                    found.hooks.extend(hooks);
                     found.others.extend(others);
                 }
             }
@@ -44,6 +51,7 @@ impl LocalUse {
             .probes
             .iter()
             .flat_map(HealthProbes::local_uses)
+            .chain(self.hooks.iter().flat_map(Hooks::local_uses))
             .chain(self.others.clone())
             .collect();
         let mut seen = std::collections::BTreeSet::new();
@@ -51,11 +59,13 @@ impl LocalUse {
         lines
     }
 
-    /// Refuses probes that would send credentials unencrypted.
+    /// Refuses probes and hooks that would send credentials unencrypted.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
         self.probes
             .iter()
             .try_for_each(|probes| probes.check_transport(allowed))
+            .map_err(|why| format!("probes: {why}"))?;
+        (self.hooks.iter()).try_for_each(|hooks| hooks.check_transport(allowed))
     }
 
     pub(crate) fn add(&mut self, line: String) {

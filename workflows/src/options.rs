@@ -64,9 +64,12 @@ impl Options {
     }
 
     fn new(windows: Option<Calendar>, accepted_checks: Vec<AcceptedCheck>, extras: Extras) -> Self {
+        let mut local = LocalUse::default();
+        local.hooks.push(extras.hooks.clone());
         Self {
             windows,
             accepted_checks,
+            local,
             extras,
             ..Self::default()
         }

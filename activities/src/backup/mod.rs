@@ -26,7 +26,7 @@ pub use host::{BackupHost, FindBackupHost, RemoveBackupScratch, SCRATCH};
 pub use take::{AwaitEtcdBackup, BackupPart, EtcdBackup, StartEtcdBackup};
 
 use crate::card::Spread;
-use crate::update::health::is_there;
+use crate::local::command::is_there;
 
 /// The code of an error after which a new backup, from another host, may succeed.
 pub const BACKUP_FAILED: &str = "backup-failed";

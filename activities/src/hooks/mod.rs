@@ -1,30 +1,20 @@
-//! The team's own steps.
+//! The team's own steps: commands, HTTP calls, Jobs, patches and waits around the stages of a run.
+//!
+//! Hooks are journaled verbatim, so they hold only references to secrets.
 
-use serde::{Deserialize, Serialize};
+mod command;
+mod context;
+mod file;
+mod http;
+mod job;
+mod object;
+mod patch;
+mod spec;
+mod step;
+mod wait;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Hooks {}
-
-impl Hooks {
-    pub fn is_empty(&self) -> bool {
-        true
-    }
-}
-
-/// The kinds of a run's parts that hooks come before and after.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum StageKind {
-    Run,
-    /// A maintenance window in which the run disrupts something.
-    Window,
-    /// An update of the control plane.
-    Hop,
-    /// The rollout of a pool, over as many windows as it takes.
-    Pool,
-    /// The updates of operators before, between or after the hops.
-    Operators,
-    /// Any other disruptive step.
-    Step,
-}
+pub use context::{HOOK, HookContext, HookOutput, HookPoint, PriorValues};
+pub use job::HookJob;
+pub use patch::HookPatch;
+pub use spec::{Hook, HookAction, Hooks, StageKind, TimedAction};
+pub use step::{DeclareHook, GuardedHook, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook};

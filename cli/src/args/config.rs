@@ -40,7 +40,7 @@ const NOTIFY: &str = "notify";
 pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
 const BELL: &str = "notify.bell";
 
-pub(crate) static SETTINGS: [Setting; 10] = [
+pub(crate) static SETTINGS: [Setting; 11] = [
     Setting {
         key: "window",
         option: Some("window"),
@@ -76,6 +76,13 @@ pub(crate) static SETTINGS: [Setting; 10] = [
         unless: &["probes"],
         about: "What must be healthy before each disruptive step; relative to this file.",
         example: "probes.yaml",
+    },
+    Setting {
+        key: "hooks",
+        option: Some("hooks"),
+        unless: &["hooks"],
+        about: "Your own steps around those of every run; relative to this file.",
+        example: "hooks.yaml",
     },
     Setting {
         key: "mirror",
@@ -237,14 +244,14 @@ impl Config {
             let is_good = match *key {
                 "expect-hop" | "expect-node" => format::parse_duration(value).is_ok(),
                 "output" => Format::from_str(value, true).is_ok(),
-                "probes" => self.beside(value).is_file(),
+                _ if entry.setting.is_file() => self.beside(value).is_file(),
                 BELL => matches!(value, "true" | "false"),
                 _ => true,
             };
             if !is_good || (entry.values.len() > 1 && !matches!(*key, "window" | "blackout")) {
                 let shown = entry.values.join(", ");
-                let fault = if *key == "probes" && entry.values.len() == 1 {
-                    format!("probes: there is no file {}", self.beside(value).display())
+                let fault = if entry.setting.is_file() && entry.values.len() == 1 {
+                    format!("{key}: there is no file {}", self.beside(value).display())
                 } else {
                     format!("{shown:?} is not a valid value of {key}")
                 };
@@ -327,7 +334,7 @@ impl Config {
         let mut options = Vec::new();
         for entry in entries {
             for value in &entry.values {
-                let value = if entry.setting.key == "probes" {
+                let value = if entry.setting.is_file() {
                     self.beside(value).display().to_string()
                 } else {
                     value.clone()
@@ -348,6 +355,11 @@ impl Setting {
     /// Whether it affects the run, and so is shown with the plan.
     pub(crate) fn is_about_the_run(&self) -> bool {
         !matches!(self.key, "allow-http" | "output" | NOTIFY_COMMAND)
+    }
+
+    /// Whether its value is a path, relative to the config file.
+    fn is_file(&self) -> bool {
+        matches!(self.key, "probes" | "hooks")
     }
 
     /// An example line for the file.

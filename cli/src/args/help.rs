@@ -186,6 +186,7 @@ const HEADINGS: [(&str, &[&str]); 7] = [
         &[
             "canary",
             "probes",
+            "hooks",
             "pause-for",
             "enforce-pause",
             "etcd-backup",

@@ -10,7 +10,7 @@ use crate::procedure::Procedure;
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct InheritArgs {
-    /// Take no windows, probes or waves from an earlier run that this one continues
+    /// Take no windows, probes, hooks or waves from an earlier run that this one continues
     #[arg(long, global = true)]
     no_inherit: bool,
     #[command(flatten)]
@@ -32,7 +32,8 @@ impl InheritArgs {
         let inherited = app.runner.inherit(planner, &mut input).await?;
         if let Some(inherited) = &inherited {
             let source = format!(
-                "The probes of run {:#}, which this run continues,",
+                "The {} of run {:#}, which this run continues,",
+                inherited.local_parts(),
                 inherited.from
             );
             self.local

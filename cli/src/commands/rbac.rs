@@ -1,5 +1,7 @@
 //! `windlass rbac`
 
+use std::path::PathBuf;
+
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::alerts::service_account_of;
@@ -15,6 +17,7 @@ use windlass_workflows::roles::{self, Purpose};
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
+use crate::procedure::read_hooks;
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]
@@ -25,6 +28,9 @@ pub(crate) struct Args {
     /// Options that the run will use; may be repeated
     #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
     with: Vec<With>,
+    /// Add what the Jobs, patches and waits of these hooks need
+    #[arg(long, value_name = "FILE")]
+    hooks: Option<PathBuf>,
     /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no
     /// permissions
     #[arg(long, value_name = "cluster", value_parser = [IN_CLUSTER], hide_possible_values = true)]
@@ -62,8 +68,6 @@ enum With {
     EtcdBackup,
     /// --prepull
     Prepull,
-    /// --hooks
-    Hooks,
     /// --to-image, or a cluster that pulls releases from a mirror registry
     Disconnected,
     /// `windlass adopt-procedure`
@@ -89,7 +93,6 @@ impl With {
             Self::Silence => Purpose::Silence,
             Self::EtcdBackup => Purpose::EtcdBackup,
             Self::Prepull => Purpose::Prepull,
-            Self::Hooks => Purpose::Hooks,
             Self::Disconnected => Purpose::Disconnected,
             Self::AdoptProcedure => Purpose::AdoptProcedure,
             Self::Secrets => Purpose::Secrets,
@@ -124,7 +127,7 @@ impl Args {
     fn wants(&self, purpose: Purpose) -> bool {
         let is_named = self.with.iter().any(|with| with.concerns() == purpose);
         match purpose {
-            Purpose::Always => true,
+            Purpose::Always | Purpose::Hooks => true,
             Purpose::Hosts => !is_named,
             Purpose::HostedSecrets => self.wants(Purpose::Secrets),
             Purpose::Mirror => self.mirror.is_some(),
@@ -135,7 +138,6 @@ impl Args {
             | Purpose::Silence
             | Purpose::EtcdBackup
             | Purpose::Prepull
-            | Purpose::Hooks
             | Purpose::Disconnected
             | Purpose::AdoptProcedure
             | Purpose::Secrets => is_named,
@@ -165,7 +167,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     } else {
         roles::of(workflow, &args.kube_ovn_namespace, args.cluster.as_ref())
     };
-    let roles = roles.ok_or_else(|| {
+    let mut roles = roles.ok_or_else(|| {
         let known = windlass_workflows::CATALOGUE
             .iter()
             .map(|known| known.name)
@@ -179,6 +181,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)),
         )
     })?;
+    if let Some(path) = &args.hooks {
+        roles.insert(Purpose::Hooks, read_hooks(path)?.permissions());
+    }
     let mut objects: Vec<Value> = Vec::new();
     for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
         let (suffix, gives) = purpose.described();

@@ -81,7 +81,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         .rehearsal_starter(client, settings, args.shape.seed())
         .await?;
     let baseline = RehearsalBaseline::of(&sim);
-    let prepared = workflow.prepare(starter.planner()).await?;
+    let prepared = workflow.prepare_rehearsal(starter.planner()).await?;
     prepared.refuse_blocked()?;
     let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() {
         " (-v prints the log)"

@@ -1,13 +1,31 @@
 //! `--hooks`.
 
+use std::path::{Path, PathBuf};
+
 use windlass_activities::hooks::Hooks;
 use windlass_runner::Failure;
 
+use crate::files::text_file;
+
 #[derive(clap::Args, Clone, Debug, Default)]
-pub(crate) struct HookArgs {}
+pub(crate) struct HookArgs {
+    /// Your own steps before and after the run, its windows and its disruptive steps: a YAML file
+    /// of commands, HTTP calls, Jobs, patches and waits
+    #[arg(long, value_name = "FILE")]
+    hooks: Option<PathBuf>,
+}
 
 impl HookArgs {
     pub(super) fn hooks(&self) -> Result<Hooks, Failure> {
-        Ok(Hooks::default())
+        let path = self.hooks.as_deref();
+        path.map_or_else(|| Ok(Hooks::default()), read_hooks)
     }
+}
+
+pub(crate) fn read_hooks(path: &Path) -> Result<Hooks, Failure> {
+    let text = text_file::read(path, "the hooks")?;
+    // A run may be resumed from another directory.
+    let whole = std::path::absolute(path).map_err(|error| Failure::io("finding", path, &error))?;
+    let folder = whole.parent().unwrap_or(&whole);
+    Hooks::parse(&text, folder).map_err(|cause| text_file::wrong(path, &cause))
 }

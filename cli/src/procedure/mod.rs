@@ -30,6 +30,7 @@ use windlass_workflows::{
     OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
 };
 
+pub(crate) use hooks::read_hooks;
 pub(crate) use terms::typed;
 
 /// The workflows.
@@ -230,6 +231,17 @@ fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
 impl Procedure {
     pub(crate) async fn prepare(&self, planner: &Planner) -> Result<PreparedRun, Failure> {
         self.prepare_input(planner, self.input()?).await
+    }
+
+    /// Its hooks take their time, and do nothing.
+    pub(crate) async fn prepare_rehearsal(
+        &self,
+        planner: &Planner,
+    ) -> Result<PreparedRun, Failure> {
+        let mut input = self.input()?;
+        let hooks = &mut input.extras_mut().hooks;
+        hooks.is_rehearsal = !hooks.is_empty();
+        self.prepare_input(planner, input).await
     }
 
     pub(crate) async fn prepare_input(

@@ -88,9 +88,10 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::RunStaysParked(run) => {
             format!("run {run:#} stays parked; `windlass resume {run:#}` continues it")
         }
-        RunnerEvent::ProbeNotAllowed { run, cause } => {
-            format!("warning: run {run:#} will park at its next probe: {cause}")
-        }
+        RunnerEvent::ProbeNotAllowed { run, cause } => match cause.strip_prefix("probes: ") {
+            Some(cause) => format!("warning: run {run:#} will park at its next probe: {cause}"),
+            None => format!("warning: run {run:#} will fail at {cause}"),
+        },
         RunnerEvent::RunFound {
             replica,
             found,

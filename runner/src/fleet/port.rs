@@ -132,7 +132,7 @@ impl WorkerPort {
         refuse_drift(member, &prepared)?;
         LocalUse::of(&self.input.workflow, &prepared.input)
             .check_transport(planner.cluster.plain_http())
-            .map_err(|cause| Failure::usage(format!("probes: {cause}"), "allow it"))?;
+            .map_err(|cause| Failure::usage(cause, "allow it"))?;
         // Another run may have started while this one was planned.
         let _turn = StartLock::take(dir).await?;
         self.planner(&reached, member, run, &input).await?;

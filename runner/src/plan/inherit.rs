@@ -14,7 +14,7 @@ use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::{HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN, paused_pool};
 
-use super::input::{WorkflowInput, refuse_missing_programs};
+use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
 use super::planner::Planner;
 use super::survey::Survey;
 use crate::failure::Failure;
@@ -24,9 +24,20 @@ use crate::runner::{Runner, RunnerFuture};
 pub struct Inheritance {
     pub from: RunId,
     parts: Vec<&'static str>,
-    /// What the inherited probes do on this machine, unless a run that was started here did it too.
+    /// What the inherited probes and hooks do on this machine, unless a run that was started here did it too.
     /// Planning already contacts what they name, so ask for consent first.
     pub new_local_use: Vec<String>,
+}
+
+impl Inheritance {
+    /// Names the parts that [`Self::new_local_use`] comes from.
+    pub fn local_parts(&self) -> &'static str {
+        if self.parts.contains(&HOOKS) {
+            "options"
+        } else {
+            PROBES
+        }
+    }
 }
 
 impl fmt::Display for Inheritance {
@@ -58,7 +69,7 @@ impl Runner {
             };
             let advise = |failure: Failure| Failure {
                 message: format!("continuing run {:#}: {}", earlier.run, failure.message),
-                next: "give other windows, probes or waves, or add --no-inherit".to_owned(),
+                next: "give other windows, probes, hooks or waves, or add --no-inherit".to_owned(),
                 ..failure
             };
             let given = input.local_use()?.lines();
@@ -84,6 +95,7 @@ impl Runner {
 const WINDOWS: &str = "windows";
 const PROBES: &str = "probes";
 const OPERATORS: &str = "operators";
+const HOOKS: &str = "hooks";
 const WAVES: &str = "waves";
 const ALERTS: &str = "alert options";
 
@@ -198,6 +210,12 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
     {
         ours.options.insert(OPERATORS.to_owned(), operators.clone());
         parts.push(OPERATORS);
+    }
+    let theirs = &earlier.extras_mut().hooks;
+    if input.extras_mut().hooks.is_empty() && !theirs.is_empty() {
+        refuse_bad_hooks(theirs)?;
+        input.extras_mut().hooks.clone_from(theirs);
+        parts.push(HOOKS);
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
         && let (None, Some(probes)) = (ours.options.get(PROBES), theirs.options.get(PROBES))

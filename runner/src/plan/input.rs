@@ -1,5 +1,6 @@
 //! The input of any workflow: the user's arguments and the values pinned by the plan.
 
+use windlass_activities::hooks::Hooks;
 use windlass_activities::operators::OperatorTerms;
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
@@ -43,7 +44,8 @@ pub enum WorkflowInput {
 
 impl WorkflowInput {
     pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
-        let input = Self::parse(workflow, json)?;
+        let mut input = Self::parse(workflow, json)?;
+        refuse_bad_hooks(&input.extras_mut().hooks)?;
         if let Some(terms) = input.terms() {
             // A plan may have been made on another machine.
             refuse_missing_programs(&terms.probes)?;
@@ -310,6 +312,12 @@ pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
             "correct the probes, then plan again",
         )
     })
+}
+
+/// For hooks that were not read from a file just now.
+pub(super) fn refuse_bad_hooks(hooks: &Hooks) -> Result<(), Failure> {
+    let next = "correct the hooks, then plan again";
+    (hooks.check()).map_err(|error| Failure::with_advice(FailureClass::Usage, &error, next))
 }
 
 /// The cluster's estimates, overridden by the user's.

@@ -165,7 +165,6 @@ async fn plan_for(
             .local_use()?
             .check_transport(cluster.plain_http())
             .err()
-            .map(|why| format!("probes: {why}"))
             .into_iter()
             .collect(),
         registry: &registry,

@@ -7,6 +7,7 @@ use console::Style;
 use serde::Deserialize;
 use windlass_activities::alerts::AlertNote;
 use windlass_activities::condition::HELD_UP;
+use windlass_activities::hooks::{HOOK, HookOutput};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
@@ -316,10 +317,7 @@ impl Logbook {
                 } else {
                     String::new()
                 };
-                let found = evidence
-                    .as_ref()
-                    .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
-                    .unwrap_or_default();
+                let found = findings_of(&summary, output, evidence.as_deref());
                 let troubles = held_up(output)
                     .iter()
                     .flat_map(|line| ["\n", line])
@@ -697,6 +695,21 @@ pub fn suspension_reason(run: &OpenRun) -> Option<String> {
         .chain(run.parked.as_ref().map(park_reason))
         .collect();
     (!reasons.is_empty()).then(|| reasons.join("; "))
+}
+
+/// What an outcome check saw, and what a hook printed. `label` is the number and the summary.
+fn findings_of(label: &str, output: &Json, evidence: Option<&str>) -> String {
+    let seen = |by: &str| evidence.map(|seen| format!("\n{by}: {seen}"));
+    let is_hook = matches!(label.split_once(' '), Some((_, it)) if it.starts_with(HOOK));
+    let Some(hook) = is_hook.then(|| output.to::<HookOutput>().ok()).flatten() else {
+        return seen("confirmed by the cluster").unwrap_or_default();
+    };
+    let warning = hook
+        .unfinished
+        .as_ref()
+        .map(|why| format!("\nwarning: {why}"));
+    let lines = [seen("after an interruption"), warning, Some(hook.quoted())];
+    lines.into_iter().flatten().collect()
 }
 
 /// The causes of a wait's delay, from its evidence.

@@ -17,6 +17,7 @@ use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
 use windlass_engine::dry_run::ActivityRequest;
 use windlass_engine::{Effect, Registry};
 
+use super::hooks::is_hook;
 use super::oracle::Draft;
 use super::sources::predicted;
 use crate::catalogue;
@@ -80,7 +81,7 @@ fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'
     for step in steps.iter().filter(|step| step.class != Effect::Observe) {
         let is_sendable = !step.summary.ends_with(UNKNOWN_UNTIL_HOP)
             && !(step.input.to::<Value>()).is_ok_and(|input| names_peer(&input));
-        let is_final = matches!(step.class, Effect::Once | Effect::Irreversible);
+        let is_final = step.class.needs_outcome_check() && !is_hook(&step.summary);
         for line in registry.requests(&step.activity, &step.input) {
             let write = DryRunWrite::parse(&line).filter(|_| is_sendable);
             let deletes = write.as_ref().is_some_and(DryRunWrite::is_deletion);

@@ -17,6 +17,7 @@ use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
+use super::hooks::{is_hook, never_run};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted, results};
 use super::waits::{long_pause, pause, wait_for_window};
@@ -122,6 +123,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
         |target: UpdateTarget| target.notes,
     ));
     warnings.extend(near_deadlines(sources));
+    warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.terms.rounds;
     warnings.extend(long_pause(&sources.draft.dry_run.deeds, in_rounds));
     each_once(warnings)
@@ -354,12 +356,14 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
             UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
         (!is_unfinished).then(|| text.clone())
     });
+    let (of_hooks, mut held): (Vec<_>, _) = held.partition(|text| is_hook(text));
+    held.extend(each_once(of_hooks));
     let options = &sources.draft.options;
     // These pause the same health checks for each disruptive step.
     if options.hosted.is_some() || options.terms.rounds {
-        return each_once(held.collect());
+        return each_once(held);
     }
-    held.collect()
+    held
 }
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.

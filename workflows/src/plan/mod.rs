@@ -5,6 +5,7 @@
 
 mod admission;
 mod describe;
+mod hooks;
 mod methods;
 mod nights;
 mod oracle;
@@ -102,8 +103,7 @@ impl Plan {
     /// The digest of everything resolved, excluding estimates and warnings.
     pub fn digest_of_content(&self) -> String {
         let steps: Vec<_> = self
-            .steps
-            .iter()
+            .own_steps()
             .map(|step| (&step.summary, step.class, &step.gate, &step.requests))
             .collect();
         let content = (
@@ -119,6 +119,12 @@ impl Plan {
         // A plan is only text and numbers, so serializing can't fail.
         let text = serde_json::to_string(&content).unwrap_or_default();
         blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
+    }
+
+    /// How often a hook runs depends on the windows, and so on the time. The digest of the input
+    /// covers the hooks.
+    fn own_steps(&self) -> impl Iterator<Item = &PlannedStep> {
+        (self.steps.iter()).filter(|step| !hooks::is_hook(&step.summary))
     }
 
     /// The gates that the plan names, in order; `--yes` approves these and no others.
@@ -145,13 +151,12 @@ impl Plan {
         lines.extend(changed(&self.facts, &now.facts));
         lines.extend(moved_nodes(&self.nodes, &now.nodes));
         let steps = |plan: &Self| {
-            plan.steps
-                .iter()
+            plan.own_steps()
                 .map(PlannedStep::describe)
                 .collect::<Vec<_>>()
         };
         lines.extend(changed(&steps(self), &steps(now)));
-        lines.extend(self.steps.iter().flat_map(|step| {
+        lines.extend(self.own_steps().flat_map(|step| {
             let same = now
                 .steps
                 .iter()

@@ -128,7 +128,8 @@ pub async fn draft(
         let kube_ovn = central.map(|found| found.namespace()).unwrap_or_default();
         check_writes(cluster, workflow, &kube_ovn, &steps).await
     };
-    findings.merge(PlanFindings::of(Vec::from_iter(access)));
+    let hooks = options.extras.hooks.check_cluster(cluster, workflow).await;
+    findings.merge(PlanFindings::of(access.into_iter().chain(hooks).collect()));
     Ok(Draft {
         preflight: findings.report(&options.accepted_checks),
         findings,

@@ -23,6 +23,7 @@ use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Timestamp};
 
 use super::describe::{of_adoption, of_central};
+use super::hooks::{ends_stage, is_hook, on_failure};
 use super::methods::{self, MigrationMethod};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted};
@@ -153,6 +154,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let answer = sources.draft.server_answer.clone();
     let answer = answer.map(|text| ("dry run".to_owned(), text));
     outline.facts.extend(answer);
+    outline.facts.extend(on_failure(sources.draft));
     outline
 }
 
@@ -354,7 +356,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
         steps.iter().map(|step| (step, asked(step))).collect();
     let Some(first_request) = steps
         .iter()
-        .position(|(step, _)| step.class == Effect::Once)
+        .position(|(step, _)| step.class == Effect::Once && !is_hook(&step.summary))
     else {
         return Vec::new();
     };
@@ -368,7 +370,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let mut first_step = 0;
     if let Some(last) = steps[..first_request]
         .iter()
-        .rposition(|(step, _)| step.class != Effect::Observe)
+        .rposition(|(step, _)| step.class != Effect::Observe && !is_hook(&step.summary))
     {
         parts.push(PlanSection {
             title: "prepare".to_owned(),
@@ -385,6 +387,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
             step.gate
                 .as_ref()
                 .is_some_and(|gate| gate.starts_with("layered-"))
+                || ends_stage(&step.summary)
                 || asked.is_some_and(|asked| {
                     is::<AwaitWaveHealthy>(asked)
                         || resumes_hosted(asked)

@@ -130,7 +130,21 @@ impl<'a> Disruption<'a> {
             return Ok(());
         }
         let close = self.close().map(|close| close.plus(self.tail()));
-        self.run.enter(&self.stage, close).await
+        let is_new = !self.run.has_entered(&self.stage);
+        self.run.enter(&self.stage, close).await?;
+        if is_new && self.has_slow_window_hooks() {
+            self.expire();
+        }
+        Ok(())
+    }
+
+    /// Whether its checks would expire only if it is the first in its window. It then always checks
+    /// again, so that the steps of a plan don't depend on the time.
+    fn has_slow_window_hooks(&self) -> bool {
+        let run = self.run;
+        let window = run.time_of_hooks_before(StageKind::Window, None);
+        let own = run.time_of_hooks_before(self.stage.kind, Some(self.name()));
+        self.calendar.is_some() && !window.is_zero() && window + own + ROUND_CHECKS > CHECKS_HOLD
     }
 
     /// For one of many steps: once the decision has expired, they fail with
@@ -331,10 +345,17 @@ impl<'a> Disruption<'a> {
             return Ok(None);
         };
         let Stage { name, what, .. } = &self.stage;
-        let lead = self.lead();
-        let needs = lead + self.needs() + self.tail();
+        // Its own hooks must not cost it a window that a person has opened.
+        let is_held_up = !self.run.extras.hooks.is_empty()
+            && self.run.has_entered(&self.stage)
+            && !self.may_have_begun();
+        let latest = self.latest_start();
+        if is_held_up && latest.is_some_and(|latest| self.run.now() < latest) {
+            return Ok(latest);
+        }
+        let needs = || self.lead() + self.needs() + self.tail();
         let latest = in_window(self.run, calendar, name, what, needs).await?;
-        Ok(latest.map(|latest| latest.plus(lead)))
+        Ok(latest.map(|latest| latest.plus(self.lead())))
     }
 
     /// From the opening of a window to its step. Hooks that have run in this window don't count.
@@ -344,14 +365,15 @@ impl<'a> Disruption<'a> {
         let has_entered = is_in_window && run.has_entered(&self.stage);
         ROUND_CHECKS * u32::from(!self.is_renewed)
             + self.lead
-            + run.time_of_hooks_before(StageKind::Window) * u32::from(!is_in_window)
-            + run.time_of_hooks_before(self.stage.kind) * u32::from(!has_entered)
+            + run.time_of_hooks_before(StageKind::Window, None) * u32::from(!is_in_window)
+            + run.time_of_hooks_before(self.stage.kind, Some(self.name())) * u32::from(!has_entered)
     }
 
     /// What the hooks after it need of its window.
     fn tail(&self) -> Duration {
         let run = self.run;
-        run.time_of_hooks_after(self.stage.kind) + run.time_of_hooks_after(StageKind::Window)
+        run.time_of_hooks_after(self.stage.kind, Some(self.name()))
+            + run.time_of_hooks_after(StageKind::Window, None)
     }
 
     fn decision_now(&self, latest_start: Option<Timestamp>) -> Decision {
@@ -397,7 +419,8 @@ impl Decides for Disruption<'_> {
                 if self.is_own_stage {
                     self.run.disturb(&self.stage).await?;
                 }
-                if self.run.now() == before {
+                let is_void = self.decision().is_some_and(|it| it.is_void);
+                if self.run.now() == before && !is_void {
                     return Ok(decision);
                 }
             }

@@ -1,47 +1,319 @@
 //! Runs the team's own steps around the [stages](super::stage) of a run.
 
+use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::time::Duration;
 
-use windlass_activities::hooks::StageKind;
-use windlass_engine::{WorkflowError, WorkflowResult};
+use serde::Serialize;
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::hooks::{
+    DeclareHook, GuardedHook, HOOK, Hook, HookAction, HookContext, HookJob, HookOutput, HookPatch,
+    HookPoint, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook, StageKind, TimedAction,
+};
+use windlass_engine::{Effect, WorkflowError, WorkflowResult};
 
-use super::Run;
 use super::stage::Stage;
-use crate::declaration::Activities;
+use super::{Boxed, Change, Rank, Reverted, Run};
+use crate::declaration::{Activities, cards};
 
-pub(crate) const ACTIVITIES: &[Activities] = &[];
+/// Their permissions depend on the file, and are checked with it.
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
+    hooks::{ReadForHook, ObserveHook, DeclareHook, GuardedHook, OnceHook}
+})];
 
 #[derive(Default)]
-pub(super) struct HookState {}
+pub(super) struct HookState {
+    /// What every hook of the run is told.
+    pub(super) context: HookContext,
+    /// The run is ending early, so an undo step that fails opens no gate.
+    pub(super) is_failing: bool,
+    /// The failures that did not stop the run.
+    pub(super) warnings: Vec<String>,
+    /// A cancellation or rejection, kept until its hook has ended. So a Job is always released, and
+    /// no revert is entered twice.
+    deferred: Option<WorkflowError>,
+    /// The keys of the hooks that ran before a stage that is not over.
+    ran: BTreeSet<String>,
+    /// The number of the last execution that has sent a step.
+    executions: u32,
+}
 
 impl Run {
     /// Runs the hooks before a stage, except those that ran for it and were not undone.
-    pub(super) async fn hooks_before(&self, _stage: &Stage) -> WorkflowResult<()> {
+    pub(super) async fn hooks_before(&self, stage: &Stage) -> WorkflowResult<()> {
+        for hook in self.hooks_at(HookPoint::Before, stage) {
+            let key = key_of(&hook.name, &stage.name);
+            if self.state().hooks.ran.contains(&key) {
+                continue;
+            }
+            // A hook that fails may have done a part of its work, so it is undone too.
+            if let Some(undo) = &hook.undo {
+                let text = format!("to undo it, {}", undo.action.describe());
+                let step = self.hook_step(hook, HookPoint::Undo, undo, stage);
+                self.record_undo(&text, (), step)?;
+            }
+            let earlier = self.state().hooks.executions;
+            (self.run_hook(self.hook_step(hook, hook.point, &hook.work, stage))).await;
+            if self.state().hooks.executions == earlier {
+                self.settle(&key);
+            }
+            self.take_deferred()?;
+            self.state().hooks.ran.insert(key);
+        }
         Ok(())
     }
 
     /// The stage has succeeded: undoes what came before it, and runs the hooks after it.
-    pub(super) async fn hooks_after(&self, _stage: &Stage) -> WorkflowResult<()> {
+    pub(super) async fn hooks_after(&self, stage: &Stage) -> WorkflowResult<()> {
+        self.take_deferred()?;
+        self.hooks_postponed(stage).await?;
+        for hook in self.hooks_at(HookPoint::Before, stage) {
+            let key = key_of(&hook.name, &stage.name);
+            self.state().hooks.ran.remove(&key);
+        }
+        for hook in self.hooks_at(HookPoint::After, stage) {
+            (self.run_hook(self.hook_step(hook, hook.point, &hook.work, stage))).await;
+            self.take_deferred()?;
+        }
         Ok(())
     }
 
     /// The stage did not begin in its window: undoes what came before it, for the wait.
-    pub(super) async fn hooks_postponed(&self, _stage: &Stage) -> WorkflowResult<()> {
+    pub(super) async fn hooks_postponed(&self, stage: &Stage) -> WorkflowResult<()> {
+        let before = self.hooks_at(HookPoint::Before, stage);
+        for hook in before.iter().rev().filter(|it| it.ending().is_some()) {
+            let key = key_of(&hook.name, &stage.name);
+            self.revert_one(&key).await?;
+            self.state().hooks.ran.remove(&key);
+            self.take_deferred()?;
+        }
         Ok(())
     }
 
     /// The run has failed or was cancelled, and its changes are reverted. Returns its last error.
-    pub(super) async fn hooks_on_failure(&self, error: WorkflowError) -> WorkflowError {
-        error
+    pub(super) async fn hooks_on_failure(
+        &self,
+        run: &Stage,
+        error: WorkflowError,
+    ) -> WorkflowError {
+        self.state().hooks.context.error = error.to_string();
+        for hook in self.hooks_at(HookPoint::Failure, run) {
+            let mut step = self.hook_step(hook, hook.point, &hook.work, run);
+            step.is_optional = true;
+            self.run_hook(step).await;
+        }
+        let mut lines = std::mem::take(&mut self.state().hooks.warnings);
+        if lines.is_empty() {
+            return error;
+        }
+        lines.insert(0, error.to_string());
+        WorkflowError::Failed(lines.join("\n"))
     }
 
     /// How long the hooks before such a stage are expected to take.
-    pub(super) fn time_of_hooks_before(&self, _kind: StageKind) -> Duration {
-        Duration::ZERO
+    pub(super) fn time_of_hooks_before(&self, kind: StageKind, name: Option<&str>) -> Duration {
+        let hooks = self.extras.hooks.all.iter();
+        let before = hooks.filter(|it| it.point == HookPoint::Before && it.is_for(kind, name));
+        before.map(|hook| hook.work.expected()).sum()
     }
 
     /// The same for what runs after it, undo steps included; zero only if nothing does.
-    pub(super) fn time_of_hooks_after(&self, _kind: StageKind) -> Duration {
-        Duration::ZERO
+    pub(super) fn time_of_hooks_after(&self, kind: StageKind, name: Option<&str>) -> Duration {
+        let hooks = self.extras.hooks.all.iter();
+        let works = hooks.filter(|it| it.is_for(kind, name)).filter_map(|hook| {
+            let after = (hook.point == HookPoint::After).then_some(&hook.work);
+            after.or(hook.ending())
+        });
+        works.map(TimedAction::expected).sum()
     }
+
+    fn hooks_at(&self, point: HookPoint, stage: &Stage) -> Vec<&Hook> {
+        let is_due = |it: &&Hook| it.point == point && it.is_for(stage.kind, Some(&stage.name));
+        self.extras.hooks.all.iter().filter(is_due).collect()
+    }
+
+    fn hook_step(
+        &self,
+        hook: &Hook,
+        point: HookPoint,
+        work: &TimedAction,
+        stage: &Stage,
+    ) -> HookStep {
+        HookStep {
+            context: HookContext {
+                hook: hook.name.clone(),
+                point,
+                step: stage.name.clone(),
+                name: stage.kind.short(&stage.name).to_owned(),
+                what: stage.what.clone(),
+                ..self.state().hooks.context.clone()
+            },
+            work: work.clone(),
+            task: HookTask::Start,
+            is_optional: hook.is_optional,
+            is_rehearsal: self.extras.hooks.is_rehearsal,
+        }
+    }
+
+    fn record_undo(&self, text: &str, prior: impl Serialize, undo: HookStep) -> WorkflowResult<()> {
+        let HookContext { hook, step, .. } = &undo.context;
+        let change = Change::new(
+            &key_of(hook, step),
+            format!("{HOOK}{hook}: {text}"),
+            Rank::Hook,
+        );
+        self.change(change.with_prior(prior), |run| async move {
+            let is_done = run.run_hook(undo).await;
+            Ok(if is_done {
+                Reverted::Done
+            } else {
+                Reverted::Left
+            })
+        })
+    }
+
+    /// Returns whether its work is done. If not, it has left a warning or a deferred error. Boxed,
+    /// because a patch records a revert, which leads back here.
+    fn run_hook(&self, mut step: HookStep) -> Pin<Box<dyn Future<Output = bool> + Send + '_>> {
+        Box::pin(async move {
+            let gate = format!("hook-{}", step.context.hook);
+            let mut asked = 0;
+            let warning = loop {
+                step.context.number = self.state().hooks.executions + 1;
+                let failure = match self.execute_hook(&step).await.map(|it| it.unfinished) {
+                    Ok(None) => return true,
+                    Ok(Some(why)) => break format!("{}: {why}", step.summary()),
+                    Err(WorkflowError::Cancelled) => return false,
+                    Err(failure) => failure,
+                };
+                let is_undo = step.context.point == HookPoint::Undo;
+                let is_ending = {
+                    let state = &self.state().hooks;
+                    state.deferred.is_some() || is_undo && state.is_failing
+                };
+                if step.is_optional || is_ending {
+                    break failure.to_string();
+                }
+                if let Err(error) = self.ask_to_retry(&gate, &mut asked, failure).await {
+                    self.defer(error);
+                    return false;
+                }
+            };
+            self.state().hooks.warnings.push(warning);
+            false
+        })
+    }
+
+    async fn execute_hook(&self, step: &HookStep) -> WorkflowResult<HookOutput> {
+        match (&step.work.action, &step.task) {
+            (HookAction::Job(job), _) => self.run_job(job, step).await,
+            (HookAction::Patch(patch), HookTask::Start) => self.apply_patch(patch, step).await,
+            (_, _) => self.send(step, step.task.clone()).await,
+        }
+    }
+
+    async fn run_job(&self, job: &HookJob, step: &HookStep) -> WorkflowResult<HookOutput> {
+        let HookContext { hook, number, .. } = &step.context;
+        let key = format!("hook-job/{hook}/{number}");
+        self.hold(&key, format!("{HOOK}{hook}: {}", job.advice(hook)), &())?;
+        let mut outcome = self.send(step, HookTask::Start).await;
+        if self.state().hooks.executions < *number {
+            // The run was cancelled first, so there is no Job to release or to undo.
+            self.mark_reverted(key);
+            return outcome;
+        }
+        if outcome.is_ok() {
+            outcome = self.send(step, HookTask::AwaitJob).await;
+        }
+        match self.send(step, HookTask::ReleaseJob).await {
+            Ok(_) => self.mark_reverted(key),
+            Err(failure) => self.state().hooks.warnings.push(failure.to_string()),
+        }
+        outcome
+    }
+
+    async fn apply_patch(&self, patch: &HookPatch, step: &HookStep) -> WorkflowResult<HookOutput> {
+        // An earlier try may have landed, and our own values must not be recorded as the old ones.
+        let key = key_of(&step.context.hook, &step.context.step);
+        self.revert_one(&key).await?;
+        let read = self.send(step, HookTask::Start).await?;
+        let prior = read.prior.unwrap_or_default();
+        let mut revert = step.clone();
+        revert.context.point = HookPoint::Undo;
+        revert.task = HookTask::Revert(prior.clone());
+        self.record_undo(&patch.advice(&prior), &prior, revert)?;
+        self.send(step, HookTask::Patch(prior)).await
+    }
+
+    /// Runs one step. A cancellation stops it only if it is new work.
+    async fn send(&self, step: &HookStep, task: HookTask) -> WorkflowResult<HookOutput> {
+        let step = HookStep {
+            task,
+            ..step.clone()
+        };
+        let is_new_work = matches!(step.context.point, HookPoint::Before | HookPoint::After)
+            && !matches!(step.task, HookTask::AwaitJob | HookTask::ReleaseJob);
+        let is_job = matches!(step.work.action, HookAction::Job(_));
+        while !(is_new_work && self.state().hooks.deferred.is_some()) {
+            let mut call = self.call_hook(step.clone());
+            // A cancellation that is already due ends the call before it is scheduled.
+            let mut was_scheduled = false;
+            let outcome = poll_fn(|cx| {
+                let polled = call.as_mut().poll(cx);
+                was_scheduled |= polled.is_pending();
+                polled
+            });
+            let outcome = outcome.await;
+            if was_scheduled {
+                let state = &mut self.state().hooks;
+                state.executions = state.executions.max(step.context.number);
+            }
+            if outcome != Err(WorkflowError::Cancelled) {
+                return outcome;
+            }
+            self.defer(WorkflowError::Cancelled);
+            // A cancellation also ends a step that is parked in doubt.
+            if was_scheduled && step.effect() == Effect::Once && !is_job {
+                return Ok(HookOutput {
+                    unfinished: Some("it may not have taken effect".to_owned()),
+                    ..HookOutput::default()
+                });
+            }
+        }
+        Err(WorkflowError::Cancelled)
+    }
+
+    fn call_hook(&self, step: HookStep) -> Boxed<'_, HookOutput> {
+        fn call(run: &Run, it: impl ClusterActivity<Output = HookOutput>) -> Boxed<'_, HookOutput> {
+            run.step(it).fail_when_exhausted().into_future()
+        }
+        let is_patch = matches!(step.work.action, HookAction::Patch(_));
+        match step.effect() {
+            Effect::Observe if is_patch => call(self, ReadForHook(step)),
+            Effect::Observe => call(self, ObserveHook(step)),
+            Effect::Declare => call(self, DeclareHook(step)),
+            Effect::Guarded => call(self, GuardedHook(step)),
+            Effect::Once | Effect::Irreversible => call(self, OnceHook(step)),
+        }
+    }
+
+    fn defer(&self, error: WorkflowError) {
+        // The procedure would take a failed activity for its own, and offer to retry that.
+        let error = if matches!(error, WorkflowError::Activity { .. }) {
+            WorkflowError::Failed(error.to_string())
+        } else {
+            error
+        };
+        self.state().hooks.deferred.get_or_insert(error);
+    }
+
+    fn take_deferred(&self) -> WorkflowResult<()> {
+        self.state().hooks.deferred.take().map_or(Ok(()), Err)
+    }
+}
+
+/// The key of a hook's temporary change.
+fn key_of(hook: &str, stage: &str) -> String {
+    format!("hook/{hook}/{stage}")
 }

@@ -72,7 +72,7 @@ impl From<Run> for WorkflowContext {
     }
 }
 
-/// A procedure's result, what other actors undid while it ran, and what the alerts did.
+/// A procedure's result, and what else a person should know about its run.
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(crate) enum Report<T> {
@@ -80,11 +80,21 @@ pub(crate) enum Report<T> {
     Disturbed {
         #[serde(flatten)]
         result: T,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        interference: Vec<String>,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        alerts: Vec<String>,
+        #[serde(flatten)]
+        remarks: Remarks,
     },
+}
+
+#[derive(Default, PartialEq, Serialize)]
+pub(crate) struct Remarks {
+    /// What other actors undid.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    interference: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    alerts: Vec<String>,
+    /// The failures of hooks that did not stop the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hooks: Vec<String>,
 }
 
 impl Run {
@@ -99,6 +109,19 @@ impl Run {
     /// Never held across an await, so never contended.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn report<T>(&self, result: T) -> Report<T> {
+        let hooks = std::mem::take(&mut self.state().hooks.warnings);
+        let remarks = Remarks {
+            interference: self.undone().into_iter().map(|it| it.what).collect(),
+            alerts: self.alert_report(),
+            hooks,
+        };
+        if remarks == Remarks::default() {
+            return Report::Undisturbed(result);
+        }
+        Report::Disturbed { result, remarks }
     }
 
     /// Adds a line to [`Self::evidence`].

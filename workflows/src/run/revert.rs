@@ -7,7 +7,7 @@ use serde::Serialize;
 use windlass_activities::card::ClusterActivity;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::{Boxed, Report, Run};
+use super::{Boxed, Run};
 
 /// The order of reverts. Histories depend on it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -268,7 +268,7 @@ impl Run {
     }
 
     /// Ends a run on any outcome: reverts what it can, and adds the notes to an error.
-    pub(super) async fn end<T>(&self, mut outcome: WorkflowResult<T>) -> WorkflowResult<Report<T>> {
+    pub(super) async fn end<T>(&self, mut outcome: WorkflowResult<T>) -> WorkflowResult<T> {
         if self.state().reverts.iter().any(|revert| revert.is_recorded) {
             self.status("reverting the temporary changes");
         }
@@ -292,22 +292,10 @@ impl Run {
                 }
             }
         }
-        let interference: Vec<String> = self.undone().into_iter().map(|it| it.what).collect();
-        let alerts = self.alert_report();
-        let error = match outcome {
-            Ok(result) if interference.is_empty() && alerts.is_empty() => {
-                return Ok(Report::Undisturbed(result));
-            }
-            Ok(result) => {
-                return Ok(Report::Disturbed {
-                    result,
-                    interference,
-                    alerts,
-                });
-            }
-            Err(error) => error,
+        let Err(error) = outcome else {
+            return outcome;
         };
-        let undone = interference.iter();
+        let undone = self.undone().into_iter().map(|it| it.what);
         let mut lines: Vec<String> = undone.map(|it| format!("During the run, {it}.")).collect();
         lines.append(&mut self.state().notes);
         if lines.is_empty() {

@@ -2,7 +2,8 @@
 //! that, so no procedure has code for them.
 
 use serde::Serialize;
-use windlass_activities::hooks::StageKind;
+use windlass_activities::hooks::{HookContext, StageKind};
+use windlass_cluster::HostedName;
 use windlass_engine::context::GateCall;
 use windlass_engine::{Approval, Either, Timestamp, WorkflowResult};
 
@@ -36,12 +37,18 @@ impl Run {
     pub(crate) async fn conduct<T: Serialize>(
         &self,
         workflow: &str,
+        hosted: Option<HostedName>,
         procedure: Boxed<'_, T>,
     ) -> WorkflowResult<Report<T>> {
         let whole = Stage {
             kind: StageKind::Run,
             name: "run".to_owned(),
             what: workflow.to_owned(),
+        };
+        self.state().hooks.context = HookContext {
+            workflow: workflow.to_owned(),
+            hosted: hosted.map(String::from).unwrap_or_default(),
+            ..HookContext::default()
         };
         let outcome = async {
             self.in_hooks(|| self.hooks_before(&whole)).await?;
@@ -51,15 +58,16 @@ impl Run {
             Ok(result)
         };
         let ended = async {
-            let report = self.end(outcome.await).await?;
+            let outcome = outcome.await;
+            self.state().hooks.is_failing = outcome.is_err();
+            self.state().stages.is_in_hooks = true;
+            let result = self.end(outcome).await?;
             self.in_hooks(|| self.hooks_after(&whole)).await?;
-            Ok(report)
+            Ok(result)
         };
-        let ended = ended.await;
-        self.state().stages.is_in_hooks = true;
-        match ended {
-            Ok(report) => Ok(report),
-            Err(error) => Err(self.hooks_on_failure(error).await),
+        match ended.await {
+            Ok(result) => Ok(self.report(result)),
+            Err(error) => Err(self.hooks_on_failure(&whole, error).await),
         }
     }
 
@@ -160,7 +168,7 @@ impl Run {
                 let approval = gate.await?;
                 return self.disturbance_waits(false).await.map(|()| approval);
             }
-            let has_work = !self.time_of_hooks_after(StageKind::Window).is_zero();
+            let has_work = !self.time_of_hooks_after(StageKind::Window, None).is_zero();
             let is_due = has_work && !self.state().stages.is_in_hooks;
             if let Some(close) = self.window_close().filter(|_| is_due) {
                 let closing = self.sleep_until(close).because("the window to close");

@@ -22,15 +22,16 @@ pub struct Override {
 /// Waits until the step would finish inside a window. Returns the latest start time.
 ///
 /// `name` is the step's name in gates, `what` its description, and `needs` its P90 duration.
+/// That grows when the run leaves a window, whose hooks must then run again.
 pub(super) async fn in_window(
     ctx: &Run,
     calendar: &Calendar,
     name: &str,
     what: &str,
-    needs: Duration,
+    needs: impl Fn() -> Duration,
 ) -> WorkflowResult<Option<Timestamp>> {
-    let find = find_window(calendar, what, needs);
     loop {
+        let find = find_window(calendar, what, needs());
         let found: Placement = match ctx.run(find.clone()).await {
             Err(WorkflowError::Activity { error, .. }) => {
                 // The calendar has run out, which only a person can change.

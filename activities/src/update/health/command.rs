@@ -1,15 +1,14 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 use windlass_cluster::Cluster;
-use windlass_cluster::command::within;
 use windlass_engine::RunId;
 
-use super::environment::ProbeEnvironment;
 use super::finding::ProbeFinding;
 use super::spec::CommandProbe;
+use crate::local::command::run_in_group;
+use crate::local::environment::CommandEnvironment;
 
 /// Runs a command and checks its exit status. Output is ignored: it may contain secrets, and
 /// findings are recorded.
@@ -20,7 +19,7 @@ pub(super) async fn look(
     step: &str,
 ) -> ProbeFinding {
     let who = format!("command {}", probe.program);
-    let environment = match ProbeEnvironment::new(cluster, run, step) {
+    let environment = match CommandEnvironment::new(cluster, run, step) {
         Ok(environment) => environment,
         Err(error) => {
             let why = format!("its kubeconfig can't be written: {error}; check TMPDIR");
@@ -34,48 +33,14 @@ pub(super) async fn look(
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    // Use a separate process group so a timeout also kills its children.
-    command.process_group(0).kill_on_drop(true);
-    let mut child = match command.spawn() {
-        Ok(child) => child,
-        Err(error) => return ProbeFinding::unhealthy(who, format!("cannot be started: {error}")),
-    };
-    let group = Group(
-        child
-            .id()
-            .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)),
-    );
     let limit = Duration::from_secs(probe.timeout_seconds.into());
-    let ended = within(limit, child.wait()).await;
-    drop(group);
-    match ended {
-        None => ProbeFinding::unhealthy(
-            who,
-            format!(
-                "did not end within {} s and was killed",
-                probe.timeout_seconds
-            ),
-        ),
-        Some(Err(error)) => {
-            ProbeFinding::unhealthy(who, format!("could not be waited for: {error}"))
-        }
-        Some(Ok(status)) if status.success() => ProbeFinding::healthy(who, "succeeded"),
-        Some(Ok(status)) => ProbeFinding::unhealthy(
+    match run_in_group(command, limit).await {
+        Err(why) => ProbeFinding::unhealthy(who, why),
+        Ok(status) if status.success() => ProbeFinding::healthy(who, "succeeded"),
+        Ok(status) => ProbeFinding::unhealthy(
             who,
             format!("ended with {status} (run it by hand to see why)"),
         ),
-    }
-}
-
-/// A command's process group, killed when the command ends or the attempt is cancelled.
-struct Group(Option<Pid>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(pid) = self.0 {
-            // Fails if all processes have already exited.
-            let _ = kill_process_group(pid, Signal::KILL);
-        }
     }
 }
 

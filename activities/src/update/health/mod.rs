@@ -4,7 +4,6 @@
 //! A spec is journaled verbatim, so it holds only references to secrets, such as a token file.
 
 mod command;
-mod environment;
 mod finding;
 mod http_probe;
 mod probe;
@@ -14,5 +13,4 @@ mod spec;
 
 pub use probe::{ProbeHealth, ProbesPassed};
 pub(crate) use request::trimmed;
-pub(crate) use spec::is_there;
 pub use spec::{CommandProbe, HealthProbes, HttpProbe, PrometheusProbe};

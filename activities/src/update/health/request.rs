@@ -6,6 +6,8 @@ use windlass_cluster::Cluster;
 use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_engine::secrets::scrub;
 
+use crate::local::url::split_url;
+
 /// A healthy endpoint responds within seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -21,21 +23,10 @@ pub(super) async fn ask(
     url: &str,
     access: ProbeCredentials<'_>,
 ) -> Result<HttpResponse, String> {
-    let address: http::Uri = url
-        .parse()
-        .map_err(|error| format!("the address is not valid: {error}"))?;
-    let base = format!(
-        "{}://{}",
-        address.scheme_str().unwrap_or("https"),
-        address.authority().map_or("", |host| host.as_str())
-    );
+    let (server, path) = split_url(url)?;
     let get = HttpGet {
-        server: base
-            .parse()
-            .map_err(|error| format!("{base:?} is not an address: {error}"))?,
-        path: address
-            .path_and_query()
-            .map_or("/", http::uri::PathAndQuery::as_str),
+        server,
+        path: &path,
         accept: "*/*",
         limit: REQUEST_TIMEOUT,
         ca_file: access.ca_file,

@@ -1,10 +1,8 @@
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-
 use serde::{Deserialize, Serialize};
-use windlass_cluster::encoding::read_secret;
 use windlass_cluster::{PlainHttp, shell};
 
+use crate::local::command::check_program;
+use crate::local::url::{check_url, read_url};
 use crate::parse::{one_or_many, read_yaml};
 
 /// Probes run concurrently. More than this belong in a monitoring system, as alerts.
@@ -166,7 +164,8 @@ impl HealthProbes {
     pub fn check_programs(&self) -> Result<(), String> {
         self.commands
             .iter()
-            .try_for_each(CommandProbe::check_program)
+            .try_for_each(|probe| check_program(&probe.program))
+            .map_err(|why| format!("probe {why}"))
     }
 
     /// Rejects probes that would send a token or secret URL unencrypted, or whose URL is
@@ -271,73 +270,8 @@ impl HttpProbe {
     }
 
     pub(super) fn address(&self) -> Result<String, String> {
-        let Some(file) = &self.url_file else {
-            return Ok(self.url.clone());
-        };
-        let url = read_secret(file, "address")?;
-        check_url(&url).map_err(|_| {
-            format!("the address in {file} is not valid; write https://host/path, without a user")
-        })?;
-        Ok(url)
-    }
-}
-
-impl CommandProbe {
-    fn check_program(&self) -> Result<(), String> {
-        let program = self.program.trim();
-        if is_there(program) {
-            return Ok(());
-        }
-        match program.split_once(char::is_whitespace) {
-            Some((first, arguments)) if is_there(first) => {
-                let arguments = arguments.split_whitespace().collect::<Vec<_>>().join(", ");
-                Err(format!(
-                    "probe {program:?} has its arguments in `program`; write {{program: {first}, \
-                     args: [{arguments}]}}"
-                ))
-            }
-            Some(_) | None => Err(format!(
-                "probe {program:?}: this machine has no such program; install it, or correct its \
-                 path"
-            )),
-        }
-    }
-}
-
-/// Whether a program can be run, by path or from `$PATH`.
-pub(crate) fn is_there(program: &str) -> bool {
-    let can_run = |path: &Path| {
-        path.metadata()
-            .is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
-    };
-    if program.contains('/') {
-        return can_run(Path::new(program));
-    }
-    std::env::var_os("PATH").is_some_and(|path| {
-        std::env::split_paths(&path).any(|folder| can_run(&folder.join(program)))
-    })
-}
-
-/// The error omits the URL if it may contain a password.
-fn check_url(text: &str) -> Result<(), String> {
-    let url: http::Uri = text
-        .parse()
-        .map_err(|error| format!("{text:?} is not an address: {error}"))?;
-    let Some(authority) = url.authority() else {
-        return Err(format!(
-            "{text:?} is not a complete address; write https://host/path"
-        ));
-    };
-    if authority.as_str().contains('@') {
-        let host = authority.host();
-        return Err(format!(
-            "the address at {host} contains a password, which would end up in the journal; remove \
-             it (prometheus has token_file)"
-        ));
-    }
-    match url.scheme_str() {
-        Some("http" | "https") => Ok(()),
-        Some(_) | None => Err(format!("{text:?} is neither an http nor an https address")),
+        let file = self.url_file.as_deref();
+        file.map_or_else(|| Ok(self.url.clone()), read_url)
     }
 }
 

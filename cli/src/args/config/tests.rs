@@ -63,12 +63,12 @@ fn template_sets_nothing_and_its_examples_are_valid() {
         .filter_map(|line| line.strip_prefix('#'))
         .filter(is_setting);
     let text = lines
-        .filter(|line| !line.contains("probes"))
+        .filter(|line| !line.contains(".yaml"))
         .collect::<Vec<_>>()
         .join("\n");
     assert_eq!(
         parsed(&text).unwrap().entries.len(),
-        SETTINGS.len() - 1,
+        SETTINGS.len() - 2,
         "{text}"
     );
 }

@@ -26,8 +26,15 @@ use crate::simulation::{ShapeArgs, SimulatedTime};
 /// Enough to show how durations spread, in a few seconds.
 const SAMPLES: usize = 8;
 
-/// The options that place a run in its windows. The others are about the real clusters.
-const TIMING: [&str; 5] = ["window", "windows", "blackout", "expect-hop", "expect-node"];
+/// The options that decide when a run works. The others are about the real clusters.
+const TIMING: [&str; 6] = [
+    "window",
+    "windows",
+    "blackout",
+    "expect-hop",
+    "expect-node",
+    "hooks",
+];
 
 /// For a rehearsal without a file.
 const USUAL_FLEET: &str = "\
@@ -74,9 +81,11 @@ pub(crate) async fn rehearse(app: &App, args: &FleetRehearsalArgs, shape: &Shape
     };
     let mut windows = file.options.clone();
     windows.retain(|option| TIMING.contains(&option.name.as_str()));
+    let mut hooks = windows.clone();
+    hooks.retain(|option| option.name == "hooks");
     let setup = SampleSetup {
         shape: shape.clone(),
-        procedure: file.procedure.parse(&[], &Config::default())?,
+        procedure: file.procedure.parse(&hooks, &Config::default())?,
         windowed: file.procedure.parse(&windows, &Config::load()?)?,
     };
     let input = invented(app, &file, args.clusters);

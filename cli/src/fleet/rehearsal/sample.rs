@@ -93,12 +93,12 @@ impl SampleSetup {
         let runner = Runner::new(Some(dir.clone()), |_| {});
         let starter = runner.rehearsal_starter(client, settings, seed).await?;
         let baseline = RehearsalBaseline::of(&sim);
-        let prepared = procedure.prepare(starter.planner()).await?;
+        let prepared = procedure.prepare_rehearsal(starter.planner()).await?;
         prepared.refuse_blocked()?;
         let profile = if windowed.input()? == procedure.input()? {
             WorkProfile::of(&prepared.plan)
         } else {
-            let placed = windowed.prepare(starter.planner()).await?;
+            let placed = windowed.prepare_rehearsal(starter.planner()).await?;
             placed.refuse_blocked()?;
             WorkProfile::of(&placed.plan)
         };

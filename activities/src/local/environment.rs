@@ -1,4 +1,4 @@
-//! The variables that tell a probe command which cluster, run and step it checks.
+//! The variables that tell a user's command which cluster, run and step it is for.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -7,14 +7,14 @@ use tempfile::NamedTempFile;
 use windlass_cluster::{Cluster, ProgramKubeconfig};
 use windlass_engine::RunId;
 
-pub(super) struct ProbeEnvironment {
-    pub(super) variables: [(&'static str, OsString); 4],
+pub(crate) struct CommandEnvironment {
+    pub(crate) variables: [(&'static str, OsString); 4],
     /// The first file of `KUBECONFIG`, with mode 0600. It is removed on drop.
     _kubeconfig: NamedTempFile,
 }
 
-impl ProbeEnvironment {
-    pub(super) fn new(cluster: &Cluster, run: RunId, step: &str) -> io::Result<Self> {
+impl CommandEnvironment {
+    pub(crate) fn new(cluster: &Cluster, run: RunId, step: &str) -> io::Result<Self> {
         let ProgramKubeconfig {
             context,
             first,

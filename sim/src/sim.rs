@@ -159,12 +159,8 @@ impl Sim {
         let graph = Arc::new(Mutex::new(graph));
         let disconnected = shape.disconnected;
         let updates_apart = serve_updates(&service, &store, &graph, disconnected);
-        let monitoring = Arc::new(Monitoring::new(
-            store.clone(),
-            shape,
-            graph.clone(),
-            log.clone(),
-        ));
+        let monitoring = Monitoring::new(store.clone(), shape, graph.clone(), log.clone());
+        let monitoring = Arc::new(monitoring);
         service.serve_monitoring(Arc::clone(&monitoring));
         let (faults, more_faults) = mpsc::unbounded_channel();
         let controllers = {
@@ -176,15 +172,8 @@ impl Sim {
             let openstack = openstack.clone();
             move || {
                 let parts = (kube_ovn.as_ref(), openstack.as_ref());
-                Controllers::new(
-                    service,
-                    shape,
-                    graph,
-                    (script, more_faults, log),
-                    ledger,
-                    parts,
-                    units,
-                )
+                let faults = (script, more_faults, log);
+                Controllers::new(service, shape, graph, faults, ledger, parts, units)
             }
         };
         let sim = Self {

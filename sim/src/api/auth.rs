@@ -28,14 +28,14 @@ impl Authenticator {
         });
     }
 
-    /// Whether a request has the token of the served kubeconfig.
+    /// Whether a request comes from the login. Until the cluster is served, that has no token.
     pub(crate) fn is_login(&self, headers: &HeaderMap) -> bool {
-        let is_served = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_some();
-        is_served && self.check(headers, false).is_ok()
+        let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if auth.is_none() {
+            return !headers.contains_key(header::AUTHORIZATION);
+        }
+        drop(auth);
+        self.check(headers, false).is_ok()
     }
 
     /// Refuses a request without a valid token. When the login has `expired`, only a token that was

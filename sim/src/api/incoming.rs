@@ -5,6 +5,7 @@ use http::{Method, header};
 
 use super::request::{RequestedResource, Verb, header_text};
 use crate::faults::Subject;
+use crate::world::routes::{ALERTMANAGER, THANOS};
 
 /// `GET …/ADDRESS/PORT` checks a port; `POST …/ADDRESS/commands` runs a command as root.
 pub(super) const HOSTS: &str = "/sim/hosts/";
@@ -12,6 +13,14 @@ pub(super) const HOSTS: &str = "/sim/hosts/";
 /// Whether a path is a host's.
 pub(super) fn is_host(path: &str) -> bool {
     path.starts_with(HOSTS)
+}
+
+/// The name of the Route that serves a path.
+pub(super) fn route_of(path: &str) -> Option<&'static str> {
+    match path {
+        "/api/v1/alerts" | "/api/v1/query" => Some(THANOS),
+        _ => path.starts_with("/api/v2/").then_some(ALERTMANAGER),
+    }
 }
 
 pub(super) struct IncomingRequest {

@@ -9,7 +9,7 @@ use super::request::ApiRequest;
 use crate::store::resources::{JOBS, PODS};
 use crate::store::{ApiError, Preconditions, Store};
 use crate::world::json::{label, name, put, text};
-use crate::world::script::{JOB_UID, Script, lists_images};
+use crate::world::script::{ContainerScript, JOB_UID, lists_images};
 
 /// Serves the log of a pod that runs to completion. Other pods have none.
 pub(super) fn log(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
@@ -26,7 +26,7 @@ pub(super) fn log(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError
         )));
     }
     let last_words = text(&pod, "/status/containerStatuses/0/state/terminated/message");
-    let log = Script::of(&pod).log + last_words;
+    let log = ContainerScript::of(&pod).log + last_words;
     let limit = |key| {
         let limit = request.query.number(key)?;
         Ok::<_, ApiError>(limit.map_or(usize::MAX, |n| n.try_into().unwrap_or(usize::MAX)))

@@ -5,6 +5,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
 use hyper::body::Incoming;
 
+use super::incoming::route_of;
 use super::reply::{self, Reply};
 use super::request::header_text;
 use super::service::{ApiService, ConnectionLost};
@@ -18,14 +19,6 @@ use crate::world::routes::{ALERTMANAGER, MONITORING, THANOS};
 
 /// The router's page for a Route without endpoints.
 const UNAVAILABLE: &str = "<html><body><h1>Application is not available</h1></body></html>\n";
-
-/// The name of the Route that serves a path.
-pub(super) fn route_of(path: &str) -> Option<&'static str> {
-    match path {
-        "/api/v1/alerts" | "/api/v1/query" => Some(THANOS),
-        _ => path.starts_with("/api/v2/").then_some(ALERTMANAGER),
-    }
-}
 
 impl ApiService {
     /// Handles a request that arrived at a Route's own port.
@@ -83,12 +76,11 @@ impl ApiService {
 
     fn is_authenticated(&self, parts: &Parts) -> bool {
         let given = header_text(&parts.headers, header::AUTHORIZATION);
-        given.strip_prefix("Bearer ").is_some_and(|token| {
+        let is_issued = |token: &str| {
             // A real control plane in front of the store issues tokens that are unknown here.
-            self.store().delegates_pods()
-                || token::is_valid(token, self.store().clock().now())
-                || self.auth().is_login(&parts.headers)
-        })
+            self.store().delegates_pods() || token::is_valid(token, self.store().clock().now())
+        };
+        given.strip_prefix("Bearer ").is_some_and(is_issued) || self.auth().is_login(&parts.headers)
     }
 }
 

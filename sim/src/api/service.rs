@@ -14,14 +14,14 @@ use serde_json::Value;
 
 use super::auth::Authenticator;
 use super::body::ResponseBody;
-use super::incoming::{IncomingRequest, is_host};
+use super::incoming::{IncomingRequest, is_host, route_of};
 use super::prometheus::{self, PROMETHEUS_PATH};
 use super::refusal::{forbidden, scripted};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
 use super::watch::{WatchLimits, WatchStream};
-use super::{discovery, eviction, exec, jobs, openapi, read, review, routes, token, write};
+use super::{discovery, eviction, exec, jobs, openapi, read, review, token, write};
 use crate::audit::{Audit, AuditRecord, AuditedAccess, ReadKey};
 use crate::containers::Containers;
 use crate::faults::{FaultDecision, FaultEffect, FaultInjector, FaultScript};
@@ -313,7 +313,7 @@ impl ApiService {
             .get()
             .filter(|_| openstack::serves(parts.uri.path()));
         let is_host = is_host(parts.uri.path());
-        let route = self.monitoring().zip(routes::route_of(parts.uri.path()));
+        let route = self.monitoring().zip(route_of(parts.uri.path()));
         let uptime = &self.inner.uptime;
         let way = if is_host || route.is_some() || openstack.is_some() {
             !uptime.is_cut_off()
@@ -327,18 +327,14 @@ impl ApiService {
             Ok(body) => body.to_bytes(),
             Err(error) if error.is::<http_body_util::LengthLimitError>() => {
                 let message = format!("Request entity too large: limit is {MAX_BODY_BYTES}");
-                return Ok(self.stamped(reply::error(&ApiError::new(
-                    413,
-                    "RequestEntityTooLarge",
-                    message,
-                ))));
+                let error = ApiError::new(413, "RequestEntityTooLarge", message);
+                return Ok(self.stamped(reply::error(&error)));
             }
             Err(_) => return Err(ConnectionLost::Reset),
         };
         if let Some(openstack) = openstack {
-            return openstack
-                .answer(&parts, &body)
-                .map(|reply| self.stamped(reply));
+            let reply = openstack.answer(&parts, &body);
+            return reply.map(|reply| self.stamped(reply));
         }
         if let Some((monitoring, route)) = route {
             let reply = self.answer_route(monitoring, route, &parts, &body);

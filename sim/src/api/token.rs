@@ -16,16 +16,13 @@ const DEFAULT_SECONDS: i64 = 3600;
 const LEAST_SECONDS: i64 = 600;
 const MOST_SECONDS: i64 = 1 << 32;
 
-/// Every client has every role, as if `windlass rbac` had been applied. So its accounts exist, too.
-pub(super) const OWN_NAMESPACE: &str = "windlass";
-
 /// Serves a TokenRequest.
 pub(super) fn issue(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let name = request.target.name()?;
     let ns = request.target.ns().unwrap_or_default();
     let seconds = request.json()?["spec"]["expirationSeconds"].as_i64();
     let seconds = seconds.unwrap_or(DEFAULT_SECONDS);
-    if ns != OWN_NAMESPACE && store.get(&SERVICEACCOUNTS, Some(ns), name).is_none() {
+    if store.get(&SERVICEACCOUNTS, Some(ns), name).is_none() {
         return Err(ApiError::not_found(&SERVICEACCOUNTS, name));
     }
     if !(LEAST_SECONDS..=MOST_SECONDS).contains(&seconds) {

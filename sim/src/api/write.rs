@@ -13,6 +13,8 @@ use crate::store::{
     WriteOutcome, resources,
 };
 
+const OWN_NAMESPACE: &str = "windlass";
+
 pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let target = &request.target;
     let r = request.target.resource;
@@ -26,7 +28,7 @@ pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
         })?;
         validate::namespace_agrees(&object, ns)?;
         // The roles and the lease both create it, and a rehearsal has neither.
-        let is_own = *r == resources::PODS && ns == super::token::OWN_NAMESPACE;
+        let is_own = *r == resources::PODS && ns == OWN_NAMESPACE;
         if !is_own && !store.has_namespace(ns) {
             return Err(ApiError::not_found(&resources::NAMESPACES, ns));
         }

@@ -15,7 +15,7 @@ use crate::store::{Preconditions, ResourceType};
 use crate::world::json::{
     ConditionValue, condition, condition_is, label, name, namespace, put, set_condition, text, time,
 };
-use crate::world::script::{JOB_UID, Script, lists_images};
+use crate::world::script::{ContainerScript, JOB_UID, lists_images};
 use crate::world::workloads::{mark_ready, pod_of};
 
 const DEFAULT_BACKOFF_LIMIT: u64 = 6;
@@ -131,7 +131,7 @@ impl JobController {
                 |f: &WorldFault| matches!(f, WorldFault::JobsFail { hang, .. } if *hang == hangs);
             is_of_job && cx.shared.faults.log.strikes(is_it)
         };
-        let script = Script::of(pod);
+        let script = ContainerScript::of(pod);
         let seconds = script.seconds.filter(|_| !is_scripted(true));
         let fails = is_scripted(false);
         let exit = ContainerExit {

@@ -8,7 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
 
 use super::archive;
-use super::files::HostDisk;
+use super::files::HostFiles;
 use super::units::Units;
 use crate::containers::Output;
 use crate::hosted::etcd::frame;
@@ -41,12 +41,12 @@ pub(crate) struct HostBackups {
     units: Arc<Units>,
     faults: FaultLog,
     database_bytes: usize,
-    hosts: Mutex<BTreeMap<String, BackupHost>>,
+    hosts: Mutex<BTreeMap<String, HostState>>,
 }
 
 #[derive(Debug, Default)]
-struct BackupHost {
-    disk: HostDisk,
+struct HostState {
+    disk: HostFiles,
     /// By the name of the transient unit.
     running: BTreeMap<String, RunningScript>,
 }
@@ -117,7 +117,7 @@ impl HostBackups {
     }
 
     /// Ends the scripts that are due, and then acts.
-    fn on_host<T>(&self, node: &str, act: impl FnOnce(&mut BackupHost) -> T) -> T {
+    fn on_host<T>(&self, node: &str, act: impl FnOnce(&mut HostState) -> T) -> T {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         let host = hosts.entry(node.to_owned()).or_default();
         let now = self.store.clock().now();
@@ -134,7 +134,7 @@ impl HostBackups {
     }
 
     /// Starts `SCRIPT DIRECTORY >LOG 2>&1; echo $? >MARKER` as a unit.
-    fn start(&self, node: &str, host: &mut BackupHost, unit: &str, line: &str) -> Option<Output> {
+    fn start(&self, node: &str, host: &mut HostState, unit: &str, line: &str) -> Option<Output> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [_, directory, log, "2>&1;", "echo", "$?", marker] = words[..] else {
             return None;

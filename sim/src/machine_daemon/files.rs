@@ -9,12 +9,12 @@ use super::archive;
 use crate::containers::Output;
 
 #[derive(Debug, Default)]
-pub(super) struct HostDisk {
+pub(super) struct HostFiles {
     pub(super) files: BTreeMap<String, Vec<u8>>,
     pub(super) directories: BTreeSet<String>,
 }
 
-impl HostDisk {
+impl HostFiles {
     /// Runs a command; `None` if it is not simulated.
     pub(super) fn run(&mut self, words: &[&str]) -> Option<Output> {
         Some(match *words {

@@ -15,7 +15,7 @@ const IMAGE_REFERENCES: &str = "/release-manifests/image-references";
 const RUN_SECONDS: u32 = 30;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Script {
+pub(crate) struct ContainerScript {
     pub(crate) log: String,
     /// `None` if it never ends.
     pub(crate) seconds: Option<u32>,
@@ -28,7 +28,7 @@ pub(crate) fn lists_images(pod: &Value) -> bool {
     command[0] == "cat" && command[1] == IMAGE_REFERENCES
 }
 
-impl Script {
+impl ContainerScript {
     /// Reads the first container's command. It knows `echo`, `sleep`, `false` and `exit`; all else
     /// succeeds.
     pub(crate) fn of(pod: &Value) -> Self {

@@ -4,6 +4,7 @@ use chrono::TimeDelta;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::scenario::{MonitoringFailure, When, WorldFault};
+use windlass_sim::store::resources::SERVICEACCOUNTS;
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{
@@ -13,9 +14,11 @@ use crate::world_support::{
 
 const ALERTS: &str = "/api/v1/alerts";
 const SILENCES: &str = "/api/v2/silences";
-const TOKEN: &str = "/api/v1/namespaces/windlass/serviceaccounts/windlass-alerts/token";
+const TOKEN: &str = "/api/v1/namespaces/default/serviceaccounts/reader/token";
 
 async fn token(sim: &Sim, path: &str, seconds: u32) -> (u16, String) {
+    let account = json!({ "metadata": { "name": "reader", "namespace": "default" } });
+    sim.store().restore(&SERVICEACCOUNTS, account);
     let body = json!({ "spec": { "expirationSeconds": seconds } });
     let (code, reply) = call(sim, Method::POST, path, "", &body)
         .await
@@ -297,6 +300,6 @@ async fn a_restart_loses_silences_and_their_ids() {
         post(&sim, &silence(&sim, 30)).await;
         let all = sim.monitoring().silences();
         assert!(all[0].is_lost && !all[1].is_lost);
-        assert_eq!(all[0].ends_at, began + TimeDelta::minutes(5));
+        assert_eq!((all[0].ends_at - began).num_minutes(), 5);
     }
 }

@@ -141,9 +141,8 @@ impl PinnedImages {
         // A node that does not list the set yet counts as updated.
         let is_updated =
             |node: &&Prefetch| node.is_done() || node.span.is_some_and(|(shows, _)| cx.now < shows);
-        let degrades = |fault: &WorldFault| matches!(fault, WorldFault::PullFails { degrades_pool, .. } if *degrades_pool);
         let is_degraded =
-            members().any(|node| node.has_failed) && cx.shared.faults.log.strikes(degrades);
+            members().any(|node| node.has_failed) && cx.shared.faults.log.strikes(degrades_pools);
         cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |pool| {
             let taken = json!(Some(taken).filter(|taken| !taken.is_empty()));
             put(&mut pool["spec"], "pinnedImageSets", taken);
@@ -258,6 +257,10 @@ impl Prefetch {
         set_condition(report, "PinnedImageSetsProgressing", &progressing, now);
         set_condition(report, PINNING_DEGRADED, &degraded, now);
     }
+}
+
+fn degrades_pools(fault: &WorldFault) -> bool {
+    matches!(fault, WorldFault::PullFails { degrades_pool, .. } if *degrades_pool)
 }
 
 fn version_of(set: &Value) -> SetVersion {

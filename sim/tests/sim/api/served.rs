@@ -216,6 +216,7 @@ async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
     for (route, path, token, code) in [
         ("thanos-querier", "/api/v1/alerts", login.as_str(), 200),
         ("thanos-querier", "/api/v1/alerts", "wrong", 401),
+        ("thanos-querier", "/api/v1/alerts", "", 401),
         ("thanos-querier", "/api/v2/silences", &login, 404),
         ("alertmanager-main", "/api/v2/silences", &login, 200),
         ("alertmanager-main", "/api/v1/nodes", &login, 404),

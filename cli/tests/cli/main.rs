@@ -16,6 +16,7 @@ mod journal;
 mod kube_ovn;
 mod newer;
 mod nights;
+mod operators;
 mod overrides;
 mod rehearse;
 mod served;

@@ -118,6 +118,29 @@ fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
 }
 
 #[test]
+fn an_answer_that_the_products_are_updated_is_checked() {
+    on_paused_time(async {
+        let cluster = update(Scenario::default());
+        let limit = r#"[{"type": "olm.maxOpenShiftVersion", "value": "4.17"}]"#;
+        let metadata = json!({"name": "shop.v1.0.0", "namespace": "openshift-storage",
+            "annotations": {"olm.properties": limit}});
+        let store = cluster.sim.store();
+        store
+            .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
+            .unwrap();
+        let terms = json!({"layered": ["shop"], "operators": {}});
+        drive(&cluster, terms, &["ack-hop-1"], async {}).await;
+        assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
+        cluster.approve("layered-hop-1").await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("layered-hop-1-again"));
+        let text = cluster.gate_text("layered-hop-1-again");
+        assert!(text.contains("shop.v1.0.0 supports up to 4.17"), "{text}");
+        cluster.approve("layered-hop-1-again").await.unwrap();
+        assert_eq!(cluster.ending(), at_gate("ack-hop-2"));
+    });
+}
+
+#[test]
 fn a_wave_that_fails_after_its_window_is_cordoned_but_not_drained() {
     for (soak_minutes, is_drained) in [(10, true), (6 * 60, false)] {
         on_paused_time(async {

@@ -47,19 +47,25 @@ pub struct CliHarness {
     scratch: tempfile::TempDir,
     sim: Sim,
     before: ClusterBaseline,
+    /// Added to the command that starts the update.
+    pub options: Vec<String>,
     _server: SimServer,
 }
 
 impl CliHarness {
     /// A served cluster and an empty disk. `pace` is simulated seconds per second.
     pub async fn new(seed: u64, pace: f64) -> Self {
-        let scratch = tempfile::tempdir().expect("a temporary folder");
-        std::fs::create_dir(scratch.path().join("disk")).expect("a folder can be made");
         let shape = ClusterShape {
             seed,
             ..ClusterShape::default()
         };
-        let clock = SimClock::new(chrono::Utc::now(), pace);
+        Self::of(shape, SimClock::new(chrono::Utc::now(), pace)).await
+    }
+
+    /// The same for any cluster.
+    pub async fn of(shape: ClusterShape, clock: SimClock) -> Self {
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        std::fs::create_dir(scratch.path().join("disk")).expect("a folder can be made");
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
         let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &scratch.path().join("sim")).await;
@@ -67,6 +73,7 @@ impl CliHarness {
             scratch,
             sim,
             before,
+            options: Vec::new(),
             _server: server,
         }
     }
@@ -99,6 +106,7 @@ impl CliHarness {
             .arg(self.beside("sim/kubeconfig"));
         if self.records().is_empty() {
             command.args(["start", "eus-update", "--to", "4.18", "--yes"]);
+            command.args(&self.options);
         } else {
             command.args(["resume", "--yes"]);
         }

@@ -22,7 +22,7 @@ struct Field {
 
 const PAUSED: &str = "cluster.x-k8s.io/paused";
 
-static FIELDS: [Field; 6] = [
+static FIELDS: [Field; 7] = [
     Field {
         resources: &[&resources::MACHINECONFIGPOOLS],
         name: "paused",
@@ -43,6 +43,12 @@ static FIELDS: [Field; 6] = [
         name: "pauseRequests",
         is_set: |check| check["spec"]["pauseRequests"][0].is_string(),
         undo: || json!({"spec": {"pauseRequests": null}}),
+    },
+    Field {
+        resources: &[&resources::SUBSCRIPTIONS],
+        name: "installPlanApproval",
+        is_set: |subscription| subscription["spec"]["installPlanApproval"] == "Manual",
+        undo: || json!({"spec": {"installPlanApproval": "Automatic"}}),
     },
     Field {
         resources: &[&resources::NODES],

@@ -74,6 +74,7 @@ mod update_service;
 mod upstream;
 mod vendor_text;
 mod weekends;
+mod whole_update;
 
 /// The same as in the binary: the simulator allocates many small JSON values.
 #[global_allocator]

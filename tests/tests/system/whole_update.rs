@@ -1,0 +1,239 @@
+//! An EUS update with everything that a team does around it: operators, alerts, silences, backups
+//! and hooks. Nobody answers anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use chrono::{NaiveTime, Utc};
+use serde_json::json;
+use windlass_engine::{Event, Record};
+use windlass_judge::judge;
+use windlass_sim::check::{approved_once, operators_sound};
+use windlass_sim::shape::OlmOperator::{Anchor, Cargo, Crane, Dredger, Ferry};
+use windlass_sim::store::resources::SUBSCRIPTIONS;
+use windlass_sim::{AuditRecord, ClusterShape, Sim, SimClock};
+use windlass_tests::{CliHarness, Hooks, Proof, TIMEOUT, TestCluster, proofs};
+
+/// A chain, two that share their plans, one with a limit, and one with a channel for each release.
+fn shape() -> ClusterShape {
+    let mut shape = ClusterShape::default().with_pools("worker=2").unwrap();
+    shape.workloads_per_node = 0;
+    shape.with_operators([Anchor, Cargo, Crane, Dredger, Ferry])
+}
+
+fn assert_operators_followed(sim: &Sim) {
+    let versions = sim.operator_versions().into_iter();
+    let versions: Vec<_> = versions.map(|(name, at)| format!("{name} {at}")).collect();
+    let newest = [
+        "anchor-operator 1.2.1",
+        "cargo-operator 3.2.1",
+        "crane-operator 0.7.0",
+        "dredger-operator 5.2.0",
+        "ferry-operator 4.18.0",
+    ];
+    assert_eq!(versions, newest);
+    let subscriptions = sim.store().list(&SUBSCRIPTIONS);
+    let automatic = subscriptions.iter();
+    let automatic = automatic.filter(|it| it["spec"]["installPlanApproval"] != "Manual");
+    assert_eq!(automatic.count(), 3, "a subscription stays held");
+}
+
+/// What holds however a run has ended.
+fn assert_nothing_harmed(sim: &Sim, what: &str) {
+    let twice = approved_once(&sim.audit().records());
+    let violations = [operators_sound(&sim.ledger()), twice].concat();
+    assert!(violations.is_empty(), "{what}: {violations:?}");
+    // The last step's alerts stay silenced for ten minutes.
+    let after_tail = sim.clock().now() + Duration::from_secs(11 * 60);
+    let silences = sim.monitoring().silences_at(after_tail);
+    assert!(silences.is_empty(), "{what}: {silences:?}");
+}
+
+const HOOKS_IN_THE_CLUSTER: &str = "
+hooks:
+- name: dump
+  before: hop
+  job: {namespace: default, image: registry.example.com/shop/dump, command: [dump]}
+- name: balancer
+  before: pool
+  job: {namespace: default, image: registry.example.com/shop/balancer, command: [leave]}
+  undo:
+    job: {namespace: default, image: registry.example.com/shop/balancer, command: [join]}
+";
+
+fn proof() -> Proof {
+    let hooks = windlass_activities::hooks::Hooks::parse(HOOKS_IN_THE_CLUSTER, Path::new("/"));
+    let terms = json!({
+        "operators": {"update": true},
+        "etcd_backup": {},
+        "extras": {"alerts": {"mode": "block", "silence": []}, "hooks": hooks.unwrap()},
+    });
+    let gates = "ack-hop-1 operators-hop-1 ack-hop-2 operators-hop-2 release-pool-worker";
+    Proof {
+        workflow: "eus-update",
+        input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 30, "terms": terms}),
+        approvals: gates.split(' ').map(str::to_owned).collect(),
+        shape: shape(),
+        hooks: Hooks {
+            effect: once_only,
+            after: |cluster| {
+                Box::pin(async {
+                    assert_operators_followed(&cluster.sim);
+                    assert_nothing_harmed(&cluster.sim, "a completed run");
+                    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+                    assert_eq!(held.into_keys().collect::<Vec<_>>(), [""; 0]);
+                })
+            },
+            ..Hooks::default()
+        },
+    }
+}
+
+/// Wakes and the commands of a backup may be repeated, and OLM names its plans at random.
+fn once_only(effect: &str) -> Option<String> {
+    if let Some((namespace, _)) = effect.split_once("/installplans/") {
+        return effect.contains("approved").then(|| namespace.to_owned());
+    }
+    let may_repeat = ["/exec", "windlass.dev/wake"];
+    (!may_repeat.iter().any(|word| effect.contains(word))).then(|| effect.to_owned())
+}
+
+proofs!(everything, proof(), |cluster: &TestCluster, what| {
+    assert_nothing_harmed(&cluster.sim, what);
+});
+
+/// Each hook writes one line, and its check looks for it.
+fn local_hooks() -> String {
+    let log = json!({
+        "program": "sh",
+        "args": ["-c", "echo $WINDLASS_KEY $WINDLASS_POINT $WINDLASS_STEP >> log"],
+        "check": {"program": "sh", "args": ["-c", "grep -qs \"^$WINDLASS_KEY \" log"]},
+    });
+    let hooks = json!({"hooks": [
+        {"name": "open-ticket", "before": "run", "command": log},
+        {"name": "announce", "before": "window", "command": log},
+        {"name": "balancer", "before": "hop", "command": log},
+        {"name": "smoke-test", "after": "step", "command": log},
+        {"name": "close-ticket", "after": "run", "command": log},
+    ]});
+    hooks.to_string()
+}
+
+/// Simulated seconds per second: a night passes in ten seconds.
+const SPEED: f64 = 4_000.0;
+
+/// Catches: a step that a crash repeats, or leaves half done; a gate that `--yes` does not cover.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write() {
+    let evening = NaiveTime::from_hms_opt(17, 0, 0).unwrap();
+    let clock = SimClock::new(Utc::now().with_time(evening).unwrap(), SPEED);
+    let mut harness = CliHarness::of(shape(), clock).await;
+    let path = |name: &str| harness.beside(name).display().to_string();
+    std::fs::write(path("hooks.yaml"), local_hooks()).unwrap();
+    let line = format!(
+        "--operators update --alerts block --silence --etcd-backup {} --hooks {} --expect-hop 5h",
+        path("backups"),
+        path("hooks.yaml")
+    );
+    harness.options = line.split(' ').map(str::to_owned).collect();
+    (harness.options).extend(["--window", "daily 20:00-06:00 UTC"].map(str::to_owned));
+
+    let kills = Box::pin(run_with_kills(&harness)).await;
+
+    let sim = harness.sim();
+    let history = harness.records();
+    assert!(kills > 40, "only {kills} kills");
+    harness.verify("after the kills", &[]);
+    assert_eq!(judge(&history, &sim.disruptions()).violations, [""; 0]);
+    assert_operators_followed(sim);
+    assert_nothing_harmed(sim, "after the kills");
+    assert!(!sim.monitoring().silences().is_empty());
+    assert_each_hook_ran_once(&hook_log(&harness));
+    let backups = std::fs::read_dir(harness.beside("backups")).unwrap();
+    assert!(
+        backups.count() >= 3,
+        "one before each hop, and one at the end"
+    );
+}
+
+fn hook_log(harness: &CliHarness) -> String {
+    std::fs::read_to_string(harness.beside("log")).unwrap_or_default()
+}
+
+/// How many windows a run needs depends on the machine's speed.
+fn assert_each_hook_ran_once(log: &str) {
+    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
+    for (_, occasion) in log.lines().filter_map(|line| line.split_once(' ')) {
+        *times.entry(occasion).or_default() += 1;
+    }
+    assert!(times.values().all(|times| *times == 1), "{log}");
+    assert!(times.contains_key("before window-2"), "{log}");
+    times.retain(|occasion, _| !occasion.contains("window"));
+    let expected = [
+        "after hop-1",
+        "after hop-2",
+        "after operators-hop-1",
+        "after operators-hop-2",
+        "after pool-worker",
+        "after run",
+        "before hop-1",
+        "before hop-2",
+        "before run",
+    ];
+    assert_eq!(times.into_keys().collect::<Vec<_>>(), expected);
+}
+
+/// Everything that the run has done so far. A write that it makes again, such as the pause of a
+/// health check after a delay, is nothing new: killing it each time could keep it from ever starting.
+fn writes(harness: &CliHarness) -> (BTreeSet<String>, usize) {
+    let sim = harness.sim();
+    let is_maintenance = |write: &&AuditRecord| {
+        let path = &write.path;
+        write.code < 300 && !path.contains("/namespaces/windlass/") && !path.contains("review")
+    };
+    let audit = sim.audit().records();
+    let requests = audit.iter().filter(is_maintenance).map(|write| {
+        let mut body = write.body.clone();
+        if let Some(operations) = body.as_array_mut() {
+            operations.retain(|operation| operation["op"] != "test");
+        } else if let Some(metadata) = body.get_mut("metadata") {
+            metadata["resourceVersion"].take();
+        }
+        format!("{} {body}", write.path)
+    });
+    let others = sim.monitoring().silences().len() + hook_log(harness).lines().count();
+    (requests.collect(), others)
+}
+
+/// Each new write costs the worker its life. Returns the number of kills.
+async fn run_with_kills(harness: &CliHarness) -> usize {
+    let has_completed = |record: &Record| matches!(record.event, Event::RunCompleted { .. });
+    let mut kills = 0;
+    while !harness.records().iter().any(has_completed) {
+        let said = harness.beside("stderr");
+        let stderr = Stdio::from(std::fs::File::create(&said).unwrap());
+        let before = writes(harness);
+        let mut worker = harness.command().stderr(stderr).spawn().unwrap();
+        let next_write = async {
+            let mut writing = harness.sim().audit().writing();
+            while writes(harness) == before {
+                // Hooks and silences are not in the audit.
+                let _ = tokio::time::timeout(Duration::from_millis(20), writing.changed()).await;
+            }
+        };
+        tokio::select! {
+            status = worker.wait() => {
+                let said = std::fs::read_to_string(said).unwrap();
+                assert!(status.unwrap().success(), "after {kills} kills: {said}");
+            }
+            wrote = tokio::time::timeout(TIMEOUT, next_write) => {
+                assert!(wrote.is_ok(), "it hangs: {:#?}", harness.records().last());
+                worker.kill().await.unwrap();
+                kills += 1;
+            }
+        }
+    }
+    kills
+}

@@ -11,5 +11,6 @@ mod control_plane;
 mod fixture;
 mod kubelet;
 mod objects;
+mod olm;
 mod refusals;
 mod runs;

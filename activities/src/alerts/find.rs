@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::reading::{ALERTS_PATH, Alert, active, fired, fired_path};
+use super::reading::{ALERTS_PATH, PrometheusAlert, active, fired, fired_path};
 use super::route::{RouteClient, THANOS};
 use super::silence::can_silence;
 use super::terms::{AlertNote, AlertTerms};
@@ -31,16 +31,16 @@ const BLIND_SPELL: Duration = minutes(2);
 
 const POLL: Duration = Duration::from_secs(30);
 
-async fn read(client: &RouteClient<'_>) -> Result<Vec<Alert>, String> {
+async fn read(client: &RouteClient<'_>) -> Result<Vec<PrometheusAlert>, String> {
     client.ask((Method::GET, ALERTS_PATH), None, active).await
 }
 
-async fn connect_and_read(cluster: &Cluster) -> Result<Vec<Alert>, String> {
+async fn connect_and_read(cluster: &Cluster) -> Result<Vec<PrometheusAlert>, String> {
     read(&THANOS.connect(cluster).await?).await
 }
 
 /// Each subject once, the critical ones first.
-fn subjects<'a>(alerts: impl Iterator<Item = &'a Alert>) -> Vec<String> {
+fn subjects<'a>(alerts: impl Iterator<Item = &'a PrometheusAlert>) -> Vec<String> {
     let news = alerts.filter(|alert| alert.is_news());
     let mut ranked: Vec<_> = news.map(|it| (!it.is_critical(), it.subject())).collect();
     ranked.sort();
@@ -49,7 +49,7 @@ fn subjects<'a>(alerts: impl Iterator<Item = &'a Alert>) -> Vec<String> {
     first.map(|(_, subject)| subject).collect()
 }
 
-fn firing(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
+fn firing(alerts: &[PrometheusAlert]) -> impl Iterator<Item = &PrometheusAlert> {
     alerts.iter().filter(|alert| alert.is_firing())
 }
 
@@ -83,7 +83,12 @@ pub(crate) async fn check(cluster: &Cluster, terms: &AlertTerms) -> Check {
                 firing(&alerts).partition(|it| it.counts(terms));
             stops = terms.blocks() && !grave.is_empty();
             let slowing = others.into_iter().filter(|it| it.slows_updates(terms));
-            found.warn(grave.into_iter().chain(slowing).map(Alert::describe));
+            found.warn(
+                grave
+                    .into_iter()
+                    .chain(slowing)
+                    .map(PrometheusAlert::describe),
+            );
             found.fine("Watchdog is firing, and no alert that concerns the run");
         }
     }
@@ -251,7 +256,7 @@ impl FindBlockingAlerts {
     /// The objections, and what is worth waiting for.
     fn judge(
         &self,
-        reading: Result<Vec<Alert>, String>,
+        reading: Result<Vec<PrometheusAlert>, String>,
         now: Timestamp,
     ) -> (Vec<Objection>, Vec<String>) {
         let is_open = |subject: &str| !self.approved.iter().any(|it| it == subject);
@@ -271,13 +276,13 @@ impl FindBlockingAlerts {
             Err(_) => Vec::new(),
         };
         let counted = alerts.iter().filter(|alert| alert.counts(&self.terms));
-        let counted: Vec<&Alert> = counted.filter(|it| is_open(&it.subject())).collect();
-        let objection = |alert: &&Alert| Objection {
+        let counted: Vec<&PrometheusAlert> = counted.filter(|it| is_open(&it.subject())).collect();
+        let objection = |alert: &&PrometheusAlert| Objection {
             subject: alert.subject(),
             text: alert.describe(),
         };
         let firing = counted.iter().filter(|alert| alert.is_firing());
-        let is_awaited = |alert: &&Alert| {
+        let is_awaited = |alert: &&PrometheusAlert| {
             let is_young = |since| now.since(since) < SETTLING;
             self.settles && (alert.is_firing() || alert.active_since().is_some_and(is_young))
         };

@@ -13,7 +13,7 @@ use crate::update::health::trimmed;
 
 pub(crate) const ALERTS_PATH: &str = "/api/v1/alerts";
 
-/// [`Alert::is_of_platform`], for Alertmanager.
+/// [`PrometheusAlert::is_of_platform`], for Alertmanager.
 pub(super) const PLATFORM_NAMESPACES: &str = "openshift|openshift-.*|kube-.*|default|";
 
 /// Alerts caused by paused pools through 4.12, which would block the update indefinitely
@@ -47,15 +47,15 @@ struct PrometheusReply {
 #[serde(default)]
 struct ReplyData {
     #[serde(deserialize_with = "nullable")]
-    alerts: Vec<Alert>,
+    alerts: Vec<PrometheusAlert>,
     /// The series of a query.
     #[serde(deserialize_with = "nullable")]
-    result: Vec<Alert>,
+    result: Vec<PrometheusAlert>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Alert {
+pub(crate) struct PrometheusAlert {
     #[serde(alias = "metric", deserialize_with = "nullable")]
     labels: BTreeMap<String, String>,
     #[serde(deserialize_with = "nullable")]
@@ -66,7 +66,7 @@ pub(crate) struct Alert {
 
 /// The pending and firing alerts, sorted. A Prometheus that has just started, or has no rules, also
 /// lists none, so only an answer with `Watchdog` counts.
-pub(crate) fn active(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
+pub(crate) fn active(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
     let mut alerts = data(answer)?.alerts;
     if !(alerts.iter()).any(|alert| alert.name() == WATCHDOG && alert.is_firing()) {
         return Err(format!(
@@ -84,7 +84,7 @@ pub(super) fn fired_path(seconds: u64) -> String {
     )
 }
 
-pub(super) fn fired(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
+pub(super) fn fired(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
     Ok(data(answer)?.result)
 }
 
@@ -111,7 +111,7 @@ pub(super) fn refusal(answer: &HttpResponse) -> String {
     }
 }
 
-impl Alert {
+impl PrometheusAlert {
     fn label(&self, key: &str) -> &str {
         self.labels.get(key).map(String::as_str).unwrap_or_default()
     }
@@ -178,7 +178,8 @@ impl Alert {
         let told = told
             .map(|text| format!(": {}", trimmed(text)))
             .unwrap_or_default();
-        let (name, since) = (self.name(), &self.active_at);
+        let name = self.name();
+        let since = &self.active_at;
         trimmed(&format!("{name} has been firing since {since}{whose}")) + &told
     }
 
@@ -236,7 +237,7 @@ mod tests {
         };
         let check = |name: &str, severity: &str, namespace: &str, expect: bool| {
             let labels = json!({"alertname": name, "severity": severity, "namespace": namespace});
-            let alert: Alert = serde_json::from_value(json!({"labels": labels})).unwrap();
+            let alert: PrometheusAlert = serde_json::from_value(json!({"labels": labels})).unwrap();
             assert_eq!(alert.counts(&terms), expect, "{labels}");
         };
         check("etcdMembersDown", "critical", "openshift-etcd", true);

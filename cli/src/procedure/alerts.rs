@@ -36,7 +36,8 @@ enum AlertOption {
 impl AlertArgs {
     /// `None` if no option was given.
     pub(super) fn terms(&self) -> Result<Option<AlertTerms>, Failure> {
-        let (block, silenced) = (listed(&self.block_alert), listed(&self.silence_alert));
+        let block = listed(&self.block_alert);
+        let silenced = listed(&self.silence_alert);
         let accept = listed(&self.accept_alert);
         let mode = self.alerts.map(|mode| match mode {
             AlertOption::Warn => AlertMode::Warn,

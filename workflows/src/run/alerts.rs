@@ -168,7 +168,8 @@ impl Run {
             Some(firing) => Some(firing),
             None => self.read_alerts(None).await?,
         };
-        let (stage, at) = (stage.to_owned(), self.now());
+        let stage = stage.to_owned();
+        let at = self.now();
         {
             let alerts = &mut self.state().alerts;
             alerts.baseline = Some(Baseline { stage, at, firing });

@@ -39,6 +39,7 @@ pub(crate) struct Disruption<'a> {
     check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
     decision: Mutex<Option<Decision>>,
     may_have_begun: AtomicBool,
+    has_checked_alerts: AtomicBool,
 }
 
 #[derive(Clone, Copy)]
@@ -74,6 +75,7 @@ impl Run {
             check: Box::new(|_| Box::pin(async { Ok(()) })),
             decision: Mutex::default(),
             may_have_begun: AtomicBool::default(),
+            has_checked_alerts: AtomicBool::default(),
         }
     }
 
@@ -256,12 +258,25 @@ impl<'a> Disruption<'a> {
             checked_at,
             ..self.decision_now(latest_start)
         }));
-        self.renew().await.map(drop)
+        self.renew_with_alerts().await.map(drop)
     }
 
     /// Whether its step has succeeded, or was cancelled in flight.
     pub(crate) fn may_have_begun(&self) -> bool {
         self.may_have_begun.load(Ordering::Relaxed)
+    }
+
+    /// Checks that the caller has made itself leave out the alerts. A later part of a disruption
+    /// that is under way does not wait for them.
+    async fn renew_with_alerts(&self) -> WorkflowResult<Decision> {
+        let decision = self.renew().await?;
+        let was_checked = self.has_checked_alerts.swap(true, Ordering::Relaxed);
+        if was_checked || !self.is_own_stage || self.run.has_entered(&self.stage) {
+            return Ok(decision);
+        }
+        self.run.turn_to(&self.stage).await?;
+        Box::pin(self.run.check_alerts(self.name())).await?;
+        self.renew().await
     }
 
     async fn renew(&self) -> WorkflowResult<Decision> {
@@ -306,6 +321,7 @@ impl<'a> Disruption<'a> {
             (self.check)(again).await?;
             if self.is_own_stage {
                 Box::pin(run.check_alerts(self.name())).await?;
+                self.has_checked_alerts.store(true, Ordering::Relaxed);
             }
             // Between two rounds, a gate would leave the health checks paused.
             if !self.is_renewed {
@@ -413,7 +429,7 @@ impl Decides for Disruption<'_> {
         Box::pin(async {
             // Hooks take time, and a decision in another window needs that window's hooks.
             loop {
-                let decision = self.renew().await?;
+                let decision = self.renew_with_alerts().await?;
                 let before = self.run.now();
                 self.enter().await?;
                 if self.is_own_stage {

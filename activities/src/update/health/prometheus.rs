@@ -4,7 +4,7 @@ use windlass_cluster::http_get::HttpResponse;
 use super::finding::ProbeFinding;
 use super::request::{ProbeCredentials, ask};
 use super::spec::PrometheusProbe;
-use crate::alerts::reading::{ALERTS_PATH, Alert, RAISED_BY_US, active};
+use crate::alerts::reading::{ALERTS_PATH, PrometheusAlert, RAISED_BY_US, active};
 use crate::text::list;
 
 /// Maximum alerts listed per line.
@@ -29,7 +29,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> ProbeFin
     }
 }
 
-fn read(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
+fn read(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
     match answer.status.as_u16() {
         code @ (401 | 403) => Err(format!(
             "it answered {code}; name a token_file that may read alerts"
@@ -38,19 +38,20 @@ fn read(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
     }
 }
 
-fn judge(mut alerts: Vec<Alert>, allow: &[String]) -> ProbeFinding {
+fn judge(mut alerts: Vec<PrometheusAlert>, allow: &[String]) -> ProbeFinding {
     alerts.retain(|alert| alert.is_firing() && alert.is_critical());
-    let is_known = |alert: &Alert| {
+    let is_known = |alert: &PrometheusAlert| {
         RAISED_BY_US.contains(&alert.name()) || allow.iter().any(|name| name == alert.name())
     };
-    let (known, grave): (Vec<Alert>, Vec<Alert>) = alerts.into_iter().partition(is_known);
+    let (known, grave): (Vec<PrometheusAlert>, Vec<PrometheusAlert>) =
+        alerts.into_iter().partition(is_known);
     if !grave.is_empty() {
-        let lines: Vec<String> = grave.iter().map(Alert::describe).collect();
+        let lines: Vec<String> = grave.iter().map(PrometheusAlert::describe).collect();
         return ProbeFinding::unhealthy("alerts", list::entries(&lines, MAX_LISTED).join("; "));
     }
     let mut text = "no critical alert is firing".to_owned();
     if !known.is_empty() {
-        let names: Vec<&str> = known.iter().map(Alert::name).collect();
+        let names: Vec<&str> = known.iter().map(PrometheusAlert::name).collect();
         text = format!("{text} except those allowed: {}", names.join(", "));
     }
     ProbeFinding::healthy("alerts", text)

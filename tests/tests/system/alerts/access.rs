@@ -68,8 +68,8 @@ pub(super) async fn run<A: Activity<World = Cluster>>(
         command: CommandId(0),
         number: 1,
     };
-    let (clock, progress) = (Arc::new(SystemClock), Arc::new(|_| {}));
-    let cx = ActivityContext::new(cluster.clone(), attempt, clock, progress);
+    let clock = Arc::new(SystemClock);
+    let cx = ActivityContext::new(cluster.clone(), attempt, clock, Arc::new(|_| {}));
     step.run(cx).await.expect("these steps never fail")
 }
 
@@ -84,13 +84,14 @@ async fn why_unread(cluster: &Arc<Cluster>) -> String {
 async fn the_logins_token_goes_only_to_its_own_cluster_and_a_verified_route() {
     let served = ServedCluster::new().await;
     let cluster = served.connect(&[]).await;
-    assert_eq!(why_unread(&cluster).await, "");
-
     let other = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let replace = |map: &mut Value| map["data"]["ca-bundle.crt"] = json!(other.cert.pem());
-    let (namespace, name) = (Some("openshift-config-managed"), "default-ingress-cert");
-    let store = served.sim.store();
-    store.modify(&CONFIGMAPS, namespace, name, replace).unwrap();
+    for name in ["trusted-ca-bundle", "default-ingress-cert"] {
+        assert_eq!(why_unread(&cluster).await, "");
+        let replace = |map: &mut Value| map["data"]["ca-bundle.crt"] = json!(other.cert.pem());
+        let namespace = Some("openshift-config-managed");
+        let store = served.sim.store();
+        store.modify(&CONFIGMAPS, namespace, name, replace).unwrap();
+    }
     assert_has(&why_unread(&cluster).await, "certificate");
 
     served.reroute("thanos-querier", None);

@@ -138,6 +138,8 @@ fn after_a_hop_a_pending_alert_is_waited_out() {
         let input = input(&json!({"mode": "block"}));
         cluster.start(&input, &[], None, None).await.unwrap();
         assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+        // The checks before the gate expire.
+        sim.clock().sleep(MINUTE * 16).await;
         let mut pending = fires("etcdMembersDown", "openshift-etcd", &json!({}), None);
         pending["pending_minutes"] = json!(20);
         sim.disturb(serde_json::from_value(pending).unwrap());
@@ -145,5 +147,22 @@ fn after_a_hop_a_pending_alert_is_waited_out() {
         cluster.approve("release-pool-worker").await.unwrap();
         assert_eq!(cluster.ending(), at_gate("alerts-pool-worker"));
         assert!(drains(sim).is_empty());
+    });
+}
+
+/// Catches: a procedure that makes its own checks before a step leaves out the alerts.
+#[test]
+fn block_stops_a_migration_too() {
+    on_paused_time(async {
+        let mut proof = windlass_tests::migration::to_ovn();
+        proof.input["extras"] = json!({"alerts": {"mode": "block"}});
+        let cluster = TestCluster::new(proof.workflow, proof.shape, Scenario::default());
+        let sim = &cluster.sim;
+        sim.disturb(serde_json::from_value(fires("Down", "", &json!({}), None)).unwrap());
+        sim.clock().sleep(MINUTE).await;
+        let started = cluster.start(&proof.input, &proof.approvals, None, None);
+        started.await.unwrap();
+        assert_has(&format!("{:?}", cluster.ending()), "AtGates([\"alerts-");
+        assert!(sim.disruptions().is_empty());
     });
 }

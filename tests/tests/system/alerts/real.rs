@@ -259,10 +259,8 @@ async fn transcript(cluster: &Cluster, host: &str) -> Vec<String> {
         ("renewed too late", &post, stored.clone()),
     ] {
         let (code, answer) = send(cluster, host, line, &body).await;
-        let (is_same, count) = (
-            answer["silenceID"] == *id,
-            unexpired(cluster, host).await.len(),
-        );
+        let is_same = answer["silenceID"] == *id;
+        let count = unexpired(cluster, host).await.len();
         lines.push(format!("{what}: {code}, same id {is_same}, {count} left"));
     }
     let fields = stored

@@ -217,8 +217,4 @@ fn proof() -> Proof {
     }
 }
 
-fn assert_nothing_silenced(cluster: &TestCluster, what: &str) {
-    assert_eq!(active(&cluster.sim), 0, "{what}");
-}
-
-proofs!(leases, proof(), assert_nothing_silenced);
+proofs!(leases, proof(), [crash_at_every_append]);

@@ -36,7 +36,15 @@ fn a_rehearsal_uploads_nothing_and_only_its_copies_hold_the_backups() {
         );
     }
     assert!(!Path::new(&dir).exists());
-    let exported = cli.windlass(&["export", "--out", &export]);
+    let runs: serde_json::Value =
+        serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap();
+    let run = runs[0]["run"].as_str().unwrap();
+    expect(
+        &cli.windlass(&["status", run]),
+        0,
+        "etcd backup of 4.20.8 at revision",
+    );
+    let exported = cli.windlass(&["export", run, &export, "--no-redact"]);
     assert_eq!(exported.code, 0, "{}", exported.transcript());
     let holders = holders(&cli.path(""));
     let is_copy = |name: &String| name.starts_with("snapshot_") || name.starts_with("static_");

@@ -27,7 +27,7 @@ pub fn result(output: &Json) -> Option<String> {
 pub fn follow_up(run: &OpenRun) -> Vec<String> {
     match run.workflow.as_str() {
         FLEET => reported(run, &["skipped", "retried"]),
-        _ => reported(run, &["follow_up", "hooks"]),
+        _ => reported(run, &["follow_up", "hooks", "notices"]),
     }
 }
 

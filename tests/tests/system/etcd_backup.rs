@@ -57,12 +57,12 @@ pub(super) fn times_of(cluster: &TestCluster, wanted: &str) -> Vec<Timestamp> {
     history.iter().map(|record| record.at).collect()
 }
 
-/// The lines of a completed run's evidence that start so.
-pub(super) fn evidence(cluster: &TestCluster, start: &str) -> Vec<String> {
+/// The lines of a completed run's notices that start so.
+pub(super) fn notices(cluster: &TestCluster, start: &str) -> Vec<String> {
     let Some(RunEnd::Completed(result)) = cluster.state().unwrap().ended else {
         panic!("{:?}: {}", cluster.ending(), cluster.last_failure());
     };
-    let lines = result.to_value()["evidence"].take();
+    let lines = result.to_value()["notices"].take();
     let mut lines: Vec<String> = serde_json::from_value(lines).unwrap();
     lines.retain(|line| line.starts_with(start));
     lines
@@ -117,7 +117,7 @@ impl BackedUp {
 
     /// Checks everything that a backup leaves, and returns the result's lines about the backups.
     fn verified(&self) -> Vec<String> {
-        let lines = evidence(&self.cluster, "etcd backup");
+        let lines = notices(&self.cluster, "etcd backup");
         let kept = entries(self.dir.path());
         assert_eq!(kept.len(), lines.len(), "{kept:?}");
         let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
@@ -228,7 +228,7 @@ fn a_hop_gets_a_new_backup_in_another_window_but_not_for_another_check() {
                 .await;
             send(Action::Unpause).await;
             cluster.resume(None).await.unwrap();
-            let hop = times_of(cluster, "request-update")[0];
+            let hop = times_of(cluster, "request-update").pop().unwrap();
             let checks = times_of(cluster, "check-health");
             assert_eq!(checks.iter().filter(|check| **check <= hop).count(), 3);
             assert_eq!(run.verified().len(), expected, "after {minutes} min");
@@ -407,28 +407,26 @@ impl AttemptHook for LoseFiles {
     }
 }
 
-#[test]
-fn an_upload_gets_a_whole_backup_also_on_another_machine() {
-    on_paused_time(async {
-        let (run, bucket) = (BackedUp::patch_update(&[]), tempfile::tempdir().unwrap());
-        let tools = tempfile::tempdir().unwrap();
-        let program = tools.path().join("upload");
-        let script = format!(
-            "#!/bin/sh\ncat \"$1\"/*; cd \"$1\" && sha256sum -c SHA256SUMS && cp -r \"$1\" {}\n",
-            bucket.path().display()
-        );
-        write_program(&program, &script).unwrap();
-        let input = run.input(json!({"etcd_backup": {"upload": program}}));
-        let hook = Arc::new(LoseFiles(run.dir.path().to_owned()));
-        run.cluster
-            .start(&input, &gates(), None, Some(hook))
-            .await
-            .unwrap();
-        let lines = evidence(&run.cluster, "etcd backup");
-        assert!(lines.iter().all(|line| line.contains(", uploaded with /")));
-        assert_eq!((lines.len(), entries(bucket.path()).len()), (2, 2));
-        run.assert_no_trace();
-    });
+#[tokio::test(start_paused = true)]
+async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
+    let (run, bucket) = (BackedUp::patch_update(&[]), tempfile::tempdir().unwrap());
+    let tools = tempfile::tempdir().unwrap();
+    let program = tools.path().join("upload");
+    let script = format!(
+        "#!/bin/sh\ncat \"$1\"/*; cd \"$1\" && sha256sum -c SHA256SUMS && cp -r \"$1\" {}\n",
+        bucket.path().display()
+    );
+    write_program(&program, &script).unwrap();
+    let input = run.input(json!({"etcd_backup": {"upload": program}}));
+    let hook = Arc::new(LoseFiles(run.dir.path().to_owned()));
+    run.cluster
+        .start(&input, &gates(), None, Some(hook))
+        .await
+        .unwrap();
+    let lines = notices(&run.cluster, "etcd backup");
+    assert!(lines.iter().all(|line| line.contains(", uploaded with /")));
+    assert_eq!((lines.len(), entries(bucket.path()).len()), (2, 2));
+    run.assert_no_trace();
 }
 
 #[test]

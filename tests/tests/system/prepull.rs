@@ -9,7 +9,7 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, TestCluster, on_paused_time, proofs};
 
 use crate::etcd_backup::{
-    assert_hosts_are_clean, evidence, gates, nights, small, times_of, with_faults,
+    assert_hosts_are_clean, gates, nights, notices, small, times_of, with_faults,
 };
 
 fn shape() -> ClusterShape {
@@ -93,7 +93,7 @@ fn nodes_pull_what_they_need_ahead_of_each_window() {
             json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 14, "terms": terms});
         cluster.start(&input, &gates(), None, None).await.unwrap();
         assert_eq!(
-            evidence(&cluster, "--prepull"),
+            notices(&cluster, "--prepull"),
             [1, 2].map(|hop| format!("--prepull before hop-{hop}: 5 of 5 nodes had the images"))
         );
         let [.., first, second] = &releases(&cluster)[..] else {
@@ -140,7 +140,7 @@ fn a_pull_that_fails_does_not_delay_the_hop() {
             let cluster = TestCluster::new("cluster-update", shape(), with_faults(&[fault]));
             let input = patch_update(nights("06:00"));
             cluster.start(&input, &gates(), None, None).await.unwrap();
-            let lines = evidence(&cluster, "--prepull");
+            let lines = notices(&cluster, "--prepull");
             assert!(lines[0].contains(expected), "{lines:?}");
             let hop = times_of(&cluster, "request-update")[0];
             let waited = hop.since(cluster.history()[0].at).as_secs() / 60;
@@ -169,7 +169,7 @@ fn nothing_is_pulled_right_before_a_window_and_the_plan_is_the_same() {
             0
         );
         assert_eq!(
-            evidence(&cluster, "--prepull"),
+            notices(&cluster, "--prepull"),
             ["--prepull before hop-1: the window was too near"]
         );
     });
@@ -208,11 +208,14 @@ fn with_backups() -> Proof {
                 async {
                     assert_nothing_left(cluster, "at the end");
                     assert_hosts_are_clean(cluster);
-                    assert!(evidence(cluster, "etcd backup").len() >= 2);
+                    assert!(notices(cluster, "etcd backup").len() >= 2);
                 }
                 .boxed_local()
             },
-            effect: |effect| (!effect.contains("/pods")).then(|| effect.to_owned()),
+            effect: |effect| {
+                let without_uid = effect.split("\"uid\"").next()?;
+                (!effect.contains("/pods")).then(|| without_uid.to_owned())
+            },
             ..Hooks::default()
         },
     }
@@ -228,4 +231,11 @@ fn assert_gone_or_on_record(cluster: &TestCluster, what: &str) {
     }
 }
 
-proofs!(with_backups, with_backups(), assert_gone_or_on_record);
+proofs!(
+    @tests with_backups,
+    with_backups(),
+    crash_at_every_append(),
+    lose_every_reply(),
+    fail_every_activity(assert_gone_or_on_record),
+    cancel_at_every_append(assert_gone_or_on_record)
+);

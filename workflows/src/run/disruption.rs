@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::hooks::StageKind;
-use windlass_activities::windows::Calendar;
+use windlass_activities::windows::{Calendar, FindWindow};
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
@@ -233,14 +233,10 @@ impl<'a> Disruption<'a> {
         Ok(true)
     }
 
-    /// When [`Self::ready`] will stop waiting for a window; `None` without windows.
-    pub(crate) async fn window_opens(&self) -> WorkflowResult<Option<Timestamp>> {
-        let Some(calendar) = self.calendar else {
-            return Ok(None);
-        };
+    /// The window that [`Self::ready`] will wait for; `None` without windows.
+    pub(crate) fn window(&self) -> Option<FindWindow> {
         let needs = self.lead() + self.needs() + self.tail();
-        let find = find_window(calendar, &self.stage.what, needs);
-        Ok(Some(self.run.step(find).await?.begin_at))
+        Some(find_window(self.calendar?, &self.stage.what, needs))
     }
 
     /// For checks that the caller has just made itself.

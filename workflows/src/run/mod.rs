@@ -48,6 +48,7 @@ struct State {
     notes: Vec<String>,
     /// For the person who reads its result.
     evidence: Vec<String>,
+    notices: Vec<String>,
     /// A cancellation that reached only a task beside the procedure.
     is_cancel_due: bool,
     /// How many of the changes that others undid have been judged, and how many gates that took.
@@ -95,6 +96,9 @@ pub(crate) struct Remarks {
     /// The failures of hooks that did not stop the run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hooks: Vec<String>,
+    /// Where its backups are, and how its pulls ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notices: Vec<String>,
 }
 
 impl Run {
@@ -113,15 +117,22 @@ impl Run {
 
     fn report<T>(&self, result: T) -> Report<T> {
         let hooks = std::mem::take(&mut self.state().hooks.warnings);
+        let notices = self.state().notices.clone();
         let remarks = Remarks {
             interference: self.undone().into_iter().map(|it| it.what).collect(),
             alerts: self.alert_report(),
             hooks,
+            notices,
         };
         if remarks == Remarks::default() {
             return Report::Undisturbed(result);
         }
         Report::Disturbed { result, remarks }
+    }
+
+    /// Adds a line that is shown when the run has completed.
+    pub(crate) fn notice(&self, line: String) {
+        self.state().notices.push(line);
     }
 
     /// Adds a line to [`Self::evidence`].

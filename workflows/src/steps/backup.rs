@@ -49,7 +49,7 @@ pub(crate) async fn back_up_etcd(
     let line = run.retry_or_ask(&name, |_| on_some_host(run, terms, occasion));
     let line = Box::pin(line).await?;
     run.note(line.clone());
-    run.add_evidence(line);
+    run.notice(line);
     Ok(())
 }
 

@@ -41,7 +41,7 @@ impl Update<'_> {
         let unfinished = format!("{what}: the window opened before all nodes had the images");
         let pulled = if is_ahead_of_window {
             match run.race(&mut ready, wait).await {
-                Either::First(ready) => return ready.inspect(|_| run.add_evidence(unfinished)),
+                Either::First(ready) => return ready.inspect(|_| run.notice(unfinished)),
                 Either::Second(pulled) => pulled,
             }
         } else {
@@ -49,9 +49,9 @@ impl Update<'_> {
         };
         match pulled {
             Ok(Some(nodes)) => {
-                run.add_evidence(format!("{what}: {nodes} of {nodes} nodes had the images"))
+                run.notice(format!("{what}: {nodes} of {nodes} nodes had the images"));
             }
-            Ok(None) => run.add_evidence(unfinished),
+            Ok(None) => run.notice(unfinished),
             Err(error) => give_up(run, &what, error).await?,
         }
         ready.await
@@ -67,14 +67,14 @@ impl Update<'_> {
         let run = self.run;
         let find = run.step(FindPinning {}).retry(WAIT_RETRIES);
         if !find.fail_when_exhausted().await?.is_served {
-            run.add_evidence(format!("{what}: the cluster had no PinnedImageSets"));
+            run.notice(format!("{what}: the cluster had no PinnedImageSets"));
             return Ok(false);
         }
         let known = self.hops.iter().filter_map(|hop| hop.release.clone());
         let later = known.filter(|later| later.version > release.version);
         let pin = PinImages {
             releases: std::iter::once(release.clone()).chain(later).collect(),
-            window: hop.window_opens().await?,
+            window: hop.window(),
         };
         let text =
             format!("images are pinned on the nodes. To unpin them by hand: {UNPIN_BY_HAND}");
@@ -88,7 +88,7 @@ impl Update<'_> {
         let pin = run.step(pin).retry(WAIT_RETRIES);
         let is_pinned = pin.fail_when_exhausted().await?;
         if !is_pinned {
-            run.add_evidence(format!("{what}: the window was too near"));
+            run.notice(format!("{what}: the window was too near"));
         }
         Ok(is_pinned)
     }
@@ -108,6 +108,6 @@ async fn give_up(run: &Run, what: &str, error: WorkflowError) -> WorkflowResult<
     };
     let warning = format!("{what} failed, and the update went on without it: {error}");
     run.status(warning.clone());
-    run.add_evidence(warning);
+    run.notice(warning);
     unpin_images(run).await
 }

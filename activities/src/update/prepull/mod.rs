@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, PinnedImageSet, View};
 use windlass_cluster::{CallError, Cluster, Query};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 pub use wait::AwaitImages;
 
@@ -22,6 +22,7 @@ use crate::card::{
 };
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
 use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
+use crate::windows::FindWindow;
 
 /// Our sets, and the roles by which pools select them.
 const SETS: [(&str, &str); 2] = [("windlass-master", "master"), ("windlass-worker", "worker")];
@@ -117,8 +118,8 @@ impl ClusterActivity for FindPinning {
 pub struct PinImages {
     /// In the order of their hops.
     pub releases: Vec<Release>,
-    /// When the window opens; `None` without windows.
-    pub window: Option<Timestamp>,
+    /// The hop's window; `None` without windows.
+    pub window: Option<FindWindow>,
 }
 
 impl Activity for PinImages {
@@ -145,9 +146,8 @@ impl Activity for PinImages {
 
     /// upstream: pinned-images-set
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        if self
-            .window
-            .is_some_and(|opens| opens < cx.now().plus(READ_LIMIT * 2))
+        if let Some(window) = self.window
+            && window.run(cx.clone()).await?.begin_at < cx.now().plus(READ_LIMIT * 2)
         {
             return Ok(false);
         }
@@ -189,7 +189,11 @@ impl ClusterActivity for PinImages {
 
     fn duration(&self, _: &PlanState) -> Spread {
         // Ahead of a window it takes none of its time.
-        self.window.map_or(Spread::POD_ROLLOUT, |_| Spread::ZERO)
+        if self.window.is_some() {
+            Spread::ZERO
+        } else {
+            Spread::POD_ROLLOUT
+        }
     }
 
     fn limits(&self) -> ActivityOptions {

@@ -183,7 +183,8 @@ impl From<HostedTerms> for Options {
 impl From<HostedUpdate> for Options {
     fn from(input: HostedUpdate) -> Self {
         let mut options = Self::from(input.terms);
-        (options.roles).extend(input.operators.map(|_| Purpose::Operators));
+        let updates_engine = input.operators.is_some_and(|it| it.update);
+        (options.roles).extend(updates_engine.then_some(Purpose::Operators));
         options.local.probes.push(input.probes);
         options.local.graphs(&input.query.graphs);
         options

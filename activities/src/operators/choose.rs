@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::ids::{CatalogId, OperatorId};
 use super::limit::Limit;
-use super::offer::{Bundle, Entry, Offer, path};
+use super::offer::{Bundle, Entry, PackageOffer, path};
 use super::range::is_in;
 use super::rules::{Rule, SlotKind};
-use super::survey::{CatalogId, OperatorId};
 use crate::update::release::Minor;
 
 /// A time at which operators move.
@@ -89,7 +89,7 @@ pub(super) struct Tracked {
 pub(super) enum Supply<'a> {
     Unknown,
     Missing,
-    Offered(&'a Offer),
+    Offered(&'a PackageOffer),
 }
 
 /// Takes the operators through a slot. With `only_needed`, they move only if they must.
@@ -235,7 +235,7 @@ impl Tracked {
     }
 
     /// The channels to try, best first.
-    fn candidates(&self, offer: &Offer, release: Minor) -> Vec<String> {
+    fn candidates(&self, offer: &PackageOffer, release: Minor) -> Vec<String> {
         let wanted = self.wanted_channel(release);
         if wanted.is_some() && self.rule.channel_at(release).is_some() {
             return Vec::from_iter(wanted);
@@ -259,7 +259,7 @@ impl Tracked {
     /// The first channel that takes it far enough; otherwise why the best one does not.
     fn choose<'a>(
         &self,
-        offer: &'a Offer,
+        offer: &'a PackageOffer,
         slot: Slot,
         range: Option<&str>,
     ) -> Result<Reach<'a>, String> {
@@ -339,7 +339,12 @@ impl Tracked {
     }
 
     /// `None` if the channel is not served.
-    fn reach<'a>(&self, offer: &'a Offer, channel: &str, range: Option<&str>) -> Option<Reach<'a>> {
+    fn reach<'a>(
+        &self,
+        offer: &'a PackageOffer,
+        channel: &str,
+        range: Option<&str>,
+    ) -> Option<Reach<'a>> {
         let mut entries = offer.entries(channel, self.id.is_extension())?;
         entries.sort_by_key(|entry| &entry.bundle.version);
         let is_listed = entries.iter().any(|it| it.bundle.name == self.bundle.name);

@@ -4,6 +4,7 @@ pub mod act;
 mod choose;
 mod concerns;
 mod forecast;
+mod ids;
 mod limit;
 mod objects;
 mod offer;
@@ -15,18 +16,20 @@ mod survey;
 mod table;
 #[cfg(test)]
 mod tests;
+mod walk;
 
 use serde::{Deserialize, Serialize};
 
 pub use choose::{Move, Slot};
 pub use forecast::{CatalogForecast, Forecast, ForecastOperators, OperatorForecast};
+pub use ids::{CatalogId, OperatorId};
 pub(crate) use limit::Limit;
-pub use objects::{HeldSetting, ObjectRule, hold_permissions, rule_permissions, unmet};
+pub use objects::{HeldSetting, ObjectRule, unmet};
 pub use offer::Bundle;
 pub use pin::{PinOperators, Pinned, Target};
 pub use rendered::Catalog;
-pub use rules::{Rule, Rules};
-pub use survey::{CatalogId, ListPackages, OperatorId};
+pub use rules::{Rule, Rules, hold_permissions, rule_permissions};
+pub use survey::ListPackages;
 pub use table::{ForecastCell, ForecastRow};
 
 /// The only package that the update of a hosted cluster moves.

@@ -10,9 +10,6 @@ use windlass_cluster::views::ApiResource;
 use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::ActivityError;
 
-use super::rules::SHIPPED;
-use crate::rbac::{Permission, on};
-
 /// Holds if every object of a kind has these values.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -159,27 +156,4 @@ fn paths<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>,
     }
     let fields = BTreeMap::<FieldPath, String>::deserialize(from)?.into_iter();
     Ok(fields.map(|(path, value)| (path.0, value)).collect())
-}
-
-fn permission(verb: &'static str, api_version: &'static str, resource: &'static str) -> Permission {
-    let group = api_version.split_once('/').map_or("", |(group, _)| group);
-    on(verb, group, resource)
-}
-
-/// For the shipped rules. The user's may need more.
-pub fn rule_permissions() -> Vec<Permission> {
-    let rules = SHIPPED.operators.values();
-    let objects = rules.flat_map(|rule| rule.before.iter().chain(&rule.ready));
-    objects
-        .map(|it| permission("list", &it.api_version, &it.resource))
-        .collect()
-}
-
-/// For the settings that the shipped rules hold.
-pub fn hold_permissions() -> Vec<Permission> {
-    let held = SHIPPED.operators.values().filter_map(|it| it.hold.as_ref());
-    held.flat_map(|it| {
-        ["list", "patch"].map(|verb| permission(verb, &it.api_version, &it.resource))
-    })
-    .collect()
 }

@@ -39,7 +39,7 @@ impl Bundle {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Offer {
+pub(super) struct PackageOffer {
     pub(super) default_channel: String,
     pub(super) channels: BTreeMap<String, Vec<Entry>>,
     /// Whether it is from the package server, which shows no edges but the head's `skipRange`.
@@ -70,7 +70,7 @@ impl Entry {
     }
 }
 
-impl Offer {
+impl PackageOffer {
     pub(super) fn of(manifest: &PackageManifest) -> Self {
         let channels = manifest.status.channels.iter();
         Self {

@@ -8,11 +8,12 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::choose::{Move, Slot, Supply, Tracked, advance, shown};
-use super::forecast::{OperatorForecast, in_scope};
+use super::forecast::{Forecast, OperatorForecast};
+use super::ids::OperatorId;
 use super::offer::Bundle;
 use super::range::is_in;
 use super::rules::{Rule, Rules};
-use super::survey::{OlmState, OperatorId};
+use super::survey::{OlmState, in_scope};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::rbac::Permission;
 
@@ -52,6 +53,18 @@ pub struct Target {
     /// The subscriptions that this product manages.
     pub dependents: Vec<OperatorId>,
     pub rule: Rule,
+}
+
+impl Forecast {
+    /// The read that finds the targets of a slot, once its catalogs are ready.
+    pub fn pin(&self, slot: usize) -> PinOperators {
+        PinOperators {
+            slot: self.slots.get(slot).copied(),
+            operators: self.operators.clone(),
+            rules: self.rules.clone(),
+            hosted: self.hosted,
+        }
+    }
 }
 
 impl Activity for PinOperators {

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use windlass_cluster::views::nullable;
 
 use super::limit::{Limit, PROPERTY};
-use super::offer::{Bundle, Entry, Offer};
+use super::offer::{Bundle, Entry, PackageOffer};
 use crate::parse::read_yaml;
 use crate::update::release::Minor;
 
@@ -30,7 +30,7 @@ pub struct Catalog {
     /// The CatalogSource or ClusterCatalog, if the user named it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    pub(super) packages: BTreeMap<String, Offer>,
+    pub(super) packages: BTreeMap<String, PackageOffer>,
 }
 
 impl Catalog {
@@ -91,7 +91,7 @@ struct BundleProperty<V> {
 /// What has been read so far. Channels and bundles are keyed by package and name.
 #[derive(Default)]
 struct Parts {
-    packages: BTreeMap<String, Offer>,
+    packages: BTreeMap<String, PackageOffer>,
     channels: BTreeMap<(String, String), Vec<ChannelEntry>>,
     bundles: BTreeMap<(String, String), (Bundle, Limit)>,
 }
@@ -198,7 +198,7 @@ impl Parts {
         }
     }
 
-    fn join(mut self) -> Result<BTreeMap<String, Offer>, String> {
+    fn join(mut self) -> Result<BTreeMap<String, PackageOffer>, String> {
         if self.channels.is_empty() {
             return Err(format!("it has no channel of any operator; {RENDER_AGAIN}"));
         }

@@ -14,10 +14,11 @@ use super::objects::{HeldSetting, ObjectRule};
 use super::range::holds;
 use crate::card::Spread;
 use crate::parse::{one_or_many, read_yaml};
+use crate::rbac::{Permission, on};
 use crate::update::release::Minor;
 
 /// A unit test reads the file.
-pub(super) static SHIPPED: LazyLock<Rules> = LazyLock::new(|| {
+static SHIPPED: LazyLock<Rules> = LazyLock::new(|| {
     Rules::from_yaml(include_str!("products.yaml")).expect("products.yaml is valid")
 });
 
@@ -228,4 +229,27 @@ impl<'de> Visitor<'de> for TextOrMap {
     fn visit_map<A: MapAccess<'de>>(self, texts: A) -> Result<ByRelease, A::Error> {
         ByRelease::Each(BTreeMap::deserialize(MapAccessDeserializer::new(texts))?).checked()
     }
+}
+
+fn permission(verb: &'static str, api_version: &'static str, resource: &'static str) -> Permission {
+    let group = api_version.split_once('/').map_or("", |(group, _)| group);
+    on(verb, group, resource)
+}
+
+/// For the shipped rules. The user's may need more.
+pub fn rule_permissions() -> Vec<Permission> {
+    let rules = SHIPPED.operators.values();
+    let objects = rules.flat_map(|rule| rule.before.iter().chain(&rule.ready));
+    objects
+        .map(|it| permission("list", &it.api_version, &it.resource))
+        .collect()
+}
+
+/// For the settings that the shipped rules hold.
+pub fn hold_permissions() -> Vec<Permission> {
+    let held = SHIPPED.operators.values().filter_map(|it| it.hold.as_ref());
+    held.flat_map(|it| {
+        ["list", "patch"].map(|verb| permission(verb, &it.api_version, &it.resource))
+    })
+    .collect()
 }

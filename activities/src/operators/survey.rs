@@ -1,7 +1,6 @@
 //! Reads the installed operators, and what their catalogs offer now.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -12,71 +11,17 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::MULTICLUSTER_ENGINE;
 use super::choose::Tracked;
+use super::ids::{CatalogId, OperatorId};
 use super::limit::Limit;
-use super::offer::{Bundle, Offer};
+use super::offer::{Bundle, PackageOffer};
 use super::rules::{ByRelease, Rules};
 use crate::rbac::{Permission, on};
 use crate::update::release::Minor;
 
-/// The namespace of the default catalogs.
-pub(super) const MARKETPLACE: &str = "openshift-marketplace";
-
 /// The label by which an extension selects one catalog.
 const CATALOG_NAME: &str = "olm.operatorframework.io/metadata.name";
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct OperatorId {
-    /// Empty for a ClusterExtension.
-    pub namespace: String,
-    /// The name of the Subscription or ClusterExtension.
-    pub name: String,
-    pub package: String,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct CatalogId {
-    /// Empty for a ClusterCatalog.
-    pub namespace: String,
-    pub name: String,
-}
-
-impl OperatorId {
-    pub fn is_extension(&self) -> bool {
-        self.namespace.is_empty()
-    }
-}
-
-impl fmt::Display for OperatorId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_extension() {
-            write!(f, "extension {}", self.name)
-        } else {
-            write!(f, "{}/{}", self.namespace, self.name)
-        }
-    }
-}
-
-impl CatalogId {
-    pub(super) fn of<K: View>(catalog: &K) -> Self {
-        Self {
-            namespace: catalog.namespace_name().to_owned(),
-            name: catalog.name().to_owned(),
-        }
-    }
-
-    /// Whether a user means this one by `NAME` or `NAMESPACE/NAME`.
-    pub(super) fn is_called(&self, name: &str) -> bool {
-        name == self.name || name == self.to_string()
-    }
-}
-
-impl fmt::Display for CatalogId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let slash = if self.namespace.is_empty() { "" } else { "/" };
-        write!(f, "{}{slash}{}", self.namespace, self.name)
-    }
-}
 
 /// Lists the installed packages, for a plan. None if the login may not read them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -118,7 +63,7 @@ pub(super) struct OlmState {
     pub(super) extensions: Vec<ClusterExtension>,
     pub(super) cluster_catalogs: Vec<ClusterCatalog>,
     /// By catalog and package; only the installed packages.
-    pub(super) offers: BTreeMap<(CatalogId, String), Offer>,
+    pub(super) offers: BTreeMap<(CatalogId, String), PackageOffer>,
     /// Why OLM v1 refuses the next minor release. It names the bundles.
     pub(super) objection: String,
 }
@@ -198,11 +143,11 @@ impl OlmState {
             name: status.catalog_source.clone(),
         };
         let key = (catalog, status.package_name.clone());
-        self.offers.insert(key, Offer::of(manifest));
+        self.offers.insert(key, PackageOffer::of(manifest));
     }
 
     /// What its catalog offers now, if the package server says.
-    pub(super) fn offer(&self, operator: &Tracked) -> Option<&Offer> {
+    pub(super) fn offer(&self, operator: &Tracked) -> Option<&PackageOffer> {
         let of = |catalog: CatalogId| self.offers.get(&(catalog, operator.id.package.clone()));
         if !operator.id.is_extension() {
             return of(operator.catalog.clone()?);
@@ -243,7 +188,8 @@ impl OlmState {
     }
 
     fn subscribed(&self, subscription: &Subscription, rules: &Rules) -> Option<Tracked> {
-        let (spec, csv) = (&subscription.spec, self.csv_of(subscription)?);
+        let spec = &subscription.spec;
+        let csv = self.csv_of(subscription)?;
         Some(Tracked {
             id: OperatorId {
                 namespace: subscription.namespace_name().to_owned(),
@@ -263,10 +209,8 @@ impl OlmState {
     }
 
     fn extension(&self, extension: &ClusterExtension, rules: &Rules, at: Minor) -> Option<Tracked> {
-        let (filter, installed) = (
-            &extension.spec.source.catalog,
-            &extension.status.install.bundle,
-        );
+        let filter = &extension.spec.source.catalog;
+        let installed = &extension.status.install.bundle;
         let selector = filter.selector.as_ref();
         let catalog = selector.and_then(|it| it.match_labels.get(CATALOG_NAME));
         let is_automatic = filter.version.parse::<Version>().is_err();
@@ -306,4 +250,10 @@ fn source_of(subscription: &Subscription) -> CatalogId {
         namespace: subscription.spec.source_namespace.clone(),
         name: subscription.spec.source.clone(),
     }
+}
+
+/// The operators that an update concerns.
+pub(super) fn in_scope(mut operators: Vec<Tracked>, hosted: bool) -> Vec<Tracked> {
+    operators.retain(|it| !hosted || it.id.package == MULTICLUSTER_ENGINE);
+    operators
 }

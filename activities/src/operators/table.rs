@@ -42,7 +42,8 @@ impl Forecast {
     }
 
     fn row(&self, operator: &OperatorForecast) -> ForecastRow {
-        let (mut version, mut channel) = (&operator.installed.version, &operator.channel);
+        let mut version = &operator.installed.version;
+        let mut channel = &operator.channel;
         let mut slots = Vec::new();
         for (slot, step) in self.slots.iter().zip(&operator.moves) {
             slots.push(ForecastCell {

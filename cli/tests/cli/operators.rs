@@ -9,7 +9,7 @@ use crate::support::CliHarness;
 #[test]
 fn a_dead_end_in_the_second_hop_blocks_the_plan_before_any_write() {
     let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--with", "operators", "--faults", "F113"]);
+    let sim = Served::start(&cli, &["--with=sr-iov", "--faults=F113", "--nodes=3+2"]);
     let files = ["4.17", "4.18"].map(|release| {
         let file = cli.path(&format!("sim/catalogs/redhat-operators-v{release}.json"));
         format!("--catalog={}", file.display())
@@ -28,35 +28,31 @@ fn a_dead_end_in_the_second_hop_blocks_the_plan_before_any_write() {
     let update = ["--operators=update", &files[0], &files[1]];
     let dead_end = "ferry-system/ferry-operator at 4.18: no channel for 4.18";
 
-    let blocked = run("plan", &update);
+    let blocked = run("start", &[&update[..], &["--yes"]].concat());
     assert_ne!(blocked.code, 0);
+    expect(&blocked, blocked.code, dead_end);
+    let runs = cli.windlass(&["list"]).transcript();
+    assert!(!runs.contains("eus-update"), "{runs}");
+    expect(&run("preflight", &update), 1, "BLOCK  installed-operators");
+
+    let blocked = run("plan", &update);
     for text in [
         &format!("blocks: operators: {dead_end}"),
-        "1.1.1 (2 edges)",
-        "4.17.0 stable-4.17",
+        "4.17.0 stable-4.17  dead end",
     ] {
-        expect(&blocked, blocked.code, text);
+        expect(&blocked, 1, text);
     }
-    for (command, more) in [("start", &["--yes"][..]), ("preflight", &[])] {
-        expect(
-            &run(command, &[&update, more].concat()),
-            blocked.code,
-            dead_end,
-        );
-    }
-    expect(&cli.windlass(&["runs"]), 0, "no runs");
-
     let accept = [
         "--accept-check=installed-operators",
         "--reason=known",
-        "--json",
+        "--output=json",
     ];
     let accepted = run("plan", &[&update[..], &accept].concat());
     expect(&accepted, 0, dead_end);
     let plan: Value = serde_json::from_str(&accepted.out).unwrap();
-    let anchor = &plan["operators"][0];
-    assert_eq!(anchor["package"], "anchor-operator");
-    assert_eq!(anchor["slots"][2]["to"]["version"], "1.2.1");
+    let ferry = &plan["operators"][0];
+    assert_eq!(ferry["package"], "ferry-operator");
+    assert_eq!(ferry["slots"][1]["to"]["version"], "4.17.0");
 
     // Without an option nothing blocks, and the plan says what it does not know.
     expect(

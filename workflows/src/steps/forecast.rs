@@ -43,7 +43,15 @@ pub(crate) async fn forecast_update(
     from: &Release,
     hops: &[Hop],
 ) -> WorkflowResult<Forecast> {
-    let (from, hops) = (Minor::of(&from.version), hops.iter().map(|hop| hop.minor));
-    let (operators, accepted) = (terms.operators.as_ref(), &terms.accepted_checks);
-    forecast(run, operators, accepted, from, hops.collect(), false).await
+    let from = Minor::of(&from.version);
+    let hops = hops.iter().map(|hop| hop.minor).collect();
+    forecast(
+        run,
+        terms.operators.as_ref(),
+        &terms.accepted_checks,
+        from,
+        hops,
+        false,
+    )
+    .await
 }

@@ -70,10 +70,8 @@ impl<'a> Update<'a> {
 
     /// The multicluster engine must support each release before its hop.
     pub(super) async fn forecast(&self) -> WorkflowResult<Forecast> {
-        let (terms, accepted) = (
-            self.input.operators.as_ref(),
-            &self.input.terms.accepted_checks,
-        );
+        let terms = self.input.operators.as_ref();
+        let accepted = &self.input.terms.accepted_checks;
         let from = Minor::of(&self.path.from.version);
         let hops = self.path.hops.iter().map(|hop| Minor::of(&hop.version));
         forecast(self.run, terms, accepted, from, hops.collect(), true).await

@@ -5,7 +5,7 @@ use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, current_user};
 use windlass_workflows::plan::DRY_RUN_CHECK;
 
-use super::terms::{listed, typed};
+use super::words::{listed, typed};
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct AcceptArgs {

@@ -3,7 +3,7 @@
 use windlass_activities::alerts::{AlertMode, AlertTerms, WATCHDOG};
 use windlass_runner::Failure;
 
-use super::terms::listed;
+use super::words::listed;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct AlertArgs {

@@ -7,7 +7,7 @@ use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
 
 use super::central::is_login;
-use super::terms::whole;
+use super::words::whole;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct BackupArgs {

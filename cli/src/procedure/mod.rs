@@ -10,6 +10,7 @@ mod hosted;
 mod network;
 mod operators;
 mod terms;
+mod words;
 
 use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
@@ -31,7 +32,7 @@ use windlass_workflows::{
 };
 
 pub(crate) use hooks::read_hooks;
-pub(crate) use terms::typed;
+pub(crate) use words::typed;
 
 /// The workflows.
 #[derive(Subcommand, Clone, Debug)]

@@ -10,7 +10,7 @@ use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
-use windlass_cluster::{PoolName, shell};
+use windlass_cluster::PoolName;
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 use windlass_workflows::Terms;
@@ -19,6 +19,7 @@ use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
 use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
+use super::words::{listed, whole};
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
 
@@ -192,40 +193,12 @@ impl TermsArgs {
     }
 }
 
-/// The command line as it was typed, quoted for a shell.
-pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
-    let program = words.next().unwrap_or_default();
-    let program = Path::new(&program).file_name().map_or_else(
-        || "windlass".to_owned(),
-        |name| name.to_string_lossy().into_owned(),
-    );
-    shell::join(std::iter::once(program).chain(words))
-}
-
-/// A run may be resumed from another directory.
-pub(super) fn whole(path: &Path) -> String {
-    std::path::absolute(path)
-        .unwrap_or_else(|_| path.to_owned())
-        .display()
-        .to_string()
-}
-
 /// Treats the user's bound as P90, and half of it as P50.
 pub(super) fn half_of(most: Duration) -> Spread {
     Spread {
         p50_seconds: most.as_secs().div_ceil(2),
         p90_seconds: most.as_secs(),
     }
-}
-
-/// An option that may be repeated, or given a list: `a, b`.
-pub(super) fn listed(texts: &[String]) -> Vec<String> {
-    let parts = texts.iter().flat_map(|text| text.split(','));
-    parts
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-        .map(str::to_owned)
-        .collect()
 }
 
 fn pool_sizes(texts: &[String]) -> Result<BTreeMap<PoolName, String>, Failure> {
@@ -439,26 +412,6 @@ mod tests {
                 .unwrap_err()
                 .0
                 .ends_with("there are no probes in it")
-        );
-    }
-
-    #[test]
-    fn command_line_is_quoted_for_the_shell() {
-        let words = [
-            "/usr/bin/windlass",
-            "start",
-            "--to",
-            "4.18",
-            "--canary",
-            "canary=10%",
-            "--reason",
-            "it's fine",
-            "",
-        ];
-        let shown = typed(words.into_iter().map(str::to_owned));
-        assert_eq!(
-            shown,
-            r"windlass start --to 4.18 --canary canary=10% --reason 'it'\''s fine' ''"
         );
     }
 }

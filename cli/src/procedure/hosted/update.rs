@@ -15,7 +15,8 @@ use windlass_workflows::hosted::update::HostedUpdate;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 use crate::procedure::operators::OperatorArgs;
-use crate::procedure::terms::{half_of, listed, read_probes, rehearsal_probes, whole};
+use crate::procedure::terms::{half_of, read_probes, rehearsal_probes};
+use crate::procedure::words::{listed, whole};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedUpdateArgs {

@@ -10,6 +10,8 @@ use super::forecast::{Forecast, OperatorForecast};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ForecastRow {
+    /// The package, or the subscription if the package is installed more than once.
+    pub title: String,
     pub package: String,
     /// Empty for an extension.
     pub namespace: String,
@@ -55,7 +57,15 @@ impl Forecast {
             channel = &step.channel;
         }
         let moves = operator.moves.iter().any(|it| it.is_due);
+        let is_twin =
+            |it: &OperatorForecast| it.id != operator.id && it.id.package == operator.id.package;
+        let title = if self.operators.iter().any(is_twin) {
+            operator.id.to_string()
+        } else {
+            operator.id.package.clone()
+        };
         ForecastRow {
+            title,
             package: operator.id.package.clone(),
             namespace: operator.id.namespace.clone(),
             version: operator.installed.version.clone(),
@@ -78,10 +88,7 @@ impl ForecastRow {
     pub fn cells(&self) -> Vec<String> {
         let now = format!("{} {}", self.version, shown(&self.channel));
         let slots = self.slots.iter().map(|it| it.summary.clone());
-        [self.package.clone(), now]
-            .into_iter()
-            .chain(slots)
-            .collect()
+        [self.title.clone(), now].into_iter().chain(slots).collect()
     }
 }
 
@@ -91,7 +98,7 @@ impl fmt::Display for ForecastRow {
         write!(
             f,
             "{} {} {}",
-            self.package,
+            self.title,
             self.version,
             shown(&self.channel)
         )?;

@@ -128,7 +128,7 @@ fn draw_operators(text: &mut String, rows: &[ForecastRow], width: usize) {
             add_wrapped(
                 text,
                 "  ",
-                &format!("{} restarts {restarts}", row.package),
+                &format!("{} restarts {restarts}", row.title),
                 width,
             );
         }

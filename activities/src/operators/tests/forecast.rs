@@ -172,6 +172,13 @@ fn a_file_is_used_only_for_the_catalog_that_it_fits() {
 }
 
 #[test]
+fn a_package_that_is_installed_twice_is_shown_with_its_namespaces() {
+    let state = cluster(&["x", "y"].map(|namespace| (namespace, "a", "stable", "1.0.0")));
+    let rows = asking("{}", Vec::new()).forecast(&state).table();
+    assert_eq!([&rows[0].title, &rows[1].title], ["x/a", "y/a"]);
+}
+
+#[test]
 fn shipped_rules_steer_their_products() {
     let state = cluster(&[
         (

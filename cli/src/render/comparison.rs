@@ -142,15 +142,29 @@ impl StepComparison {
     }
 }
 
-/// Pairs each planned step with the next matching step of the run.
+/// The most pairs that the rest of the plan and the rest of the run can form, from each position.
+fn most_pairs(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<Vec<u32>> {
+    let mut most = vec![vec![0; started.len() + 1]; planned.len() + 1];
+    for (number, step) in planned.iter().enumerate().rev() {
+        for (at, (summary, _)) in started.iter().enumerate().rev() {
+            let paired = most[number + 1][at + 1] + u32::from(matches_planned(step, summary));
+            most[number][at] = paired.max(most[number + 1][at]).max(most[number][at + 1]);
+        }
+    }
+    most
+}
+
+/// Pairs each planned step with the next matching step of the run, unless that is a later one's.
 fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepComparison> {
+    let most = most_pairs(planned, started);
     let mut next = 0;
     let mut lines = Vec::with_capacity(planned.len());
     for (number, step) in planned.iter().enumerate() {
         let found = started[next..]
             .iter()
             .position(|(summary, _)| matches_planned(step, summary))
-            .map(|at| next + at);
+            .map(|at| next + at)
+            .filter(|at| most[number + 1][at + 1] + 1 == most[number][next]);
         let actual_seconds = found.map(|at| {
             // Sum all restarts of the step up to the next planned step.
             let rest = &started[at + 1..];
@@ -242,6 +256,15 @@ mod tests {
         let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(1), Some(300), Some(2)]);
+    }
+
+    #[test]
+    fn a_step_that_did_not_run_is_not_paired_with_its_later_twin() {
+        let planned = ["approve", "ask", "wait", "approve"].map(|it| step(it, 1, 5));
+        let started = [("ask", 1), ("wait", 2), ("approve: a.v2", 3)];
+        let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);
+        let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
+        assert_eq!(seen, [None, Some(1), Some(2), Some(3)]);
     }
 
     #[test]

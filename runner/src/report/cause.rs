@@ -202,10 +202,12 @@ impl<'a> Situation<'a> {
         let mut rest = self.planned;
         let steps = self.view.steps.iter();
         for step in steps.filter(|step| not_started(step).is_none()) {
-            if let Some(at) = rest
+            let is_it = |planned: &PlannedStep| matches_planned(planned, &step.summary);
+            let is_repeat = self.planned[..self.planned.len() - rest.len()]
                 .iter()
-                .position(|planned| matches_planned(planned, &step.summary))
-            {
+                .any(is_it);
+            let reach = if is_repeat { NEAR } else { rest.len() };
+            if let Some(at) = rest.iter().take(reach).position(is_it) {
                 rest = &rest[at + 1..];
             }
         }
@@ -314,15 +316,19 @@ pub fn is_watch(step: &StepView) -> bool {
     }
 }
 
+/// A step that comes again, such as an operator's second edge, is not its twin after the next hop.
+const NEAR: usize = 6;
+
 /// A later hop's acknowledgements are only known after the previous hop.
 const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries
-/// are equal.
+/// are equal, but for what only the run knows.
 pub fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
     let unknown_then =
         planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
-    planned.summary == started || unknown_then
+    let more = started.strip_prefix(&planned.summary);
+    more.is_some_and(|more| more.is_empty() || more.starts_with(": ")) || unknown_then
 }
 
 /// The structured report, or one parsed from the text. Older workers and most activities report

@@ -48,6 +48,7 @@ mod network_live;
 mod network_migration;
 mod network_rollback;
 mod oldest;
+mod operators;
 mod ovn_bad_input;
 mod ovn_central;
 mod ovn_copies;

@@ -39,6 +39,13 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "get secrets kube-system/",
         "the root credentials of the other clouds",
     ),
+    ("patch clustercatalogs", "a custom catalog of OLM v1"),
+    (
+        "list nodenetworkconfigurationpolicies",
+        "a cluster with NMState",
+    ),
+    ("list multiclusterhubs", "a cluster with that product"),
+    ("list multiclusterengines", "a cluster with that product"),
     ("list certificatesigningrequests", "a node that is late"),
     (
         "create serviceaccounts/token",
@@ -318,6 +325,27 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
     let shape = ClusterShape::default().with_version("4.20.8");
     let used = used(shape, "eus-update", eus, &gates).await;
     compare("eus-update --with etcd-backup,prepull,secrets", &used);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_role_for_operators_matches_usage() {
+    use windlass_sim::shape::OlmOperator::{Gantry, Lantern, Odf, Sriov, Virtualization};
+    let shape = crate::operators::shape(&[Gantry, Lantern, Odf, Sriov, Virtualization]);
+    let shape = shape.with_olm_trouble(windlass_sim::shape::OlmTrouble::StalePlan);
+    let mut eus =
+        json!({"channel": "eus-4.20", "target": "4.20", "pause_days": 60, "terms": terms()});
+    eus["terms"]["canary"] = Value::Null;
+    eus["terms"]["operators"] = crate::operators::terms();
+    let gates = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "operators-before",
+        "operators-hop-1",
+        "operators-hop-2",
+        "release-pool-worker",
+    ];
+    let used = used(shape.with_version("4.18.21"), "eus-update", eus, &gates).await;
+    compare("eus-update --with operators,secrets", &used);
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,8 @@ mod namespace;
 mod next;
 mod release;
 mod stale;
+#[cfg(test)]
+mod tests;
 mod wait;
 
 pub use catalog::{AwaitCatalogs, MoveCatalog};

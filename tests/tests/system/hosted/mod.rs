@@ -7,5 +7,5 @@ mod pool_replace;
 mod relocate;
 mod restart;
 mod restore;
-mod roles;
+pub(super) mod roles;
 mod update;

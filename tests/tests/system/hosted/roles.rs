@@ -10,7 +10,7 @@ use windlass_tests::TestCluster;
 use windlass_workflows::roles;
 
 /// Panics unless the roles allow every request so far, on both management clusters.
-pub(super) fn assert_within_roles(cluster: &TestCluster, workflow: &str, hosted: &str) {
+pub(crate) fn assert_within_roles(cluster: &TestCluster, workflow: &str, hosted: &str) {
     let hosted = HostedName::new("clusters", hosted);
     let roles = roles::of(workflow, &OvnNamespace::default(), Some(&hosted)).unwrap();
     let granted: Vec<&Permission> = roles.values().flatten().collect();

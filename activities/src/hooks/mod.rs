@@ -11,6 +11,8 @@ mod object;
 mod patch;
 mod spec;
 mod step;
+#[cfg(test)]
+mod tests;
 mod wait;
 
 pub use context::{HOOK, HookContext, HookOutput, HookPoint, PriorValues};

@@ -1,4 +1,4 @@
-//! The kubelets' `exec` endpoint. The simulator runs the commands.
+//! The kubelets' `exec` and log endpoints. The simulator runs the commands.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -72,12 +72,13 @@ fn acceptor() -> Result<TlsAcceptor> {
     Ok(Arc::new(config).into())
 }
 
-/// Turns `/exec/NAMESPACE/POD/CONTAINER` back into a request for `pods/exec`.
+/// Turns `/exec/NAMESPACE/POD/CONTAINER` back into a request for `pods/exec`, and a log's likewise.
 fn for_simulator(mut request: Request<Incoming>, login: HeaderValue) -> Request<Incoming> {
     let uri = request.uri().clone();
-    if let ["", "exec", namespace, pod, container] = uri.path().split('/').collect::<Vec<_>>()[..] {
+    if let ["", kind, namespace, pod, container] = uri.path().split('/').collect::<Vec<_>>()[..] {
+        let kind = kind.replace("containerLogs", "log");
         let query = uri.query().unwrap_or_default().replace("input=", "stdin=");
-        let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/exec");
+        let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/{kind}");
         let uri = format!("{path}?container={container}&{query}").parse();
         *request.uri_mut() = uri.expect("its parts come from a URI");
     }

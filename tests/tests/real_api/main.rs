@@ -9,6 +9,7 @@ mod backup;
 mod bridge;
 mod control_plane;
 mod fixture;
+mod hooks;
 mod kubelet;
 mod objects;
 mod olm;

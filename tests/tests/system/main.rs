@@ -31,6 +31,7 @@ mod explained;
 mod first_window;
 mod hazards;
 mod histories;
+mod hooks;
 mod host_policies;
 mod hosted;
 mod judge;

@@ -1,0 +1,22 @@
+# Keeps Argo CD from undoing the run's temporary changes, and waits for the Application afterwards.
+#
+# Change the Application's name and namespace. Argo CD calls the annotation an alpha feature, and
+# it freezes the whole Application. For one in another cluster, use a command that runs `oc`.
+hooks:
+- name: freeze-argo
+  before: run
+  patch:
+    api_version: argoproj.io/v1alpha1
+    resource: applications
+    namespace: openshift-gitops
+    name: cluster-config
+    set: {metadata: {annotations: {argocd.argoproj.io/skip-reconcile: "true"}}}
+- name: argo-in-sync
+  after: run
+  optional: true
+  wait:
+    api_version: argoproj.io/v1alpha1
+    resource: applications
+    namespace: openshift-gitops
+    name: cluster-config
+    until: {status: {sync: {status: Synced}, health: {status: Healthy}}}

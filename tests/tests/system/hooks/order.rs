@@ -1,0 +1,220 @@
+//! Where hooks fall among the windows and disruptions of each kind of workflow.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chrono::{DateTime, Timelike as _, Utc};
+use windlass_cluster::{Cluster, Settings};
+use windlass_engine::{Event, Registry, Until, Worker, WorkerOptions};
+use windlass_sim::Scenario;
+use windlass_sim::hosted::HostedShape;
+use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_tests::assert_rule;
+use windlass_tests::migration::{cluster_for, to_ovn};
+
+use super::*;
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// One file serves every workflow.
+const FILE: &str = "\
+hooks:
+- {name: ticket, before: run, command: &do {program: 'true'}, undo: {command: *do}}
+- {name: night, before: window, expect: 2m, command: *do, undo: {command: *do}}
+- {name: balancer, before: step, command: *do, undo: {command: *do}}
+- {name: dump, before: hop, command: *do}
+- {name: smoke, after: step, command: *do}
+- {name: morning, after: window, command: *do}
+- {name: close, after: run, command: *do}
+- {name: page, on: failure, command: *do}
+";
+
+/// They take their time in the simulator, and start no process.
+fn rehearsed(yaml: &str) -> Value {
+    let mut extras = extras(yaml, Path::new("/"));
+    extras["hooks"]["is_rehearsal"] = json!(true);
+    extras
+}
+
+/// The first hour of each day.
+fn nightly(extras: &Value) -> Value {
+    let spread = |minutes: u64| json!({"p50_seconds": minutes * 40, "p90_seconds": minutes * 60});
+    let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    json!({"wanted": "newest", "pause_days": 14, "terms": {
+        "windows": {"zone": "UTC", "slots": [{"days": days, "from": "00:00", "until": "01:00"}]},
+        "longest_window_seconds": 3600,
+        "estimates": {"hop": spread(30), "node": spread(6), "source": []},
+        "rounds": true,
+        "extras": extras,
+    }})
+}
+
+/// Hooks, gates and what disturbed the cluster, by day.
+fn timeline(cluster: &TestCluster) -> String {
+    let of_run = cluster.history().into_iter().filter_map(|record| {
+        let text = match record.event {
+            Event::ActivityScheduled { summary, .. } if summary.starts_with("hook ") => {
+                summary.split(':').next()?.to_owned()
+            }
+            Event::GateOpened { gate, .. } => format!("gate {gate}"),
+            _ => return None,
+        };
+        Some((record.at.to_datetime(), text))
+    });
+    let disruptions = cluster.sim.disruptions().into_iter();
+    let of_cluster = disruptions.map(|it| (it.at, "  the cluster is disrupted".to_owned()));
+    let mut all: Vec<(DateTime<Utc>, String)> = of_run.chain(of_cluster).collect();
+    all.sort_by_key(|(at, _)| *at);
+    all.dedup_by(|a, b| a.1 == b.1);
+    all.iter().fold(String::new(), |mut lines, (at, text)| {
+        writeln!(lines, "{} {text}", at.format("%a")).expect("it is a string");
+        lines
+    })
+}
+
+async fn assert_completed(cluster: &TestCluster) {
+    let failure = cluster.last_failure();
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
+    assert_eq!(held(cluster), [""; 0]);
+    assert_rule(cluster, "in the end").await;
+}
+
+async fn complete(cluster: &TestCluster, input: &Value) -> String {
+    let gates = cluster.plan(input).await.expect("a plan").gates();
+    let started = cluster.start(input, &gates, None, None);
+    started.await.expect("the worker runs");
+    assert_completed(cluster).await;
+    timeline(cluster)
+}
+
+/// Drives the run for a day, with a worker that stays at gates.
+async fn serve_for_a_day(cluster: &TestCluster) {
+    let clock = cluster.clock();
+    let client = kube::Client::new(cluster.sim.service(), "default");
+    let connected = Cluster::from_client(client, Settings::simulated(clock.clone())).await;
+    let connected = Arc::new(connected.expect("the cluster answers"));
+    let registry = windlass_workflows::register(Registry::new(), &connected);
+    let options = WorkerOptions {
+        until: Until::Stopped,
+        ..WorkerOptions::default()
+    };
+    let journal = Box::new(cluster.journal.reopen());
+    let worker = Worker::new(journal, registry, clock.clone(), options);
+    assert!(tokio::time::timeout(DAY, worker.run()).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_over_two_nights_has_one_pair_of_hooks_and_each_night_its_own() {
+    let cluster = TestCluster::new("cluster-update", small_cluster(14), Scenario::default());
+    insta::assert_snapshot!(complete(&cluster, &nightly(&rehearsed(FILE))).await);
+    for record in cluster.history() {
+        if matches!(&record.event, Event::ActivityScheduled { summary, .. } if summary.contains("hook morning"))
+        {
+            assert_eq!(record.at.to_datetime().hour(), 0, "{}", record.at);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gate_that_outlasts_a_window_does_not_keep_its_hooks_in_force() {
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let input = nightly(&rehearsed(FILE));
+    cluster.start(&input, &[], None, None).await.unwrap();
+    serve_for_a_day(&cluster).await;
+    assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+    assert!(!held(&cluster).join(" ").contains("hook/night"));
+    cluster.approve("release-pool-worker").await.unwrap();
+    assert_completed(&cluster).await;
+    insta::assert_snapshot!(timeline(&cluster));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
+    let folder = tempfile::tempdir().unwrap();
+    let late = "- {name: late, before: hop, command: {program: test, args: [-e, fixed]}}";
+    let input = nightly(&extras(&format!("{FILE}{late}"), folder.path()));
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let gates = ["release-pool-worker".to_owned()];
+    cluster.start(&input, &gates, None, None).await.unwrap();
+    assert_eq!(cluster.ending(), at_gate("retry-hook-late"));
+    std::fs::write(folder.path().join("fixed"), "").unwrap();
+    cluster.sim.clock().sleep(DAY / 2).await;
+    cluster.approve("retry-hook-late").await.unwrap();
+    assert_completed(&cluster).await;
+    insta::assert_snapshot!(timeline(&cluster));
+}
+
+/// A hook of 16 minutes outlasts the checks before it.
+#[tokio::test(start_paused = true)]
+async fn a_plan_has_the_same_digest_however_it_falls_into_windows() {
+    for expect in ["expect: 2m", "expect: 16m"] {
+        let cluster = TestCluster::new("cluster-update", small_cluster(2), Scenario::default());
+        let mut input = nightly(&rehearsed(&FILE.replace("expect: 2m", expect)));
+        input["terms"]["windows"]["slots"][0]["until"] = json!("08:00");
+        input["terms"]["estimates"]["node"] = json!({"p50_seconds": 600, "p90_seconds": 1500});
+        // At 06:00 only the hop fits this window. After it, the next one has room for all.
+        let early = cluster.plan(&input).await.unwrap();
+        let later = Duration::from_secs(3 * 3600);
+        cluster.sim.clock().sleep(later).await;
+        let late = cluster.plan(&input).await.unwrap();
+        let nights = [&early, &late].map(|plan| {
+            let steps = plan.steps.iter();
+            let mornings = steps.filter(|it| it.summary.starts_with("hook morning"));
+            mornings.count()
+        });
+        assert_eq!(nights, [2, 1], "{expect}");
+        assert_eq!(early.digest, late.digest, "{expect}: {early:#?} {late:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_covers_hooks_counts_their_time_and_names_those_that_never_run() {
+    let cluster = TestCluster::new("cluster-update", small_cluster(2), Scenario::default());
+    let unused = "- {name: unused, after: pool, only: infra, command: *do}\n\
+                  - {name: olm, before: operators, command: *do}";
+    let mut input = nightly(&rehearsed(&format!("{FILE}{unused}")));
+    let early = cluster.plan(&input).await.unwrap();
+    assert_eq!(early.blockers, [""; 0]);
+    let mut warnings = early.warnings.clone();
+    warnings.retain(|it| it.starts_with("hook"));
+    let expected = [
+        "hook unused will not run for infra: this run has no such stage",
+        "hook olm will not run: this run has no operators stage",
+    ];
+    assert_eq!(warnings, expected);
+
+    input["terms"]["extras"] = rehearsed(&FILE.replace("expect: 2m", "expect: 3m"));
+    assert_ne!(cluster.plan(&input).await.unwrap().digest, early.digest);
+    let slow = nightly(&rehearsed(&FILE.replace("expect: 2m", "expect: 28m")));
+    let blockers = cluster.blockers(&slow).await.unwrap().join("\n");
+    assert!(blockers.contains("update the control plane"), "{blockers}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_migration_has_hooks_around_its_disruptions() {
+    let mut proof = to_ovn();
+    proof.input["extras"] = rehearsed(FILE);
+    insta::assert_snapshot!(complete(&cluster_for(&proof), &proof.input).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_ovn_central_has_hooks_around_its_disruptions() {
+    let shape = ClusterShape {
+        kube_ovn: Some(KubeOvnShape::default()),
+        ..small_cluster(2)
+    };
+    let cluster = TestCluster::new("ovn-central-replace", shape, Scenario::default());
+    let terms = json!({"extras": rehearsed(FILE)});
+    let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": terms});
+    insta::assert_snapshot!(complete(&cluster, &input).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hosted_update_has_hooks_around_its_hop_and_its_pools() {
+    let shape = ClusterShape::management(HostedShape::only("shop"));
+    let cluster = TestCluster::new("hosted-update", shape, Scenario::default());
+    let terms = json!({"cluster": "clusters/shop", "extras": rehearsed(FILE)});
+    let input = json!({"to": "4.17.11", "terms": terms});
+    insta::assert_snapshot!(complete(&cluster, &input).await);
+}

@@ -274,7 +274,8 @@ impl Activity for RemoveBackupScratch {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let (cluster, run) = (cx.world(), cx.attempt().run);
+        let cluster = cx.world();
+        let run = cx.attempt().run;
         let unfinished = self.terms.unfinished(cluster, run)?;
         let local = match tokio::fs::remove_dir_all(&unfinished).await {
             Err(error)

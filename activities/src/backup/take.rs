@@ -155,7 +155,8 @@ impl Activity for AwaitEtcdBackup {
 
     /// upstream: backup-script
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdBackup, ActivityError> {
-        let (cluster, run) = (cx.world(), cx.attempt().run);
+        let cluster = cx.world();
+        let run = cx.attempt().run;
         let source = format!("{SCRATCH}{run}/{}", self.attempt);
         let unit = format!("{}{}", unit_prefix(run), self.attempt);
         let shell = self.host.open(cluster).await?;

@@ -409,7 +409,8 @@ impl AttemptHook for LoseFiles {
 
 #[tokio::test(start_paused = true)]
 async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
-    let (run, bucket) = (BackedUp::patch_update(&[]), tempfile::tempdir().unwrap());
+    let run = BackedUp::patch_update(&[]);
+    let bucket = tempfile::tempdir().unwrap();
     let tools = tempfile::tempdir().unwrap();
     let program = tools.path().join("upload");
     let script = format!(

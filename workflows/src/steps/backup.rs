@@ -137,7 +137,8 @@ impl Update<'_> {
         };
         let holds = Duration::from_secs(terms.estimates().hop.p90_seconds.min(2 * 3600));
         let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (taken, now) = (*last(), run.now());
+        let taken = *last();
+        let now = run.now();
         if taken.is_none_or(|taken| now.since(taken) >= holds) {
             back_up_etcd(run, backup, &format!("before {name}")).await?;
             *last() = Some(now);

@@ -171,7 +171,8 @@ async fn read_list(
 fn parse(list: &[u8]) -> Option<Components> {
     let list: Value = serde_json::from_slice(list).ok()?;
     let component = |tag: &Value| {
-        let (name, image) = (tag["name"].as_str()?, tag["from"]["name"].as_str()?);
+        let name = tag["name"].as_str()?;
+        let image = tag["from"]["name"].as_str()?;
         Some((name.to_owned(), image.to_owned()))
     };
     Some(

@@ -46,7 +46,8 @@ impl Activity for AwaitImages {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<usize>, ActivityError> {
-        let (cluster, all) = (cx.world(), Query::default());
+        let cluster = cx.world();
+        let all = Query::default();
         let until = cx.now().plus(self.limit());
         let mut first_failure = None;
         loop {
@@ -175,7 +176,13 @@ mod tests {
         };
         let done =
             |name: &str| json!({"name": name, "currentGeneration": 1, "desiredGeneration": 1});
-        let failed = |error: &str| json!({"name": "windlass-worker", "desiredGeneration": 1, "lastFailedGenerationError": error});
+        let failed = |error: &str| {
+            json!({
+                "name": "windlass-worker",
+                "desiredGeneration": 1,
+                "lastFailedGenerationError": error,
+            })
+        };
         let mut nodes = vec![
             node("master", done("windlass-master")),
             node("worker", done("theirs")),

@@ -167,7 +167,7 @@ const NEEDED: [(&str, &str); 13] = [
 ];
 
 /// The headings of the options that several commands share.
-const HEADINGS: [(&str, &[&str]); 7] = [
+const HEADINGS: [(&str, &[&str]); 8] = [
     (
         "When",
         &[
@@ -194,6 +194,16 @@ const HEADINGS: [(&str, &[&str]); 7] = [
             "etcd-backup-ssh",
             "accept-check",
             "accept-risk",
+        ],
+    ),
+    (
+        "Alerts",
+        &[
+            "alerts",
+            "accept-alert",
+            "block-alert",
+            "silence",
+            "silence-alert",
         ],
     ),
     ("Operators", &["operators", "catalog", "operator-rules"]),

@@ -10,7 +10,8 @@ use crate::procedure::Procedure;
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct InheritArgs {
-    /// Take no windows, probes, hooks or waves from an earlier run that this one continues
+    /// Take no windows, probes, hooks, alert options or waves from an earlier run that this one
+    /// continues
     #[arg(long, global = true)]
     no_inherit: bool,
     #[command(flatten)]

@@ -248,10 +248,11 @@ impl RealCluster {
         let changes = writes.iter().filter(|w| w.object_ref.subresource != "exec");
         let requests = changes.map(AuditEvent::request);
         let repeated: Vec<_> = requests.filter(|one| !seen.insert(one.clone())).collect();
-        // Only the role `-secrets` is optional in these runs.
+        // Only the roles `-secrets` and `-alerts` are optional in these runs.
         let denied = self.audited(|event| {
             let object = &event.object_ref;
-            let is_optional = event.verb == "get" && object.resource == "secrets";
+            let is_optional =
+                event.verb == "get" && ["secrets", "routes"].contains(&&*object.resource);
             event.code() == 403 && !is_optional && event.is_by(WINDLASS)
         });
         let denied: BTreeSet<_> = denied.iter().map(AuditEvent::request).collect();

@@ -14,7 +14,8 @@ const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
 
 #[tokio::test]
 async fn eus_update_reboots_each_worker_once() -> Result<()> {
-    let Some(cluster) = RealCluster::start(small_cluster(), "eus-update").await? else {
+    let rbac = "eus-update --with alerts";
+    let Some(cluster) = RealCluster::start(small_cluster(), rbac).await? else {
         return Ok(());
     };
     let before = ClusterBaseline::of(&cluster.sim);
@@ -29,6 +30,9 @@ async fn eus_update_reboots_each_worker_once() -> Result<()> {
     assert_eq!(before.check_reverted(&cluster.sim), []);
     let evictions = cluster.audited(|event| event.object_ref.subresource == "eviction");
     assert!(evictions.iter().any(|eviction| eviction.code() == 201));
+    let tokens = cluster.audited(|event| event.object_ref.subresource == "token");
+    let mut tokens = tokens.iter().filter(|it| it.is_by(crate::audit::WINDLASS));
+    assert!(tokens.any(|request| request.code() == 201));
     let path = "/apis/config.openshift.io/v1/clusterversions/version";
     let version = cluster.admin.get(path).await?;
     let owners = version["metadata"]["managedFields"].as_array();

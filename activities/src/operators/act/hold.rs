@@ -13,7 +13,7 @@ use windlass_cluster::{Cluster, Patch, UntypedObject, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{LIST_EXTENSIONS, LIST_SUBSCRIPTIONS, PATCH_EXTENSIONS, PATCH_SUBSCRIPTIONS};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ClusterActivity, Planning, card, minutes};
 use crate::operators::{HeldSetting, OperatorId, hold_permissions};
 use crate::rbac::{Permission, READ_VERSION};
 use crate::text::requests::patch_line;
@@ -245,7 +245,11 @@ impl ClusterActivity for FindOperatorHolds {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct HoldOperator(pub OperatorHold);
+pub struct HoldOperator {
+    pub hold: OperatorHold,
+    /// Whether the run updates this cluster, and so may watch it.
+    pub has_hops: bool,
+}
 
 impl Activity for HoldOperator {
     const NAME: ActivityName = ActivityName::new("hold-operator");
@@ -254,17 +258,17 @@ impl Activity for HoldOperator {
     type Output = ();
 
     fn summary(&self) -> String {
-        format!("hold {}", self.0)
+        format!("hold {}", self.hold)
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![match &self.0 {
+        vec![match &self.hold {
             OperatorHold::Subscription(id) => {
-                let patch = Patch::Merge(self.0.change(json!("Manual"), Some("BOTH VALUES")));
+                let patch = Patch::Merge(self.hold.change(json!("Manual"), Some("BOTH VALUES")));
                 patch_line::<Subscription>(Some(&id.namespace), &id.name, &patch)
             }
-            OperatorHold::Extension(_) => self.0.request("the installed one"),
-            OperatorHold::Setting(it) => self.0.request(&it.value.to_string()),
+            OperatorHold::Extension(_) => self.hold.request("the installed one"),
+            OperatorHold::Setting(it) => self.hold.request(&it.value.to_string()),
         }]
     }
 
@@ -273,7 +277,7 @@ impl Activity for HoldOperator {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let hold = &self.0;
+        let hold = &self.hold;
         let objects = hold.objects(cx.world()).await?;
         for object in objects.iter().filter(|object| hold.is_loose(object)) {
             let mark = Mark {
@@ -290,7 +294,7 @@ impl Activity for HoldOperator {
         &self,
         cx: ActivityContext<Cluster>,
     ) -> Result<Option<String>, ActivityError> {
-        let hold = &self.0;
+        let hold = &self.hold;
         let objects = hold.objects(cx.world()).await?;
         Ok(objects
             .iter()
@@ -306,7 +310,11 @@ impl Activity for HoldOperator {
 
     /// Catalogs change during a hop, so that is when a hold matters most.
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
-        undone::await_health_check(&cx).await;
+        if self.has_hops {
+            undone::await_health_check(&cx).await;
+        } else {
+            cx.sleep(minutes(5)).await;
+        }
     }
 }
 

@@ -228,13 +228,23 @@ impl OlmNamespace {
     pub(super) fn plan_failure(&self, plan: &InstallPlan) -> ActivityError {
         let mut conditions = plan.status.conditions.iter();
         let cause = conditions.find(|it| it.status == Status::False);
+        let cause = cause.map_or(plan.status.message.as_str(), |it| it.explanation());
+        let namespace = quote(&self.name);
+        let csvs = plan.spec.cluster_service_version_names.iter();
+        let mut made = csvs.filter_map(|csv| self.csv(csv));
+        let remedy = match made.find(|csv| csv.status.phase != "Succeeded") {
+            Some(csv) => format!(
+                "make {} succeed, since OLM does not plan it again. If it can't, reinstall the \
+                 operator: delete its subscription and CSVs, and create the subscription again. Then",
+                csv.name()
+            ),
+            None => "then".to_owned(),
+        };
         let message = format!(
-            "InstallPlan {}/{} has failed: {}. Fix the cause, then let OLM plan again: oc -n {} \
-             delete installplan {}",
+            "InstallPlan {}/{} has failed: {cause}. Fix the cause, and {remedy} delete the plan: oc \
+             -n {namespace} delete installplan {}",
             self.name,
             plan.name(),
-            cause.map_or(plan.status.message.as_str(), |it| it.explanation()),
-            quote(&self.name),
             quote(plan.name())
         );
         ActivityError::permanent("install-plan-failed", message)

@@ -101,7 +101,12 @@ impl Activity for ReleaseOperator {
     fn summary(&self) -> String {
         match &self.hold {
             OperatorHold::Setting(_) => format!("put {} back", self.hold),
-            hold => format!("release {hold}, or leave it held if an update would start"),
+            OperatorHold::Subscription(_) | OperatorHold::Extension(_) => {
+                format!(
+                    "release {}, or leave it held if an update would start",
+                    self.hold
+                )
+            }
         }
     }
 

@@ -187,6 +187,13 @@ fn an_edge_needs_all_four_signs() {
     let mut space = done();
     space.plans[0].status.phase = "Failed".to_owned();
     assert_eq!(wait.judge(&space).unwrap_err().code, "install-plan-failed");
+    space.csvs[0].status.phase = "Pending".to_owned();
+    assert!(
+        wait.judge(&space)
+            .unwrap_err()
+            .message
+            .contains("reinstall")
+    );
 }
 
 /// upstream: operator-veto

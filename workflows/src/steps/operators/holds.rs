@@ -31,7 +31,7 @@ impl Operators<'_> {
         let found = self.run.step(FindOperatorHolds(candidates)).await?;
         for hold in &found.left {
             self.record(hold)?;
-            self.run.keep(hold.key(), &HoldOperator(hold.clone()));
+            self.run.keep(hold.key(), &self.holding(hold.clone()));
         }
         let mut progress = self.progress.get();
         let first = self.forecast.slots.first().map(|slot| slot.at);
@@ -64,11 +64,16 @@ impl Operators<'_> {
             if !self.is_held(&hold) {
                 self.record(&hold)?;
                 self.run
-                    .make_and_keep(hold.key(), HoldOperator(hold))
+                    .make_and_keep(hold.key(), self.holding(hold))
                     .await?;
             }
         }
         Ok(())
+    }
+
+    fn holding(&self, hold: OperatorHold) -> HoldOperator {
+        let has_hops = self.forecast.slots.iter().any(|slot| slot.next.is_some());
+        HoldOperator { hold, has_hops }
     }
 
     fn is_held(&self, hold: &OperatorHold) -> bool {

@@ -1,4 +1,5 @@
 # Keeps Argo CD from undoing the run's temporary changes, and waits for the Application afterwards.
+# If the run ends early with pools paused, the Application stays frozen: see `windlass leftovers`.
 #
 # Change the Application's name and namespace. Argo CD calls the annotation an alpha feature, and
 # it freezes the whole Application. For one in another cluster, use a command that runs `oc`.

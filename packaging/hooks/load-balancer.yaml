@@ -1,7 +1,6 @@
 # Sends no new traffic to this cluster during each disruptive step. It returns on every ending.
 #
-# Change the address of HAProxy's admin socket, and BACKEND/SERVER. With maintenance windows, write
-# `before: window`: a pool may take several nights.
+# Change the address of HAProxy's admin socket, and BACKEND/SERVER.
 hooks:
 - name: leave-balancer
   before: step

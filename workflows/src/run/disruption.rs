@@ -113,7 +113,7 @@ impl<'a> Disruption<'a> {
         self
     }
 
-    /// For a step that belongs to the last disruption, or repairs it: no hooks, no look at alerts.
+    /// For a step that belongs to the last disruption, or repairs it: no stage of its own.
     pub(crate) fn aside(mut self) -> Self {
         self.is_own_stage = false;
         self
@@ -128,16 +128,19 @@ impl<'a> Disruption<'a> {
     /// Runs the hooks before it, once it is approved and [ready](Self::ready). Its step does so too,
     /// but only after the changes that it relies on, which a failed hook would leave in place.
     pub(crate) async fn enter(&self) -> WorkflowResult<()> {
-        if !self.is_own_stage {
-            return Ok(());
-        }
         let close = self.close().map(|close| close.plus(self.tail()));
-        let is_new = !self.run.has_entered(&self.stage);
-        self.run.enter(&self.stage, close).await?;
+        let is_new = self.is_own_stage && !self.run.has_entered(&self.stage);
+        let stage = self.stage();
+        (self.run.enter(stage.as_ref(), self.latest_start(), close)).await?;
         if is_new && self.has_slow_window_hooks() {
             self.expire();
         }
         Ok(())
+    }
+
+    fn stage(&self) -> Option<Stage> {
+        let own = self.is_own_stage.then(|| self.stage.clone());
+        own.or_else(|| self.run.current_disruption())
     }
 
     /// Whether its checks would expire only if it is the first in its window. It then always checks
@@ -428,8 +431,9 @@ impl Decides for Disruption<'_> {
                 let decision = self.renew_with_alerts().await?;
                 let before = self.run.now();
                 self.enter().await?;
-                if self.is_own_stage {
-                    self.run.disturb(&self.stage).await?;
+                let is_in_time = decision.latest_start.is_none_or(|it| self.run.now() <= it);
+                if let Some(stage) = self.stage().filter(|_| is_in_time) {
+                    self.run.disturb(&stage).await?;
                 }
                 let is_void = self.decision().is_some_and(|it| it.is_void);
                 if self.run.now() == before && !is_void {

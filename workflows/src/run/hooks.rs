@@ -11,7 +11,7 @@ use windlass_activities::hooks::{
     DeclareHook, GuardedHook, HOOK, Hook, HookAction, HookContext, HookJob, HookOutput, HookPatch,
     HookPoint, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook, StageKind, TimedAction,
 };
-use windlass_engine::{Effect, WorkflowError, WorkflowResult};
+use windlass_engine::{ActivityError, Effect, Timestamp, WorkflowError, WorkflowResult};
 
 use super::stage::Stage;
 use super::{Boxed, Change, Rank, Reverted, Run};
@@ -26,8 +26,10 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
 pub(super) struct HookState {
     /// What every hook of the run is told.
     pub(super) context: HookContext,
-    /// The run is ending early, so an undo step that fails opens no gate.
-    pub(super) is_failing: bool,
+    /// Why the run is ending early. An undo step that fails then opens no gate.
+    pub(super) ends_with: Option<WorkflowError>,
+    /// That of the hooks before a stage.
+    latest_start: Option<Timestamp>,
     /// The failures that did not stop the run.
     pub(super) warnings: Vec<String>,
     /// A cancellation or rejection, kept until its hook has ended. So a Job is always released, and
@@ -40,12 +42,22 @@ pub(super) struct HookState {
 }
 
 impl Run {
-    /// Runs the hooks before a stage, except those that ran for it and were not undone.
-    pub(super) async fn hooks_before(&self, stage: &Stage) -> WorkflowResult<()> {
+    /// Runs the hooks before a stage, except those that ran for it and were not undone. Stops
+    /// once it is too late for the stage.
+    pub(super) async fn hooks_before(
+        &self,
+        stage: &Stage,
+        latest_start: Option<Timestamp>,
+    ) -> WorkflowResult<()> {
+        self.state().hooks.latest_start = latest_start;
+        let is_late = || latest_start.is_some_and(|latest| self.now() > latest);
         for hook in self.hooks_at(HookPoint::Before, stage) {
             let key = key_of(&hook.name, &stage.name);
             if self.state().hooks.ran.contains(&key) {
                 continue;
+            }
+            if is_late() {
+                break;
             }
             // A hook that fails may have done a part of its work, so it is undone too.
             if let Some(undo) = &hook.undo {
@@ -54,12 +66,15 @@ impl Run {
                 self.record_undo(&text, (), step)?;
             }
             let earlier = self.state().hooks.executions;
-            (self.run_hook(self.hook_step(hook, hook.point, &hook.work, stage))).await;
+            let step = self.hook_step(hook, hook.point, &hook.work, stage);
+            let is_done = self.run_hook(step).await;
             if self.state().hooks.executions == earlier {
                 self.settle(&key);
             }
             self.take_deferred()?;
-            self.state().hooks.ran.insert(key);
+            if is_done || !is_late() {
+                self.state().hooks.ran.insert(key);
+            }
         }
         Ok(())
     }
@@ -79,10 +94,15 @@ impl Run {
         Ok(())
     }
 
-    /// The stage did not begin in its window: undoes what came before it, for the wait.
+    /// The stage waits for another window: undoes what came before it. That runs again then, and so
+    /// does whatever may be repeated, since it may be a condition for the stage.
     pub(super) async fn hooks_postponed(&self, stage: &Stage) -> WorkflowResult<()> {
         let before = self.hooks_at(HookPoint::Before, stage);
-        for hook in before.iter().rev().filter(|it| it.ending().is_some()) {
+        let runs_again = |hook: &&&Hook| {
+            let step = self.hook_step(hook, hook.point, &hook.work, stage);
+            hook.ending().is_some() || step.effect() != Effect::Once
+        };
+        for hook in before.iter().rev().filter(runs_again) {
             let key = key_of(&hook.name, &stage.name);
             self.revert_one(&key).await?;
             self.state().hooks.ran.remove(&key);
@@ -97,7 +117,9 @@ impl Run {
         run: &Stage,
         error: WorkflowError,
     ) -> WorkflowError {
-        self.state().hooks.context.error = error.to_string();
+        let cause = self.state().hooks.ends_with.clone();
+        let cause = cause.filter(|it| *it == WorkflowError::Cancelled);
+        self.state().hooks.context.error = cause.as_ref().unwrap_or(&error).to_string();
         for hook in self.hooks_at(HookPoint::Failure, run) {
             let mut step = self.hook_step(hook, hook.point, &hook.work, run);
             step.is_optional = true;
@@ -164,6 +186,13 @@ impl Run {
             Rank::Hook,
         );
         self.change(change.with_prior(prior), |run| async move {
+            if run.guards_paused_pools(&undo) {
+                let hook = &undo.context.hook;
+                run.note(format!(
+                    "The patch of hook {hook} stays in force, because pools stay paused."
+                ));
+                return Ok(Reverted::Left);
+            }
             let is_done = run.run_hook(undo).await;
             Ok(if is_done {
                 Reverted::Done
@@ -173,8 +202,17 @@ impl Run {
         })
     }
 
-    /// Returns whether its work is done. If not, it has left a warning or a deferred error. Boxed,
-    /// because a patch records a revert, which leads back here.
+    /// A patch for the whole run may be what keeps a GitOps tool from unpausing the pools.
+    fn guards_paused_pools(&self, undo: &HookStep) -> bool {
+        let is_failing = self.state().hooks.ends_with.is_some();
+        matches!(undo.task, HookTask::Revert(_))
+            && undo.context.step == "run"
+            && is_failing
+            && self.has_left(Rank::Pool)
+    }
+
+    /// Returns whether its work is done. If not, it was late, or has left a warning or a deferred
+    /// error. Boxed, because a patch records a revert, which leads back here.
     fn run_hook(&self, mut step: HookStep) -> Pin<Box<dyn Future<Output = bool> + Send + '_>> {
         Box::pin(async move {
             let gate = format!("hook-{}", step.context.hook);
@@ -185,12 +223,17 @@ impl Run {
                     Ok(None) => return true,
                     Ok(Some(why)) => break format!("{}: {why}", step.summary()),
                     Err(WorkflowError::Cancelled) => return false,
+                    Err(WorkflowError::Activity { error, .. })
+                        if error.code == ActivityError::EXPIRED =>
+                    {
+                        return false;
+                    }
                     Err(failure) => failure,
                 };
                 let is_undo = step.context.point == HookPoint::Undo;
                 let is_ending = {
                     let state = &self.state().hooks;
-                    state.deferred.is_some() || is_undo && state.is_failing
+                    state.deferred.is_some() || is_undo && state.ends_with.is_some()
                 };
                 if step.is_optional || is_ending {
                     break failure.to_string();
@@ -285,16 +328,23 @@ impl Run {
     }
 
     fn call_hook(&self, step: HookStep) -> Boxed<'_, HookOutput> {
-        fn call(run: &Run, it: impl ClusterActivity<Output = HookOutput>) -> Boxed<'_, HookOutput> {
-            run.step(it).fail_when_exhausted().into_future()
+        fn call(
+            run: &Run,
+            it: impl ClusterActivity<Output = HookOutput>,
+            latest: Option<Timestamp>,
+        ) -> Boxed<'_, HookOutput> {
+            let step = run.step(it).start_by(latest);
+            step.fail_when_exhausted().into_future()
         }
         let is_patch = matches!(step.work.action, HookAction::Patch(_));
+        let starts = step.context.point == HookPoint::Before && step.task == HookTask::Start;
+        let latest = self.state().hooks.latest_start.filter(|_| starts);
         match step.effect() {
-            Effect::Observe if is_patch => call(self, ReadForHook(step)),
-            Effect::Observe => call(self, ObserveHook(step)),
-            Effect::Declare => call(self, DeclareHook(step)),
-            Effect::Guarded => call(self, GuardedHook(step)),
-            Effect::Once | Effect::Irreversible => call(self, OnceHook(step)),
+            Effect::Observe if is_patch => call(self, ReadForHook(step), latest),
+            Effect::Observe => call(self, ObserveHook(step), latest),
+            Effect::Declare => call(self, DeclareHook(step), latest),
+            Effect::Guarded => call(self, GuardedHook(step), latest),
+            Effect::Once | Effect::Irreversible => call(self, OnceHook(step), latest),
         }
     }
 

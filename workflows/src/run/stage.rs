@@ -51,7 +51,7 @@ impl Run {
             ..HookContext::default()
         };
         let outcome = async {
-            self.in_hooks(|| self.hooks_before(&whole)).await?;
+            self.in_hooks(|| self.hooks_before(&whole, None)).await?;
             let result = procedure.await?;
             self.finish_disruption().await?;
             self.leave_window().await?;
@@ -59,7 +59,7 @@ impl Run {
         };
         let ended = async {
             let outcome = outcome.await;
-            self.state().hooks.is_failing = outcome.is_err();
+            self.state().hooks.ends_with = outcome.as_ref().err().cloned();
             self.state().stages.is_in_hooks = true;
             let result = self.end(outcome).await?;
             self.in_hooks(|| self.hooks_after(&whole)).await?;
@@ -114,21 +114,29 @@ impl Run {
         Ok(())
     }
 
-    /// Runs the hooks before a disruption and before its window, unless they have run.
+    /// Runs the hooks before a window and before a disruption in it, unless they are in force. None
+    /// starts after the `latest_start` of the disruption, which then has to wait anyway.
     pub(super) async fn enter(
         &self,
-        stage: &Stage,
+        stage: Option<&Stage>,
+        latest_start: Option<Timestamp>,
         close: Option<Timestamp>,
     ) -> WorkflowResult<()> {
-        self.turn_to(stage).await?;
-        if let Some(close) = close.filter(|_| !self.is_in_window()) {
-            self.leave_window().await?;
-            let window = self.state().stages.open_window(close);
-            self.in_hooks(|| self.hooks_before(&window)).await?;
+        if let Some(stage) = stage {
+            self.turn_to(stage).await?;
         }
-        if !self.has_entered(stage) {
+        let is_in_time = latest_start.is_none_or(|latest| self.now() <= latest);
+        if let Some(close) = close.filter(|_| is_in_time && !self.is_in_window()) {
+            self.leave_window().await?;
+            self.state().stages.open_window(close);
+        }
+        if let Some(stage) = stage.filter(|stage| !self.has_entered(stage)) {
             self.state().stages.disruption = Some((stage.clone(), false));
-            self.in_hooks(|| self.hooks_before(stage)).await?;
+        }
+        let window = self.state().stages.window.clone().map(|(window, _)| window);
+        for stage in window.iter().chain(stage) {
+            self.in_hooks(|| self.hooks_before(stage, latest_start))
+                .await?;
         }
         Ok(())
     }
@@ -168,8 +176,10 @@ impl Run {
                 let approval = gate.await?;
                 return self.disturbance_waits(false).await.map(|()| approval);
             }
-            let has_work = !self.time_of_hooks_after(StageKind::Window, None).is_zero();
-            let is_due = has_work && !self.state().stages.is_in_hooks;
+            let undo = (self.current_disruption())
+                .map(|stage| self.time_of_hooks_after(stage.kind, Some(&stage.name)));
+            let work = self.time_of_hooks_after(StageKind::Window, None) + undo.unwrap_or_default();
+            let is_due = !work.is_zero() && !self.state().stages.is_in_hooks;
             if let Some(close) = self.window_close().filter(|_| is_due) {
                 let closing = self.sleep_until(close).because("the window to close");
                 match self.race(&mut gate, closing).await {
@@ -182,10 +192,14 @@ impl Run {
         })
     }
 
+    /// No hook of a disruption stays in force until the next window.
     async fn leave_window(&self) -> WorkflowResult<()> {
         let Some((window, _)) = self.state().stages.window.take() else {
             return Ok(());
         };
+        if let Some(stage) = self.current_disruption() {
+            self.in_hooks(|| self.hooks_postponed(&stage)).await?;
+        }
         self.in_hooks(|| self.hooks_after(&window)).await
     }
 
@@ -202,7 +216,7 @@ impl Run {
         })
     }
 
-    fn current_disruption(&self) -> Option<Stage> {
+    pub(super) fn current_disruption(&self) -> Option<Stage> {
         Some(self.state().stages.disruption.as_ref()?.0.clone())
     }
 
@@ -212,14 +226,13 @@ impl Run {
 }
 
 impl Stages {
-    fn open_window(&mut self, close: Timestamp) -> Stage {
+    fn open_window(&mut self, close: Timestamp) {
         self.windows_entered += 1;
         let window = Stage {
             kind: StageKind::Window,
             name: format!("window-{}", self.windows_entered),
             what: format!("the window until {close}"),
         };
-        self.window = Some((window.clone(), close));
-        window
+        self.window = Some((window, close));
     }
 }

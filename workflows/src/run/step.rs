@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use windlass_activities::card::{ActivityOptions, ClusterActivity};
 use windlass_engine::context::ActivityCall;
-use windlass_engine::{ActivityError, Approval, RetryPolicy, WorkflowError, WorkflowResult};
+use windlass_engine::{
+    ActivityError, Approval, RetryPolicy, Timestamp, WorkflowError, WorkflowResult,
+};
 
 use super::disruption::Decides;
 use super::{Boxed, Disruption, Run};
@@ -18,6 +20,7 @@ pub(crate) struct Step<'a, A: ClusterActivity> {
     limits: ActivityOptions,
     fails_when_exhausted: bool,
     approval: Option<&'a Approval>,
+    latest_start: Option<Timestamp>,
     ends: Option<String>,
     lifts: Option<String>,
     retry_gate: Option<String>,
@@ -35,6 +38,7 @@ impl Run {
             activity,
             fails_when_exhausted: false,
             approval: None,
+            latest_start: None,
             ends: None,
             lifts: None,
             retry_gate: None,
@@ -62,6 +66,12 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
 
     pub(crate) fn approved(mut self, approval: &'a Approval) -> Self {
         self.approval = Some(approval);
+        self
+    }
+
+    /// After that time it fails with [`ActivityError::EXPIRED`].
+    pub(super) fn start_by(mut self, latest: Option<Timestamp>) -> Self {
+        self.latest_start = latest;
         self
     }
 
@@ -103,6 +113,9 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         }
         if let Some(approval) = self.approval {
             call = call.approved(approval);
+        }
+        if let Some(latest) = self.latest_start {
+            call = call.start_by(latest);
         }
         if let Some(key) = &self.ends {
             call = call.ends(key);

@@ -275,3 +275,29 @@ hooks:
     assert_eq!(told["workflow"], "cluster-update");
     assert!(told["error"].as_str().unwrap().contains("disk full"));
 }
+
+/// Catches: Argo CD thaws, and unpauses the pools that a cancelled run has left behind.
+#[tokio::test(start_paused = true)]
+async fn a_patch_for_the_run_stays_while_pools_stay_paused() {
+    let trial = HookTrial::new(
+        r#"
+hooks:
+- name: freeze
+  before: run
+  patch: {api_version: v1, resource: configmaps, namespace: default, name: shop,
+          set: {data: {mode: frozen}}}
+- {name: page, on: failure, command: {program: sh, args: [-c, 'echo "$WINDLASS_ERROR" >told']}}
+"#,
+    );
+    trial.start(None).await;
+    assert_eq!(trial.cluster.ending(), at_gate("release-pool-worker"));
+    trial.send(Action::Cancel);
+    trial.resume(None).await;
+    assert_eq!(trial.shop(), json!({"mode": "frozen"}));
+    assert_eq!(
+        held(&trial.cluster),
+        ["hook/freeze/run", "pool/worker/paused"]
+    );
+    assert!(trial.error().contains("hook freeze stays in force"));
+    assert_eq!(trial.read("told"), "cancelled\n");
+}

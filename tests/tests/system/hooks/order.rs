@@ -105,7 +105,7 @@ async fn serve_for_a_day(cluster: &TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pool_over_two_nights_has_one_pair_of_hooks_and_each_night_its_own() {
+async fn a_pool_over_two_nights_has_no_hook_in_force_in_between() {
     let cluster = TestCluster::new("cluster-update", small_cluster(14), Scenario::default());
     insta::assert_snapshot!(complete(&cluster, &nightly(&rehearsed(FILE))).await);
     for record in cluster.history() {
@@ -132,7 +132,9 @@ async fn a_gate_that_outlasts_a_window_does_not_keep_its_hooks_in_force() {
 #[tokio::test(start_paused = true)]
 async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
     let folder = tempfile::tempdir().unwrap();
-    let late = "- {name: late, before: hop, command: {program: test, args: [-e, fixed]}}";
+    let late = "- {name: may-we, before: hop, command: {program: 'true', idempotent: true}}\n\
+                - {name: late, before: hop, command: {program: sh, args: [-c, 'test -e fixed && echo >>log']}}\n\
+                - {name: drain, before: hop, command: *do}";
     let input = nightly(&extras(&format!("{FILE}{late}"), folder.path()));
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let gates = ["release-pool-worker".to_owned()];
@@ -143,6 +145,38 @@ async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
     cluster.approve("retry-hook-late").await.unwrap();
     assert_completed(&cluster).await;
     insta::assert_snapshot!(timeline(&cluster));
+    // The retry was approved at noon, when the worker refused to start it.
+    assert_eq!(
+        std::fs::read_to_string(folder.path().join("log")).unwrap(),
+        "\n"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gate_before_a_hop_does_not_keep_its_hooks_in_force_past_the_close() {
+    let file = "hooks:\n- {name: slow, before: hop, expect: 16m, command: &do {program: 'true'}, \
+                undo: {command: *do}}";
+    let mut input = nightly(&rehearsed(file));
+    input["terms"]["extras"]["alerts"] = json!({"mode": "block"});
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let is_in_force = || {
+        cluster
+            .state()
+            .is_some_and(|it| it.held.contains_key("hook/slow/hop-1"))
+    };
+    let alert = async {
+        crate::allowed::until(&cluster.sim, is_in_force).await;
+        let fault = json!({"kind": "alert-fires", "name": "etcdMembersDown",
+            "severity": "critical", "namespace": "openshift-etcd"});
+        cluster.sim.disturb(serde_json::from_value(fault).unwrap());
+        cluster.sim.clock().sleep(DAY / 4).await;
+    };
+    tokio::join!(cluster.start(&input, &[], None, None), alert)
+        .0
+        .unwrap();
+    cluster.resume(None).await.unwrap();
+    assert_eq!(cluster.ending(), at_gate("alerts-hop-1"));
+    assert!(!is_in_force());
 }
 
 /// A hook of 16 minutes outlasts the checks before it.

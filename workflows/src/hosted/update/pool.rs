@@ -26,8 +26,9 @@ impl Update<'_> {
         };
         let reason = format!("the soak time before node pool {}", pool.name);
         self.run.status(format!("waiting for {reason}"));
-        let soak = self.run.sleep(Duration::from_secs(seconds));
-        soak.because(reason).await
+        let length = Duration::from_secs(seconds);
+        self.run.rest_until(self.run.now().plus(length)).await?;
+        self.run.sleep(length).because(reason).await
     }
 
     pub(super) async fn update_pool(

@@ -13,7 +13,7 @@ use windlass_activities::backup::{
 };
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::control::Action;
-use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, RunEnd, Timestamp};
+use windlass_engine::{Activity as _, AttemptHook, AttemptInfo, Before, Event, RunEnd, Timestamp};
 use windlass_sim::{BACKUP_SECRET, ClusterShape, Scenario};
 use windlass_tests::migration::to_ovn;
 use windlass_tests::sshd::write_program;
@@ -233,6 +233,41 @@ fn a_hop_gets_a_new_backup_in_another_window_but_not_for_another_check() {
             assert_eq!(checks.iter().filter(|check| **check <= hop).count(), 3);
             assert_eq!(run.verified().len(), expected, "after {minutes} min");
         });
+    }
+}
+
+/// Catches: each night's backup makes the hop miss that night's window.
+#[test]
+fn slow_backups_do_not_postpone_a_hop_for_ever() {
+    for is_weekly in [false, true] {
+        on_paused_time(async {
+            let run = BackedUp::patch_update(&[]);
+            let BackedUp { cluster, .. } = &run;
+            let mut terms = nights("04:00");
+            if is_weekly {
+                terms["windows"]["slots"][0]["days"] = json!(["tue"]);
+            }
+            let slow = Arc::new(SlowBackups(cluster.sim.clock().clone()));
+            let input = run.input(terms);
+            (cluster.start(&input, &gates(), None, Some(slow)).await).unwrap();
+            if is_weekly {
+                assert_eq!(times_of(cluster, "request-update"), []);
+                cluster.approve("old-etcd-backup-hop-1").await.unwrap();
+            }
+            assert_eq!(run.verified().len(), 2 + usize::from(is_weekly));
+        });
+    }
+}
+
+/// Each copy takes 90 minutes.
+struct SlowBackups(windlass_sim::SimClock);
+
+impl AttemptHook for SlowBackups {
+    fn before(&self, info: &AttemptInfo) -> Before {
+        if info.activity == CopyEtcdBackup::NAME.as_str() {
+            self.0.jump(90 * 60 * 1000);
+        }
+        Before::Proceed
     }
 }
 

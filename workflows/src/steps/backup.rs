@@ -26,6 +26,12 @@ const KEY: &str = "etcd-backup";
 /// How many backups may fail before a person is asked.
 const TRIES: usize = 3;
 
+/// How long a backup serves its hop.
+const HOLDS: Duration = Duration::from_secs(2 * 3600);
+
+/// One that was slow also serves the next night, or the hop might never start.
+const SLOW_HOLDS: Duration = Duration::from_secs(26 * 3600);
+
 /// Refuses a run that could not take or keep its backups.
 pub(crate) async fn check_backup(run: &Run, terms: Option<&BackupTerms>) -> WorkflowResult<()> {
     let Some(terms) = terms.cloned() else {
@@ -115,34 +121,64 @@ async fn take_and_copy(
     };
     let mut place = run.step(copy.clone()).fail_when_exhausted().await?;
     if let Some(program) = terms.upload.clone() {
+        let on_disk = terms
+            .dir
+            .as_ref()
+            .map(|_| backup.describe(host.node(), &place));
         let kept = terms.dir.as_ref().map_or(&backup.name, |_| &place);
         place = format!("{kept}, uploaded with {program}");
         let upload = UploadEtcdBackup { copy, program };
-        run.step(upload).fail_when_exhausted().await?;
+        let uploaded = run.step(upload).fail_when_exhausted().await;
+        uploaded.inspect_err(|_| on_disk.into_iter().for_each(|line| run.note(line)))?;
     }
     Ok(backup.describe(host.node(), &place))
 }
 
-/// When the backup for a hop was started.
+/// The backups for one hop.
 #[derive(Default)]
-pub(super) struct LastBackup(Mutex<Option<Timestamp>>);
+pub(super) struct LastBackup(Mutex<Taken>);
+
+#[derive(Clone, Copy, Default)]
+struct Taken {
+    ended_at: Option<Timestamp>,
+    /// How many took longer than a window allows for them.
+    slow: u32,
+    /// A person has accepted the last one, whatever its age.
+    is_accepted: bool,
+}
 
 impl Update<'_> {
-    /// Takes the hop's backup, unless it has a recent one. A hop that slips to another window waits
-    /// for longer than its own P90, so it gets another.
+    /// Takes the hop's backup, unless it has a recent one. A hop that slips to another window gets
+    /// another, unless backups are what makes it slip.
     pub(super) async fn back_up_before(&self, name: &str, last: &LastBackup) -> WorkflowResult<()> {
         let Self { run, terms, .. } = *self;
         let Some(backup) = &terms.etcd_backup else {
             return Ok(());
         };
-        let holds = Duration::from_secs(terms.estimates().hop.p90_seconds.min(2 * 3600));
         let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
         let taken = *last();
-        let now = run.now();
-        if taken.is_none_or(|taken| now.since(taken) >= holds) {
-            back_up_etcd(run, backup, &format!("before {name}")).await?;
-            *last() = Some(now);
+        let began = run.now();
+        let holds = if taken.slow > 0 { SLOW_HOLDS } else { HOLDS };
+        if taken.is_accepted || taken.ended_at.is_some_and(|at| began.since(at) < holds) {
+            return Ok(());
         }
+        if let Some(at) = taken.ended_at.filter(|_| taken.slow > 1) {
+            let question = format!(
+                "Start {name} with the etcd backup of {at}?\nThe last two backups took longer than \
+                 planned, and the hop did not start after either. A restore loses every change \
+                 since its backup. Rejecting ends the run; plan again with a longer window."
+            );
+            run.ask(format!("old-{KEY}-{name}"), question).await?;
+            last().is_accepted = true;
+            return Ok(());
+        }
+        back_up_etcd(run, backup, &format!("before {name}")).await?;
+        let is_slow = terms.windows.is_some() && run.now().since(began) > backup.needs();
+        *last() = Taken {
+            ended_at: Some(run.now()),
+            slow: taken.slow + u32::from(is_slow),
+            is_accepted: false,
+        };
         Ok(())
     }
 }

@@ -83,6 +83,9 @@ pub struct Terms {
     /// What to do about OLM's operators; only `layered` counts if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators: Option<OperatorTerms>,
+    /// The channels and ranges of the operators, as the plan showed them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub planned: BTreeMap<String, String>,
     /// Where etcd is saved before each hop and at the end; nowhere if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub etcd_backup: Option<BackupTerms>,

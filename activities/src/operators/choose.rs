@@ -23,10 +23,12 @@ pub struct Slot {
 }
 
 impl Slot {
+    /// A cluster that leaves a release between two EUS releases may have just arrived there, in a
+    /// run that ended before its operators had followed.
     pub(super) fn kind(self) -> SlotKind {
         match (self.number, self.next) {
             (_, None) => SlotKind::After,
-            (0, Some(_)) => SlotKind::Before,
+            (0, Some(next)) if self.at.is_eus() || next == self.at => SlotKind::Before,
             (_, Some(_)) => SlotKind::Between,
         }
     }
@@ -265,6 +267,7 @@ impl Tracked {
     ) -> Result<Reach<'a>, String> {
         let candidates = self.candidates(offer, slot.at);
         let mut refusal = None;
+        let mut passed_over = None;
         for reach in candidates
             .iter()
             .filter_map(|it| self.reach(offer, it, range))
@@ -273,8 +276,18 @@ impl Tracked {
                 return Err(why);
             }
             match self.refusal(&reach, slot, range) {
-                Some(why) => drop(refusal.get_or_insert(why)),
-                None if reach.channel != self.channel => return Ok(reach),
+                Some(why) => {
+                    if refusal.is_none() && reach.channel != self.channel {
+                        passed_over = Some(format!("it takes another channel: {why}"));
+                    }
+                    refusal.get_or_insert(why);
+                }
+                None if reach.channel != self.channel => {
+                    return Ok(Reach {
+                        passed_over,
+                        ..reach
+                    });
+                }
                 None => {
                     let passed_over = refusal.map(|why| format!("it keeps its channel: {why}"));
                     return Ok(Reach {

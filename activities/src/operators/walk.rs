@@ -110,8 +110,11 @@ impl ForecastOperators {
         forecast.findings = PlanFindings::of(concerns.finish(&forecast, &tracked));
         if self.terms.update {
             for slot in &forecast.slots {
-                let lines = forecast.approved(slot.number).into_iter();
-                let facts = lines.map(|line| (format!("operators {slot}"), line));
+                let lines = forecast.approved(slot.number);
+                let label = format!("operators {slot}");
+                let pins = &mut forecast.findings.pins;
+                pins.insert(label.clone(), lines.join("; "));
+                let facts = lines.into_iter().map(|line| (label.clone(), line));
                 forecast.findings.facts.extend(facts);
             }
         }

@@ -152,6 +152,7 @@ impl TermsArgs {
             left_waves: Vec::new(),
             enforce_pause: self.enforce_pause,
             rounds: false,
+            planned: BTreeMap::new(),
             operators: self.operators.terms()?,
             etcd_backup: self.backup.terms()?,
             prepull: self.prepull,

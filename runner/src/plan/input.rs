@@ -259,6 +259,9 @@ impl WorkflowInput {
 
     /// Removes the pinned values, as the basis for a new plan.
     pub(crate) fn unpinned(mut self) -> Self {
+        if let Some(terms) = self.terms_mut() {
+            terms.planned.clear();
+        }
         match &mut self {
             Self::Eus(input) => input.planned = None,
             Self::Cluster(input) => input.planned = None,
@@ -276,6 +279,8 @@ impl WorkflowInput {
     pub(crate) fn pinned(mut self, draft: &Draft) -> Self {
         if let Self::Hosted(_, input) = &mut self {
             input.terms.planned.clone_from(&draft.findings.pins);
+        } else if let Some(terms) = self.terms_mut() {
+            terms.planned.clone_from(&draft.findings.pins);
         }
         for deed in &draft.dry_run.deeds {
             let DryRunStep::Activity {

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use chrono::{NaiveTime, Utc};
+use chrono::{NaiveTime, Timelike as _, Utc};
 use serde_json::json;
 use windlass_engine::{Event, Record};
 use windlass_judge::judge;
 use windlass_sim::check::{approved_once, operators_sound};
 use windlass_sim::shape::OlmOperator::{Anchor, Cargo, Crane, Dredger, Ferry};
 use windlass_sim::store::resources::SUBSCRIPTIONS;
-use windlass_sim::{AuditRecord, ClusterShape, Sim, SimClock};
+use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::{CliHarness, Hooks, Proof, TIMEOUT, TestCluster, proofs};
 
 /// A chain, two that share their plans, one with a limit, and one with a channel for each release.
@@ -104,6 +104,23 @@ proofs!(everything, proof(), |cluster: &TestCluster, what| {
     assert_nothing_harmed(&cluster.sim, what);
 });
 
+/// Catches: the run starts a day after its plan, and takes what the catalogs have by then.
+#[tokio::test(start_paused = true)]
+async fn a_run_whose_operators_would_go_elsewhere_than_planned_changes_nothing() {
+    let mut proof = proof();
+    let planned = "anchor-system/anchor-operator: channel stable, 1.0.x";
+    proof.input["terms"]["planned"] = json!({"operators at 4.17": planned});
+    let cluster = TestCluster::new(proof.workflow, proof.shape, Scenario::default());
+    let started = cluster.start(&proof.input, &proof.approvals, None, None);
+    started.await.unwrap();
+    let ending = format!("{:?}", cluster.ending());
+    assert!(
+        ending.contains(&format!("the plan has [{planned}]")),
+        "{ending}"
+    );
+    assert_eq!(cluster.effects(), [""; 0]);
+}
+
 /// Each hook writes one line, and its check looks for it.
 fn local_hooks() -> String {
     let log = json!({
@@ -121,8 +138,8 @@ fn local_hooks() -> String {
     hooks.to_string()
 }
 
-/// Simulated seconds per second: a night passes in ten seconds.
-const SPEED: f64 = 4_000.0;
+/// Simulated seconds per second: a night passes in 17 seconds.
+const SPEED: f64 = 3_000.0;
 
 /// Catches: a step that a crash repeats, or leaves half done; a gate that `--yes` does not cover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,12 +150,12 @@ async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write(
     let path = |name: &str| harness.beside(name).display().to_string();
     std::fs::write(path("hooks.yaml"), local_hooks()).unwrap();
     let line = format!(
-        "--operators update --alerts block --silence --etcd-backup {} --hooks {} --expect-hop 5h",
+        "--operators update --alerts block --silence --etcd-backup {} --hooks {} --expect-hop 3h",
         path("backups"),
         path("hooks.yaml")
     );
     harness.options = line.split(' ').map(str::to_owned).collect();
-    (harness.options).extend(["--window", "daily 20:00-06:00 UTC"].map(str::to_owned));
+    (harness.options).extend(["--window", "daily 18:00-08:00 UTC"].map(str::to_owned));
 
     let kills = Box::pin(run_with_kills(&harness)).await;
 
@@ -150,6 +167,11 @@ async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write(
     assert_operators_followed(sim);
     assert_nothing_harmed(sim, "after the kills");
     assert!(!sim.monitoring().silences().is_empty());
+    let started = history.first().map(|record| format!("{:?}", record.event));
+    assert!(
+        started.unwrap().contains("operators at 4.18"),
+        "the ranges are pinned"
+    );
     assert_each_hook_ran_once(&hook_log(&harness));
     let backups = std::fs::read_dir(harness.beside("backups")).unwrap();
     assert!(
@@ -211,7 +233,15 @@ fn writes(harness: &CliHarness) -> (BTreeSet<String>, usize) {
 async fn run_with_kills(harness: &CliHarness) -> usize {
     let has_completed = |record: &Record| matches!(record.event, Event::RunCompleted { .. });
     let mut kills = 0;
+    let mut has_slept = false;
     while !harness.records().iter().any(has_completed) {
+        // Once, the laptop stays dead for the rest of the night.
+        let clock = harness.sim().clock();
+        if !has_slept && hook_log(harness).contains("after hop-1") {
+            let hours = (24 + 9 - u64::from(clock.now().hour())) % 24;
+            clock.sleep(Duration::from_secs(hours * 3600)).await;
+            has_slept = true;
+        }
         let said = harness.beside("stderr");
         let stderr = Stdio::from(std::fs::File::create(&said).unwrap());
         let before = writes(harness);

@@ -1,6 +1,8 @@
 //! The forecast for the operators, before anything is changed.
 
-use windlass_activities::operators::{Forecast, ForecastOperators, OperatorTerms};
+use std::collections::BTreeMap;
+
+use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::release::{Minor, Release};
@@ -9,26 +11,27 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::run::Run;
 use crate::terms::Terms;
 
-/// Fails at a dead end that was not accepted. Empty without terms, which runs of earlier builds lack.
+/// Fails at a dead end that was not accepted, or if the channels and ranges are not those `planned`.
+/// Empty without a read, which runs of earlier builds lack.
 pub(crate) async fn forecast(
     run: &Run,
-    terms: Option<&OperatorTerms>,
+    read: Option<ForecastOperators>,
     accepted: &[AcceptedCheck],
-    from: Minor,
-    hops: Vec<Minor>,
-    hosted: bool,
+    planned: &BTreeMap<String, String>,
 ) -> WorkflowResult<Forecast> {
-    let Some(terms) = terms.cloned() else {
+    let Some(read) = read else {
         return Ok(Forecast::default());
     };
-    let read = ForecastOperators {
-        terms,
-        from,
-        hops,
-        hosted,
-    };
     let forecast = run.step(read).await?;
-    let blockers = forecast.findings.blockers(accepted);
+    let mut blockers = forecast.findings.blockers(accepted);
+    for (slot, now) in &forecast.findings.pins {
+        if let Some(was) = planned.get(slot).filter(|was| *was != now) {
+            blockers.push(format!(
+                "{slot}: the plan has [{was}], the catalogs now give [{now}]. Nothing was changed; \
+                 plan again"
+            ));
+        }
+    }
     if blockers.is_empty() {
         Ok(forecast)
     } else {
@@ -43,15 +46,11 @@ pub(crate) async fn forecast_update(
     from: &Release,
     hops: &[Hop],
 ) -> WorkflowResult<Forecast> {
-    let from = Minor::of(&from.version);
-    let hops = hops.iter().map(|hop| hop.minor).collect();
-    forecast(
-        run,
-        terms.operators.as_ref(),
-        &terms.accepted_checks,
-        from,
-        hops,
-        false,
-    )
-    .await
+    let read = terms.operators.clone().map(|terms| ForecastOperators {
+        terms,
+        from: Minor::of(&from.version),
+        hops: hops.iter().map(|hop| hop.minor).collect(),
+        hosted: false,
+    });
+    forecast(run, read, &terms.accepted_checks, &terms.planned).await
 }

@@ -51,6 +51,31 @@ fn a_channel_changes_only_if_it_is_named_after_the_release_or_must() {
     );
 }
 
+/// Catches: a run that continues at 4.17 skips the updates that its predecessor did not get to.
+#[test]
+fn between_two_eus_releases_operators_catch_up_before_the_hop() {
+    let now: &[ChannelText<'_>] = &[
+        ("a", "stable-4.16", &["4.16.0"]),
+        ("a", "stable-4.17", &["4.17.0 ~4.16.x"]),
+    ];
+    let next: &[ChannelText<'_>] = &[now[1], ("a", "stable-4.18", &["4.18.0 ~4.17.x"])];
+    let state = cluster(&[("ns", "a", "stable-4.16", "4.16.0")]);
+    let continued = |rules| {
+        let mut ask = asking(rules, vec![catalog("4.17", now), catalog("4.18", next)]);
+        ask.from = ask.hops.remove(0);
+        ask.forecast(&state)
+    };
+    assert_eq!(
+        table(&continued("{}")),
+        ["a | 4.16.0 stable-4.16 | 4.17.0 stable-4.17 | 4.18.0 stable-4.18"]
+    );
+    let behind = warnings(&continued("operators: {a: {moves: [after]}}"));
+    assert!(
+        behind.contains("channel stable-4.18 has no edge from 4.16.0"),
+        "{behind}"
+    );
+}
+
 #[test]
 fn dead_ends_are_named_with_their_slot() {
     let check = |installed, rules, second: &[ChannelText<'_>], expect: &str| {

@@ -6,7 +6,7 @@ use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
-use windlass_activities::operators::{Forecast, OperatorTerms};
+use windlass_activities::operators::{Forecast, ForecastOperators, OperatorTerms};
 use windlass_activities::update::health::{HealthProbes, ProbeHealth};
 use windlass_activities::update::release::Minor;
 use windlass_engine::{WorkflowError, WorkflowResult};
@@ -70,11 +70,15 @@ impl<'a> Update<'a> {
 
     /// The multicluster engine must support each release before its hop.
     pub(super) async fn forecast(&self) -> WorkflowResult<Forecast> {
-        let terms = self.input.operators.as_ref();
-        let accepted = &self.input.terms.accepted_checks;
-        let from = Minor::of(&self.path.from.version);
         let hops = self.path.hops.iter().map(|hop| Minor::of(&hop.version));
-        forecast(self.run, terms, accepted, from, hops.collect(), true).await
+        let read = self.input.operators.clone().map(|terms| ForecastOperators {
+            terms,
+            from: Minor::of(&self.path.from.version),
+            hops: hops.collect(),
+            hosted: true,
+        });
+        let terms = &self.input.terms;
+        forecast(self.run, read, &terms.accepted_checks, &terms.planned).await
     }
 
     pub(super) fn health(&self) -> AwaitHostedHealthy {

@@ -69,8 +69,8 @@ impl Options {
         Self {
             windows,
             accepted_checks,
-            local,
             extras,
+            local,
             ..Self::default()
         }
     }

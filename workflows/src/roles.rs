@@ -134,10 +134,10 @@ pub async fn missing(
         .iter()
         .map(ToString::to_string)
         .collect();
-    let with = if purpose != Purpose::Hosts {
-        format!(" --with {}", purpose.described().0.trim_start_matches('-'))
-    } else {
+    let with = if purpose == Purpose::Hosts {
         String::new()
+    } else {
+        format!(" --with {}", purpose.described().0.trim_start_matches('-'))
     };
     let blocker = format!(
         "permissions: this login may not {}; {} prints the roles",

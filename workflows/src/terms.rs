@@ -28,6 +28,7 @@ const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
 /// runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub struct Terms {
     /// When disruptive steps may begin; at any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]

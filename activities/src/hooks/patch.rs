@@ -175,8 +175,8 @@ pub(super) fn undoing(
             undoing(&format!("{path}.{name}"), values, foreign)?,
         ))
     };
-    let patch: Map<String, Value> = fields.iter().filter_map(of_field).collect();
-    (!patch.is_empty()).then(|| patch.into())
+    let back: Map<String, Value> = fields.iter().filter_map(of_field).collect();
+    (!back.is_empty()).then(|| back.into())
 }
 
 /// What a merge patch makes of nothing.

@@ -180,9 +180,9 @@ fn a_revert_restores_values_and_absences_and_leaves_what_others_wrote() {
     let prior = replaced(&set, &before);
     let revert = |patches: &[&Value]| {
         let mut now = before.clone();
-        patches
-            .iter()
-            .for_each(|it| json_patch::merge(&mut now, it));
+        for patch in patches {
+            json_patch::merge(&mut now, patch);
+        }
         let mut foreign = Vec::new();
         if let Some(patch) = undoing("", [&set, &prior, &now], &mut foreign) {
             json_patch::merge(&mut now, &patch);

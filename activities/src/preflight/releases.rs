@@ -175,7 +175,7 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
         };
         match hops.iter().position(|hop| *hop > most) {
             Some(_) if plan.updates_operators => {
-                found.fine(format!("{name} supports up to {most}; see the forecast"))
+                found.fine(format!("{name} supports up to {most}; see the forecast"));
             }
             Some(0) => found.block([format!(
                 "{name} supports up to {most}, but the first update goes to {}",

@@ -27,6 +27,7 @@ const TERMS: &str = "When and how";
 
 /// The terms of an update.
 #[derive(clap::Args, Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct TermsArgs {
     #[command(flatten, next_help_heading = TERMS)]
     calendar: CalendarArgs,

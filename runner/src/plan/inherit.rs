@@ -170,7 +170,7 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
     let is_chosen = |terms: &&AlertTerms| **terms != AlertTerms::default();
     let ours = &mut input.extras_mut().alerts;
     if let Some(theirs) = earlier.extras_mut().alerts.as_ref().filter(is_chosen)
-        && ours.as_ref().filter(is_chosen).is_none()
+        && ours.as_ref().is_none_or(|given| !is_chosen(&given))
     {
         *ours = Some(theirs.clone());
         parts.push(ALERTS);

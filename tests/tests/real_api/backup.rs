@@ -48,7 +48,8 @@ fn host(sim: &Sim, etcd: &EtcdMembers) -> Result<Option<(Sshd, PathBuf)>> {
     std::fs::write(root.join("var/lib/etcd/member/snap/db"), "its size")?;
     let client = etcd.etcdctl_command();
     let words = std::iter::once(client.get_program()).chain(client.get_args());
-    let client = Vec::from_iter(words.map(|word| word.to_string_lossy())).join(" ");
+    let client = words.collect::<Vec<_>>().join(std::ffi::OsStr::new(" "));
+    let client = client.to_string_lossy();
     let offline = EtcdMembers::snapshot_tool().display().to_string();
     let script = SCRIPT
         .replace("ETCDCTL", &client)

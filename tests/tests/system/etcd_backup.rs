@@ -126,7 +126,10 @@ impl BackedUp {
             let snapshot = EtcdFile::examine(&files[1]).unwrap();
             assert!(line.contains(&snapshot.sha256) && line.contains(dir.to_str().unwrap()));
             assert_eq!(mode(dir), 0o700);
-            assert_eq!(Vec::from_iter(files.iter().map(|it| mode(it))), [0o600; 3]);
+            assert_eq!(
+                files.iter().map(|it| mode(it)).collect::<Vec<_>>(),
+                [0o600; 3]
+            );
             let mut check = std::process::Command::new("sha256sum");
             check
                 .current_dir(dir)
@@ -211,7 +214,7 @@ fn a_hop_gets_a_new_backup_in_another_window_but_not_for_another_check() {
                     .send_with_reason(what, "a test")
                     .await
                     .unwrap()
-                    .unwrap()
+                    .unwrap();
             };
             let pause = async {
                 until(&cluster.sim, || {

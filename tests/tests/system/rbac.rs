@@ -39,6 +39,12 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "get secrets kube-system/",
         "the root credentials of the other clouds",
     ),
+    ("list catalogsources", "a cluster with subscriptions"),
+    ("list clustercatalogs", "a cluster with subscriptions"),
+    ("list installplans", "a cluster with subscriptions"),
+    ("list packagemanifests", "a cluster with subscriptions"),
+    ("list subscriptions", "the plan's look for operators"),
+    ("list clusterextensions", "the plan's look for operators"),
     ("patch clustercatalogs", "a custom catalog of OLM v1"),
     (
         "list nodenetworkconfigurationpolicies",

@@ -1,12 +1,13 @@
 //! An EUS update with everything that a team does around it: operators, alerts, silences, backups
-//! and hooks. Nobody answers anything.
+//! and hooks. No person answers anything.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use chrono::{NaiveTime, Timelike as _, Utc};
+use chrono::{NaiveTime, Utc};
 use serde_json::json;
 use windlass_engine::{Event, Record};
 use windlass_judge::judge;
@@ -20,6 +21,9 @@ use windlass_tests::{CliHarness, Hooks, Proof, TIMEOUT, TestCluster, proofs};
 fn shape() -> ClusterShape {
     let mut shape = ClusterShape::default().with_pools("worker=2").unwrap();
     shape.workloads_per_node = 0;
+    shape.timing.operators_minutes = 5.0;
+    shape.timing.write_minutes = 0.3;
+    shape.timing.reboot_minutes = 1.0;
     shape.with_operators([Anchor, Cargo, Crane, Dredger, Ferry])
 }
 
@@ -138,24 +142,30 @@ fn local_hooks() -> String {
     hooks.to_string()
 }
 
-/// Simulated seconds per second: a night passes in 17 seconds.
-const SPEED: f64 = 3_000.0;
+/// Simulated seconds per second. The checks before a step must hold for a few requests.
+const SPEED: f64 = 600.0;
+
+/// The window is 20:00 to 04:00. In between, the laptop is off.
+const DAY: Range<NaiveTime> = time(4, 10)..time(19, 55);
+
+const fn time(hour: u32, minute: u32) -> NaiveTime {
+    NaiveTime::from_hms_opt(hour, minute, 0).unwrap()
+}
 
 /// Catches: a step that a crash repeats, or leaves half done; a gate that `--yes` does not cover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write() {
-    let evening = NaiveTime::from_hms_opt(17, 0, 0).unwrap();
-    let clock = SimClock::new(Utc::now().with_time(evening).unwrap(), SPEED);
+    let clock = SimClock::new(Utc::now().with_time(DAY.end).unwrap(), SPEED);
     let mut harness = CliHarness::of(shape(), clock).await;
     let path = |name: &str| harness.beside(name).display().to_string();
     std::fs::write(path("hooks.yaml"), local_hooks()).unwrap();
     let line = format!(
-        "--operators update --alerts block --silence --etcd-backup {} --hooks {} --expect-hop 3h",
+        "--operators update --alerts block --silence --etcd-backup {} --hooks {} --expect-hop 30m",
         path("backups"),
         path("hooks.yaml")
     );
     harness.options = line.split(' ').map(str::to_owned).collect();
-    (harness.options).extend(["--window", "daily 18:00-08:00 UTC"].map(str::to_owned));
+    (harness.options).extend(["--window", "daily 20:00-04:00 UTC"].map(str::to_owned));
 
     let kills = Box::pin(run_with_kills(&harness)).await;
 
@@ -208,7 +218,8 @@ fn assert_each_hook_ran_once(log: &str) {
 }
 
 /// Everything that the run has done so far. A write that it makes again, such as the pause of a
-/// health check after a delay, is nothing new: killing it each time could keep it from ever starting.
+/// health check after a delay or another silence, is nothing new: killing it each time could keep it
+/// from ever starting.
 fn writes(harness: &CliHarness) -> (BTreeSet<String>, usize) {
     let sim = harness.sim();
     let is_maintenance = |write: &&AuditRecord| {
@@ -225,8 +236,23 @@ fn writes(harness: &CliHarness) -> (BTreeSet<String>, usize) {
         }
         format!("{} {body}", write.path)
     });
-    let others = sim.monitoring().silences().len() + hook_log(harness).lines().count();
+    let silences = sim.monitoring().silences().len().min(5);
+    let others = silences + hook_log(harness).lines().count();
     (requests.collect(), others)
+}
+
+/// Moves the cluster's clock, and the one in its kubeconfig.
+fn skip_to_the_evening(harness: &CliHarness) {
+    let clock = harness.sim().clock();
+    let millis = (DAY.end - clock.now().time()).num_milliseconds();
+    let millis = millis.rem_euclid(24 * 3600 * 1000);
+    let path = harness.beside("sim/kubeconfig");
+    let text = std::fs::read_to_string(&path).unwrap();
+    let (before, rest) = text.split_once("showed_micros: ").unwrap();
+    let (micros, after) = rest.split_once('\n').unwrap();
+    let micros = micros.parse::<i64>().unwrap() + millis * 1000;
+    std::fs::write(path, format!("{before}showed_micros: {micros}\n{after}")).unwrap();
+    clock.jump(millis);
 }
 
 /// Each new write costs the worker its life. Returns the number of kills.
@@ -234,13 +260,13 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
     let has_completed = |record: &Record| matches!(record.event, Event::RunCompleted { .. });
     let mut kills = 0;
     let mut has_slept = false;
+    let is_day = || DAY.contains(&harness.sim().clock().now().time());
     while !harness.records().iter().any(has_completed) {
         // Once, the laptop stays dead for the rest of the night.
-        let clock = harness.sim().clock();
-        if !has_slept && hook_log(harness).contains("after hop-1") {
-            let hours = (24 + 9 - u64::from(clock.now().hour())) % 24;
-            clock.sleep(Duration::from_secs(hours * 3600)).await;
-            has_slept = true;
+        let is_off = !has_slept && hook_log(harness).contains("after hop-1");
+        has_slept |= is_off;
+        if is_off || is_day() {
+            skip_to_the_evening(harness);
         }
         let said = harness.beside("stderr");
         let stderr = Stdio::from(std::fs::File::create(&said).unwrap());
@@ -248,7 +274,7 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
         let mut worker = harness.command().stderr(stderr).spawn().unwrap();
         let next_write = async {
             let mut writing = harness.sim().audit().writing();
-            while writes(harness) == before {
+            while writes(harness) == before && !is_day() {
                 // Hooks and silences are not in the audit.
                 let _ = tokio::time::timeout(Duration::from_millis(20), writing.changed()).await;
             }

@@ -152,8 +152,8 @@ impl OperatorHold {
     }
 
     fn change(&self, value: Value, mark: Option<&str>) -> Value {
-        let path = self.field().rsplit('.');
-        let mut patch = path.fold(value, |value, key| json!({key: value}));
+        let keys = self.field().rsplit('.');
+        let mut patch = keys.fold(value, |value, key| json!({key: value}));
         patch["metadata"] = json!({"annotations": {HELD: mark}});
         patch
     }

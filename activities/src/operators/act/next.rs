@@ -6,7 +6,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::{Conditions as _, InstallPlan, Subscription, View as _};
+use windlass_cluster::views::{Conditions as _, InstallPlan, Subscription, View};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::edge::PlanRef;
@@ -77,7 +77,7 @@ impl FindInstallPlan {
             Break(done @ NextStep::Done { .. }) => {
                 done_unless(self.stragglers(cluster, &spaces).await?, done)
             }
-            other => other,
+            other @ (Continue(_) | Break(_)) => other,
         })
     }
 
@@ -237,7 +237,7 @@ fn installed_version(space: &OlmNamespace, target: &Target) -> Option<Version> {
 
 pub(super) fn installed_csvs(spaces: &[OlmNamespace]) -> Vec<String> {
     let csvs = spaces.iter().flat_map(|space| &space.csvs);
-    let names: BTreeSet<&str> = csvs.map(|csv| csv.name()).collect();
+    let names: BTreeSet<&str> = csvs.map(View::name).collect();
     names.into_iter().map(str::to_owned).collect()
 }
 

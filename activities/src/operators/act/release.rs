@@ -41,7 +41,7 @@ impl ReleaseOperator {
         if !id.is_extension() {
             return pending_in(cluster, &id.namespace).await;
         }
-        let running = version.status.desired.version.to_string().parse().ok();
+        let running = version.status.desired.version.parse().ok();
         if self.current_at.is_none() || running.as_ref().map(Minor::of) != self.current_at {
             return Ok(Some("its catalog may have a newer version".to_owned()));
         }

@@ -240,7 +240,7 @@ mod tests {
 
     fn release(number: u32, names: &[&str]) -> (String, Components) {
         let tag = |name: &&str| json!({"name": name, "from": {"name": image(name, number)}});
-        let list = json!({"spec": {"tags": Vec::from_iter(names.iter().map(tag))}});
+        let list = json!({"spec": {"tags": names.iter().map(tag).collect::<Vec<_>>()}});
         (
             image("release", number),
             parse(list.to_string().as_bytes()).unwrap(),

@@ -108,8 +108,8 @@ impl PinnedImages {
         let pool = pools.iter().find(|pool| Some(name(pool)) == home);
         let Some((object, pool)) = object.zip(pool) else {
             if self.nodes.remove(node).is_some() {
-                let none = Preconditions::default();
-                if let Err(error) = cx.store.delete(&MACHINECONFIGNODES, None, node, &none) {
+                let any = Preconditions::default();
+                if let Err(error) = cx.store.delete(&MACHINECONFIGNODES, None, node, &any) {
                     tracing::debug!(%error, "a MachineConfigNode was already gone");
                 }
             }

@@ -283,7 +283,7 @@ fn lead_dependents(cx: &ReconcileContext<'_>, causes: &mut PlanCauses, odf: &Run
             {
                 causes.expect_approval(&plan);
                 change(cx, &INSTALLPLANS, &plan, |plan| {
-                    plan["spec"]["approved"] = json!(true)
+                    plan["spec"]["approved"] = json!(true);
                 });
             }
         }

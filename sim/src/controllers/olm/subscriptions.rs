@@ -109,7 +109,7 @@ fn update(cx: &ReconcileContext<'_>, subscription: &Value, f: impl FnOnce(&mut V
 fn mark_all(cx: &ReconcileContext<'_>, all: &[Arc<Value>], kind: &str, value: &ConditionValue) {
     for subscription in all {
         update(cx, subscription, |one| {
-            set_condition(one, kind, value, cx.now)
+            set_condition(one, kind, value, cx.now);
         });
     }
 }
@@ -276,7 +276,7 @@ fn finish(cx: &ReconcileContext<'_>, all: &[Arc<Value>], draft: &PlanDraft) {
         return mark_all(cx, all, UNPACK_FAILED, &value);
     }
     change(cx, &INSTALLPLANS, plan, |plan| {
-        plan["status"] = draft.status.clone()
+        plan["status"] = draft.status.clone();
     });
     for subscription in all {
         update(cx, subscription, |one| match draft.targets.get(name(one)) {

@@ -35,7 +35,7 @@ pub(super) fn delete(cx: &ReconcileContext<'_>, r: &ResourceType, object: &Value
 pub(super) fn publish(cx: &ReconcileContext<'_>, r: &ResourceType, object: &Value) {
     if cx.create(r, object.clone()).is_none() {
         change(cx, r, object, |old| {
-            old["status"] = object["status"].clone()
+            old["status"] = object["status"].clone();
         });
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn enable(store: &Store, version: &str) -> Result<(), ApiError> {
     });
     store.create(&CLUSTERCATALOGS, catalog)?;
     let served = store.modify(&CLUSTERCATALOGS, None, CATALOG, |one| {
-        mark_unpacked(one, now)
+        mark_unpacked(one, now);
     });
     served.map(drop)
 }

@@ -209,7 +209,7 @@ impl OlmInstaller<'_> {
         let plan = self.plan(&all, INSTALLED + 1, &pending)?;
         pending.iter().try_for_each(|(one, bundle)| {
             self.change(one, |object| {
-                objects::await_plan(object, &plan, &bundle.name)
+                objects::await_plan(object, &plan, &bundle.name);
             })
         })
     }

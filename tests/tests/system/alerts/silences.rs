@@ -151,7 +151,9 @@ fn no_silence_outlasts_the_tail_of_a_window_and_the_plan_ignores_the_nights() {
             let input = nightly(&json!({"silence": []}), until);
             let steps = cluster.plan(&input).await.unwrap().steps;
             let summaries = steps.into_iter().map(|step| step.summary);
-            Vec::from_iter(summaries.filter(|it| it.contains("silence")))
+            summaries
+                .filter(|it| it.contains("silence"))
+                .collect::<Vec<_>>()
         };
         let expect = [
             "silence alerts during hop-1",

@@ -71,9 +71,9 @@ impl HookTrial {
 
     async fn resume(&self, crash_after: Option<u64>) {
         let journal = self.cluster.journal.reopen();
-        crash_after
-            .into_iter()
-            .for_each(|it| journal.fail_after(it));
+        if let Some(appends) = crash_after {
+            journal.fail_after(appends);
+        }
         let resumed = self.cluster.drive(Box::new(journal), None, None);
         resumed.await.expect("the worker runs");
     }

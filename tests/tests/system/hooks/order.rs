@@ -158,6 +158,7 @@ async fn a_gate_before_a_hop_does_not_keep_its_hooks_in_force_past_the_close() {
                 undo: {command: *do}}";
     let mut input = nightly(&rehearsed(file));
     input["terms"]["extras"]["alerts"] = json!({"mode": "block"});
+    input["terms"]["windows"]["slots"][0]["until"] = json!("03:00");
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let is_in_force = || {
         cluster

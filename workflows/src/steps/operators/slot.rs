@@ -242,7 +242,7 @@ impl ApprovedSlot<'_> {
                     operators
                         .run
                         .ask_to_retry(&self.name, &mut asked, error)
-                        .await?
+                        .await?;
                 }
             }
         }

@@ -204,7 +204,7 @@ mod tests {
 
     use super::*;
 
-    /// upstream: watchdog
+    /// upstream: watchdog-fires
     #[test]
     fn an_invalid_or_blind_answer_is_not_treated_as_no_alerts() {
         let check = |code: u16, body: &str, expect: &str| {

@@ -43,6 +43,10 @@ impl HookPatch {
         format!("PATCH {} merge {}", self.object().path(), self.set)
     }
 
+    pub fn was_in_force(&self, prior: &PriorValues) -> bool {
+        !prior.values.is_null() && contains(&prior.values, &self.set)
+    }
+
     /// How to revert it by hand. A plan does not know the values yet.
     pub fn advice(&self, prior: &PriorValues) -> String {
         let object = self.object();

@@ -1,7 +1,7 @@
 //! The decision to start something that drains, reboots or interrupts: inside a window, after its
 //! checks, and with the run's temporary changes in force. The decision expires.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -39,6 +39,8 @@ pub(crate) struct Disruption<'a> {
     check: Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>,
     decision: Mutex<Option<Decision>>,
     may_have_begun: AtomicBool,
+    /// Because of its hooks.
+    windows_missed: AtomicU32,
     has_checked_alerts: AtomicBool,
 }
 
@@ -75,6 +77,7 @@ impl Run {
             check: Box::new(|_| Box::pin(async { Ok(()) })),
             decision: Mutex::default(),
             may_have_begun: AtomicBool::default(),
+            windows_missed: AtomicU32::default(),
             has_checked_alerts: AtomicBool::default(),
         }
     }
@@ -131,9 +134,22 @@ impl<'a> Disruption<'a> {
         let close = self.close().map(|close| close.plus(self.tail()));
         let is_new = self.is_own_stage && !self.run.has_entered(&self.stage);
         let stage = self.stage();
-        (self.run.enter(stage.as_ref(), self.latest_start(), close)).await?;
-        if is_new && self.has_slow_window_hooks() {
+        let is_late = || self.latest_start().is_some_and(|it| self.run.now() > it);
+        let was_late = is_late();
+        let is_complete = (self.run.enter(stage.as_ref(), self.latest_start(), close)).await?;
+        if !is_complete || is_new && self.has_slow_window_hooks() {
             self.expire();
+        }
+        let has_missed = !was_late && is_late();
+        if has_missed && self.windows_missed.fetch_add(1, Ordering::Relaxed) > 0 {
+            let question = format!(
+                "Try to {} in the next window? Its hooks have made it miss a window again.\nMake \
+                 them faster, then approve. Rejecting ends the run; plan again with a longer \
+                 `expect`.",
+                self.stage.what
+            );
+            let gate = format!("slow-hooks-{}", self.name());
+            self.run.ask(gate, question).await?;
         }
         Ok(())
     }
@@ -317,10 +333,12 @@ impl<'a> Disruption<'a> {
         let mut was_slow = false;
         loop {
             let began = run.now();
-            (self.check)(again).await?;
             if self.is_own_stage {
-                Box::pin(run.check_alerts(self.name())).await?;
+                run.at_rest((self.check)(again)).await?;
+                run.at_rest(Box::pin(run.check_alerts(self.name()))).await?;
                 self.has_checked_alerts.store(true, Ordering::Relaxed);
+            } else {
+                (self.check)(again).await?;
             }
             // Between two rounds, a gate would leave the health checks paused.
             if !self.is_renewed {

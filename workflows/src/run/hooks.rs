@@ -41,24 +41,33 @@ pub(super) struct HookState {
     executions: u32,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HookEnd {
+    Done,
+    /// It has left a warning or a deferred error.
+    Failed,
+    /// The worker did not start it: it was too late, or a change that the run keeps was undone.
+    Refused,
+}
+
 impl Run {
-    /// Runs the hooks before a stage, except those that ran for it and were not undone. Stops
-    /// once it is too late for the stage.
+    /// Runs the hooks before a stage, except those that ran for it and were not undone. False if one
+    /// could not start: then neither may the stage.
     pub(super) async fn hooks_before(
         &self,
         stage: &Stage,
         latest_start: Option<Timestamp>,
-    ) -> WorkflowResult<()> {
+    ) -> WorkflowResult<bool> {
         self.state().hooks.latest_start = latest_start;
-        let is_late = || latest_start.is_some_and(|latest| self.now() > latest);
         for hook in self.hooks_at(HookPoint::Before, stage) {
             let key = key_of(&hook.name, &stage.name);
             if self.state().hooks.ran.contains(&key) {
                 continue;
             }
-            if is_late() {
-                break;
+            if latest_start.is_some_and(|latest| self.now() > latest) {
+                return Ok(false);
             }
+            let was_tried = self.pending(Rank::Hook).contains(&key);
             // A hook that fails may have done a part of its work, so it is undone too.
             if let Some(undo) = &hook.undo {
                 let text = format!("to undo it, {}", undo.action.describe());
@@ -67,16 +76,20 @@ impl Run {
             }
             let earlier = self.state().hooks.executions;
             let step = self.hook_step(hook, hook.point, &hook.work, stage);
-            let is_done = self.run_hook(step).await;
-            if self.state().hooks.executions == earlier {
+            // An attempt in doubt of any other class may have come before the refusal.
+            let is_once = step.effect() == Effect::Once;
+            let end = self.run_hook(step).await;
+            let tries = self.state().hooks.executions - earlier;
+            if !was_tried && (tries == 0 || tries == 1 && is_once && end == HookEnd::Refused) {
                 self.settle(&key);
             }
             self.take_deferred()?;
-            if is_done || !is_late() {
-                self.state().hooks.ran.insert(key);
+            if end == HookEnd::Refused {
+                return Ok(false);
             }
+            self.state().hooks.ran.insert(key);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// The stage has succeeded: undoes what came before it, and runs the hooks after it.
@@ -193,11 +206,9 @@ impl Run {
                 ));
                 return Ok(Reverted::Left);
             }
-            let is_done = run.run_hook(undo).await;
-            Ok(if is_done {
-                Reverted::Done
-            } else {
-                Reverted::Left
+            Ok(match run.run_hook(undo).await {
+                HookEnd::Done => Reverted::Done,
+                HookEnd::Failed | HookEnd::Refused => Reverted::Left,
             })
         })
     }
@@ -211,22 +222,21 @@ impl Run {
             && self.has_left(Rank::Pool)
     }
 
-    /// Returns whether its work is done. If not, it was late, or has left a warning or a deferred
-    /// error. Boxed, because a patch records a revert, which leads back here.
-    fn run_hook(&self, mut step: HookStep) -> Pin<Box<dyn Future<Output = bool> + Send + '_>> {
+    /// Boxed, because a patch records a revert, which leads back here.
+    fn run_hook(&self, mut step: HookStep) -> Pin<Box<dyn Future<Output = HookEnd> + Send + '_>> {
         Box::pin(async move {
             let gate = format!("hook-{}", step.context.hook);
             let mut asked = 0;
             let warning = loop {
                 step.context.number = self.state().hooks.executions + 1;
                 let failure = match self.execute_hook(&step).await.map(|it| it.unfinished) {
-                    Ok(None) => return true,
+                    Ok(None) => return HookEnd::Done,
                     Ok(Some(why)) => break format!("{}: {why}", step.summary()),
-                    Err(WorkflowError::Cancelled) => return false,
+                    Err(WorkflowError::Cancelled) => return HookEnd::Failed,
                     Err(WorkflowError::Activity { error, .. })
                         if error.code == ActivityError::EXPIRED =>
                     {
-                        return false;
+                        return HookEnd::Refused;
                     }
                     Err(failure) => failure,
                 };
@@ -240,11 +250,11 @@ impl Run {
                 }
                 if let Err(error) = self.ask_to_retry(&gate, &mut asked, failure).await {
                     self.defer(error);
-                    return false;
+                    return HookEnd::Failed;
                 }
             };
             self.state().hooks.warnings.push(warning);
-            false
+            HookEnd::Failed
         })
     }
 
@@ -282,6 +292,14 @@ impl Run {
         self.revert_one(&key).await?;
         let read = self.send(step, HookTask::Start).await?;
         let prior = read.prior.unwrap_or_default();
+        if patch.was_in_force(&prior) {
+            let why = "the object had these values already, so they stay; if an earlier run left \
+                       them, `windlass leftovers` says how to revert them";
+            return Ok(HookOutput {
+                unfinished: Some(why.to_owned()),
+                ..HookOutput::default()
+            });
+        }
         let mut revert = step.clone();
         revert.context.point = HookPoint::Undo;
         revert.task = HookTask::Revert(prior.clone());
@@ -337,7 +355,8 @@ impl Run {
             step.fail_when_exhausted().into_future()
         }
         let is_patch = matches!(step.work.action, HookAction::Patch(_));
-        let starts = step.context.point == HookPoint::Before && step.task == HookTask::Start;
+        let starts = step.context.point == HookPoint::Before
+            && matches!(step.task, HookTask::Start | HookTask::Patch(_));
         let latest = self.state().hooks.latest_start.filter(|_| starts);
         match step.effect() {
             Effect::Observe if is_patch => call(self, ReadForHook(step), latest),

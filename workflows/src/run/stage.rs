@@ -28,6 +28,7 @@ pub(super) struct Stages {
     disruption: Option<(Stage, bool)>,
     /// Whether that step may be having its effect now.
     is_disturbing: bool,
+    is_checking: bool,
     /// Hooks have gates too, and those must not start other hooks.
     is_in_hooks: bool,
 }
@@ -115,13 +116,14 @@ impl Run {
     }
 
     /// Runs the hooks before a window and before a disruption in it, unless they are in force. None
-    /// starts after the `latest_start` of the disruption, which then has to wait anyway.
+    /// starts after the `latest_start` of the disruption, which then has to wait anyway. False if
+    /// some have yet to run.
     pub(super) async fn enter(
         &self,
         stage: Option<&Stage>,
         latest_start: Option<Timestamp>,
         close: Option<Timestamp>,
-    ) -> WorkflowResult<()> {
+    ) -> WorkflowResult<bool> {
         if let Some(stage) = stage {
             self.turn_to(stage).await?;
         }
@@ -135,10 +137,23 @@ impl Run {
         }
         let window = self.state().stages.window.clone().map(|(window, _)| window);
         for stage in window.iter().chain(stage) {
-            self.in_hooks(|| self.hooks_before(stage, latest_start))
-                .await?;
+            let hooks = self.in_hooks(|| self.hooks_before(stage, latest_start));
+            if !hooks.await? {
+                return Ok(false);
+            }
         }
-        Ok(())
+        Ok(true)
+    }
+
+    /// Runs the checks before a step. They find the cluster at rest, so a gate among them does too.
+    pub(super) async fn at_rest(
+        &self,
+        checks: impl Future<Output = WorkflowResult<()>>,
+    ) -> WorkflowResult<()> {
+        self.state().stages.is_checking = true;
+        let outcome = checks.await;
+        self.state().stages.is_checking = false;
+        outcome
     }
 
     /// A step of the disruption is about to start.
@@ -170,6 +185,9 @@ impl Run {
         Box::pin(async move {
             if is_answered {
                 return gate.await;
+            }
+            if self.state().stages.is_checking {
+                self.calm().await?;
             }
             if self.state().stages.is_disturbing {
                 self.disturbance_waits(true).await?;
@@ -204,9 +222,9 @@ impl Run {
     }
 
     /// Boxed, because hooks are steps and gates, which lead back here.
-    fn in_hooks<'a, F>(&'a self, hooks: impl FnOnce() -> F + Send + 'a) -> Boxed<'a, ()>
+    fn in_hooks<'a, T, F>(&'a self, hooks: impl FnOnce() -> F + Send + 'a) -> Boxed<'a, T>
     where
-        F: Future<Output = WorkflowResult<()>> + Send + 'a,
+        F: Future<Output = WorkflowResult<T>> + Send + 'a,
     {
         Box::pin(async move {
             let was = std::mem::replace(&mut self.state().stages.is_in_hooks, true);

@@ -50,13 +50,22 @@ pub(crate) async fn back_up_etcd(
     terms: &BackupTerms,
     occasion: &str,
 ) -> WorkflowResult<()> {
+    timed_backup(run, terms, occasion).await.map(drop)
+}
+
+/// Returns how long the try that succeeded took.
+async fn timed_backup(run: &Run, terms: &BackupTerms, occasion: &str) -> WorkflowResult<Duration> {
     run.status(format!("backing up etcd {occasion}"));
     let name = format!("{KEY}-{}", occasion.replace(' ', "-"));
-    let line = run.retry_or_ask(&name, |_| on_some_host(run, terms, occasion));
-    let line = Box::pin(line).await?;
+    let line = run.retry_or_ask(&name, |_| async {
+        let began = run.now();
+        let line = on_some_host(run, terms, occasion).await?;
+        Ok((line, run.now().since(began)))
+    });
+    let (line, took) = Box::pin(line).await?;
     run.note(line.clone());
     run.notice(line);
-    Ok(())
+    Ok(took)
 }
 
 async fn on_some_host(run: &Run, terms: &BackupTerms, occasion: &str) -> WorkflowResult<String> {
@@ -172,8 +181,8 @@ impl Update<'_> {
             last().is_accepted = true;
             return Ok(());
         }
-        back_up_etcd(run, backup, &format!("before {name}")).await?;
-        let is_slow = terms.windows.is_some() && run.now().since(began) > backup.needs();
+        let took = timed_backup(run, backup, &format!("before {name}")).await?;
+        let is_slow = terms.windows.is_some() && took > backup.needs();
         *last() = Taken {
             ended_at: Some(run.now()),
             slow: taken.slow + u32::from(is_slow),

@@ -1,6 +1,7 @@
 //! The forecast for the operators, before anything is changed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use windlass_activities::operators::{Forecast, ForecastOperators};
 use windlass_activities::preflight::AcceptedCheck;
@@ -10,6 +11,9 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::Run;
 use crate::terms::Terms;
+
+/// A catalog that restarts lists no packages for a while.
+const REREADS: u32 = 5;
 
 /// Fails at a dead end that was not accepted, or if the channels and ranges are not those `planned`.
 /// Empty without a read, which runs of earlier builds lack.
@@ -22,16 +26,20 @@ pub(crate) async fn forecast(
     let Some(read) = read else {
         return Ok(Forecast::default());
     };
-    let forecast = run.step(read).await?;
-    let mut blockers = forecast.findings.blockers(accepted);
-    for (slot, now) in &forecast.findings.pins {
-        if let Some(was) = planned.get(slot).filter(|was| *was != now) {
-            blockers.push(format!(
-                "{slot}: the plan has [{was}], the catalogs now give [{now}]. Nothing was changed; \
-                 plan again"
-            ));
+    let mut forecast = run.step(read.clone()).await?;
+    for _ in 0..REREADS {
+        if drift(&forecast, planned).is_empty() {
+            break;
         }
+        let pause = run.sleep(Duration::from_secs(60));
+        pause.because("the catalogs to settle").await?;
+        forecast = run.step(read.clone()).await?;
     }
+    let blockers = [
+        forecast.findings.blockers(accepted),
+        drift(&forecast, planned),
+    ]
+    .concat();
     if blockers.is_empty() {
         Ok(forecast)
     } else {
@@ -39,7 +47,18 @@ pub(crate) async fn forecast(
     }
 }
 
-/// The same for an update of the cluster itself.
+fn drift(forecast: &Forecast, planned: &BTreeMap<String, String>) -> Vec<String> {
+    let line = |(slot, now): (&String, &String)| {
+        let was = planned.get(slot).filter(|was| *was != now)?;
+        Some(format!(
+            "{slot}: the plan has [{was}], the catalogs now give [{now}]. Nothing was changed; plan \
+             again"
+        ))
+    };
+    forecast.findings.pins.iter().filter_map(line).collect()
+}
+
+/// [`forecast`] for an update of the cluster itself.
 pub(crate) async fn forecast_update(
     run: &Run,
     terms: &Terms,

@@ -27,6 +27,18 @@ pub struct MoveCatalog {
 }
 
 impl MoveCatalog {
+    async fn is_done(&self, cluster: &Cluster) -> Result<bool, ActivityError> {
+        let CatalogId { namespace, name } = &self.id;
+        let image = if namespace.is_empty() {
+            let catalog: ClusterCatalog = find(cluster, namespace, name).await?;
+            catalog.spec.source.image.reference
+        } else {
+            let source: CatalogSource = find(cluster, namespace, name).await?;
+            source.spec.image
+        };
+        Ok(image == self.image)
+    }
+
     fn patch(&self) -> Patch {
         Patch::Merge(if self.id.namespace.is_empty() {
             json!({"spec": {"source": {"image": {"ref": self.image}}}})
@@ -66,20 +78,14 @@ impl Activity for MoveCatalog {
         let cluster = cx.world();
         let CatalogId { namespace, name } = &self.id;
         let patch = self.patch();
+        if self.is_done(cluster).await? {
+            return Ok(());
+        }
         if namespace.is_empty() {
-            let catalog: ClusterCatalog = find(cluster, namespace, name).await?;
-            if catalog.spec.source.image.reference != self.image {
-                cluster.patch::<ClusterCatalog>(None, name, &patch).await?;
-            }
-        } else if find::<CatalogSource>(cluster, namespace, name)
-            .await?
-            .spec
-            .image
-            != self.image
-        {
-            cluster
-                .patch::<CatalogSource>(Some(namespace), name, &patch)
-                .await?;
+            cluster.patch::<ClusterCatalog>(None, name, &patch).await?;
+        } else {
+            let patched = cluster.patch::<CatalogSource>(Some(namespace), name, &patch);
+            patched.await?;
         }
         Ok(())
     }
@@ -160,6 +166,8 @@ pub(super) fn unfinished(object: &impl Conditions, generation: i64, goal: &str) 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitCatalogs {
     pub catalogs: Vec<CatalogId>,
+    /// The images that the run has just given to some of them.
+    pub moved: Vec<MoveCatalog>,
 }
 
 impl Activity for AwaitCatalogs {
@@ -179,6 +187,14 @@ impl Activity for AwaitCatalogs {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let look = || async {
             let mut reasons = Vec::new();
+            for moved in &self.moved {
+                if !moved.is_done(cx.world()).await? {
+                    let what = format!("no longer has the image {}", moved.image);
+                    let reason = Reason::waiting(format!("catalog {}", moved.id.name), what);
+                    let remedy = "set that image in git too, or stop what manages the catalog";
+                    reasons.push(reason.graded(Concern::Broken).remedy(remedy));
+                }
+            }
             for id in &self.catalogs {
                 reasons.extend(catalog_trouble(cx.world(), id).await?);
             }

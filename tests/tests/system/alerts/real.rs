@@ -115,9 +115,9 @@ async fn prometheus_is_blind_without_rules_and_remembers_what_has_resolved() {
     let Some(server) = launch("prometheus", &args, folder.path()).await else {
         return;
     };
-    let simulated = ServedCluster::new().await;
-    simulated.reroute("thanos-querier", Some(&server.host));
-    let cluster = simulated.connect(&["127.0.0.1"]).await;
+    let fixture = ServedCluster::new().await;
+    fixture.reroute("thanos-querier", Some(&server.host));
+    let cluster = fixture.connect(&["127.0.0.1"]).await;
     let since = Some(Baseline {
         stage: "hop-1".to_owned(),
         at: Utc::now().into(),
@@ -160,10 +160,10 @@ async fn a_lease_keeps_its_id_drops_duplicates_and_survives_a_killed_alertmanage
     let Some(mut server) = alertmanager(folder.path()).await else {
         return;
     };
-    let simulated = ServedCluster::new().await;
-    let cluster = simulated.connect(&["127.0.0.1"]).await;
+    let fixture = ServedCluster::new().await;
+    let cluster = fixture.connect(&["127.0.0.1"]).await;
     let set = async |host: &str, goal: SilenceGoal| {
-        simulated.reroute("alertmanager-main", Some(host));
+        fixture.reroute("alertmanager-main", Some(host));
         let names = Vec::new();
         assert_eq!(run(&cluster, SilenceAlerts { names, goal }).await, None);
         unexpired(&cluster, host).await
@@ -278,9 +278,9 @@ async fn the_simulated_alertmanager_answers_as_the_real_one() {
     let Some(real) = alertmanager(folder.path()).await else {
         return;
     };
-    let simulated = ServedCluster::new().await;
-    let simulated = simulated.reroute("alertmanager-main", None);
-    let cluster = simulated.connect(&["127.0.0.1"]).await;
+    let fixture = ServedCluster::new().await;
+    let simulated = fixture.reroute("alertmanager-main", None);
+    let cluster = fixture.connect(&["127.0.0.1"]).await;
     let expected = transcript(&cluster, &real.host).await;
     assert_eq!(expected[0], "renewed: 200, same id true, 1 left");
     assert_eq!(transcript(&cluster, &simulated).await, expected);

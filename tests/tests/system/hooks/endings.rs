@@ -301,3 +301,18 @@ hooks:
     assert!(trial.error().contains("hook freeze stays in force"));
     assert_eq!(trial.read("told"), "cancelled\n");
 }
+
+/// Catches: a run that continues takes over the record of a patch, and never reverts it.
+#[tokio::test(start_paused = true)]
+async fn a_patch_that_was_in_force_already_is_not_recorded() {
+    let trial = HookTrial::new(
+        "hooks:\n- {name: x, before: run, patch: {api_version: v1, resource: configmaps, \
+         namespace: default, name: shop, set: {data: {mode: busy}}}}\n\
+         - {name: stop, before: run, command: {program: 'false'}}",
+    );
+    trial.start(None).await;
+    assert_eq!(held(&trial.cluster), [""; 0]);
+    trial.reject(STOP);
+    trial.resume(None).await;
+    assert!(trial.error().contains("had these values already"));
+}

@@ -2,11 +2,14 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use chrono::{DateTime, Timelike as _, Utc};
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::{Event, Registry, Until, Worker, WorkerOptions};
+use windlass_engine::{
+    ActivityError, AttemptHook, AttemptInfo, Event, Json, Registry, Until, Worker, WorkerOptions,
+};
 use windlass_sim::Scenario;
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::kube_ovn::KubeOvnShape;
@@ -178,6 +181,80 @@ async fn a_gate_before_a_hop_does_not_keep_its_hooks_in_force_past_the_close() {
     cluster.resume(None).await.unwrap();
     assert_eq!(cluster.ending(), at_gate("alerts-hop-1"));
     assert!(!is_in_force());
+}
+
+/// Upsets the first attempts at a hook: each takes `minutes`, and then fails with `code`, if any.
+struct Upset {
+    clock: windlass_sim::SimClock,
+    times: AtomicU32,
+    minutes: i64,
+    code: Option<&'static str>,
+}
+
+impl AttemptHook for Upset {
+    fn after(
+        &self,
+        info: &AttemptInfo,
+        result: Result<Json, ActivityError>,
+    ) -> Result<Json, ActivityError> {
+        let take = |times: u32| {
+            times
+                .checked_sub(1)
+                .filter(|_| info.activity.contains("hook"))
+        };
+        if (self
+            .times
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take))
+        .is_err()
+        {
+            return result;
+        }
+        self.clock.jump(self.minutes * 60_000);
+        let fail = |code| Err(ActivityError::permanent(code, "as the test asks"));
+        self.code.map_or(result, fail)
+    }
+}
+
+/// Runs an update with one hook before its hop.
+async fn upset(fields: &str, times: u32, minutes: i64, code: Option<&'static str>) -> TestCluster {
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let file = format!("hooks:\n- {{name: x, before: hop, timeout: 2h, {fields}}}");
+    let upset = Arc::new(Upset {
+        clock: cluster.sim.clock().clone(),
+        times: times.into(),
+        minutes,
+        code,
+    });
+    let gates = ["release-pool-worker".to_owned()];
+    let input = nightly(&rehearsed(&file));
+    let started = cluster.start(&input, &gates, None, Some(upset));
+    started.await.expect("the worker runs");
+    cluster
+}
+
+fn times_scheduled(cluster: &TestCluster) -> usize {
+    let is_hook = |it: &windlass_engine::Record| matches!(&it.event, Event::ActivityScheduled { summary, .. } if summary.starts_with("hook x"));
+    cluster.history().into_iter().filter(is_hook).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_that_the_worker_refused_runs_later_and_one_that_failed_late_does_not() {
+    let fields = "optional: true, command: {program: 'true'}";
+    let refused = upset(fields, 1, 0, Some(ActivityError::EXPIRED)).await;
+    assert_completed(&refused).await;
+    assert_eq!(times_scheduled(&refused), 2);
+    let failed = upset(fields, 1, 45, Some("hook-failed")).await;
+    assert_completed(&failed).await;
+    assert_eq!(times_scheduled(&failed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hooks_that_make_a_hop_miss_two_windows_call_a_person() {
+    let fields = "command: {program: 'true', idempotent: true}";
+    let cluster = upset(fields, 2, 45, None).await;
+    assert_eq!(cluster.ending(), at_gate("slow-hooks-hop-1"));
+    cluster.approve("slow-hooks-hop-1").await.unwrap();
+    assert_completed(&cluster).await;
 }
 
 /// A hook of 16 minutes outlasts the checks before it.

@@ -224,3 +224,31 @@ fn pools_are_paused_only_once_a_product_has_stopped_pausing_them() {
         );
     });
 }
+
+/// Catches: GitOps sets the image back, and the operators silently stay behind.
+#[tokio::test(start_paused = true)]
+async fn a_catalog_whose_image_is_set_back_stops_the_slot() {
+    use windlass_sim::store::resources::CATALOGSOURCES;
+    let mut trial =
+        super::Trial::one_hop(super::shape(&[windlass_sim::shape::OlmOperator::Gantry]));
+    trial.input["terms"]["operators"] = super::terms();
+    let sim = &trial.cluster.sim;
+    let at = Some("openshift-marketplace");
+    let image = || {
+        sim.store()
+            .get(&CATALOGSOURCES, at, "harbour-operators")
+            .unwrap()["spec"]["image"]
+            .clone()
+    };
+    let old = image();
+    let git = async {
+        crate::allowed::until(sim, || image() != old).await;
+        let set_back = |source: &mut serde_json::Value| source["spec"]["image"] = old.clone();
+        (sim.store()
+            .modify(&CATALOGSOURCES, at, "harbour-operators", set_back))
+        .unwrap();
+    };
+    tokio::join!(trial.start(&super::GATES), git);
+    let question = trial.cluster.gate_text("retry-operators-hop-1");
+    assert!(question.contains("no longer has the image"), "{question}");
+}

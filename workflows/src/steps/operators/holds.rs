@@ -104,7 +104,8 @@ impl Operators<'_> {
         }
         // A drain may just have moved a catalog's pod. If it stays down, its operators stay held.
         let catalogs = self.catalogs();
-        match self.run.step(AwaitCatalogs { catalogs }).await {
+        let moved = Vec::new();
+        match self.run.step(AwaitCatalogs { catalogs, moved }).await {
             Ok(()) | Err(WorkflowError::Activity { .. }) => self.run.revert(Rank::Operators).await,
             Err(other) => Err(other),
         }

@@ -187,8 +187,9 @@ impl Operators<'_> {
 
     async fn pin(&self, slot: Slot, name: &str) -> WorkflowResult<Pinned> {
         let catalogs = self.catalogs();
+        let moved = self.catalog_moves(slot);
         self.run
-            .step(AwaitCatalogs { catalogs })
+            .step(AwaitCatalogs { catalogs, moved })
             .or_ask(name)
             .await?;
         self.progress.get().is_catalog_moving = false;

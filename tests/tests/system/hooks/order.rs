@@ -173,12 +173,12 @@ async fn a_gate_before_a_hop_does_not_keep_its_hooks_in_force_past_the_close() {
         let fault = json!({"kind": "alert-fires", "name": "etcdMembersDown",
             "severity": "critical", "namespace": "openshift-etcd"});
         cluster.sim.disturb(serde_json::from_value(fault).unwrap());
-        cluster.sim.clock().sleep(DAY / 4).await;
     };
     tokio::join!(cluster.start(&input, &[], None, None), alert)
         .0
         .unwrap();
-    cluster.resume(None).await.unwrap();
+    assert!(is_in_force());
+    serve_for_a_day(&cluster).await;
     assert_eq!(cluster.ending(), at_gate("alerts-hop-1"));
     assert!(!is_in_force());
 }

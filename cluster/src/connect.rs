@@ -9,6 +9,7 @@ pub(crate) mod identity;
 pub(crate) mod kubeconfig;
 mod login;
 mod plugin;
+mod pod;
 pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;

@@ -60,6 +60,7 @@ impl ClusterClaim {
             if is_guess { no_context(id) } else { failure }
         })?;
         cluster.check_identity(id).map_err(|_| no_context(id))?;
+        runner.refuse_own_cluster(&cluster).await?;
         runner.refuse_own_etcd(&cluster, &access).await?;
         // An attempt that fails drops its claim, so that another worker may try.
         let attempt = || -> RunnerFuture<'_, _> {

@@ -55,6 +55,7 @@ mod journal;
 pub mod local_time;
 mod locate;
 mod open_pool;
+mod own_cluster;
 mod own_etcd;
 mod ownership;
 mod plan;

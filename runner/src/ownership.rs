@@ -69,6 +69,7 @@ async fn take(
     taking: &AcquireMode,
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
+    runner.refuse_own_cluster(cluster).await?;
     let claim = Claim {
         holder,
         who: current_user(),

@@ -146,8 +146,14 @@ pub(super) struct Variable {
 
 impl Kubeconfig {
     /// Reads the file that was named, or those of `$KUBECONFIG`, or the one in the home directory.
+    /// In a pod, its service account may stand in for them.
     pub(super) fn read(connection: &Connection) -> Result<Self, ConnectError> {
-        Self::merged(&connection.files())
+        let Some(of_pod) = connection.pod_kubeconfig()? else {
+            return Self::merged(&connection.files());
+        };
+        let mut whole = Self::default();
+        whole.add(Path::new("kubeconfig"), of_pod.to_string().as_bytes())?;
+        Ok(whole)
     }
 
     pub(super) fn current_context(&self) -> Option<&str> {

@@ -39,6 +39,7 @@ impl Runner {
     pub fn planner<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Planner> {
         Box::pin(async move {
             let (cluster, open) = self.connect_and_find_open_run(access).await?;
+            self.refuse_own_cluster(&cluster).await?;
             Ok(Planner {
                 cluster,
                 clock: access.settings.clock.clone(),

@@ -52,7 +52,9 @@ pub use observation::{OBSERVED_SIGNAL, Observation, Observer};
 pub use replay::{DeterminismCheck, Mismatch, Step, replay, replay_with};
 pub use retry::RetryPolicy;
 pub use signature::signed_by;
-pub use state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
+pub use state::{
+    LABELS_FIELD, OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd,
+};
 pub use time::{Clock, SystemClock, Timestamp, TokioClock};
 pub use view::RunStatus;
 pub use worker::{

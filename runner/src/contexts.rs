@@ -107,14 +107,21 @@ impl KnownContext {
     /// The context's name. Those that the installer and `oc login` choose say nothing, or too much,
     /// so the server's name stands in for them.
     pub fn label(&self) -> String {
+        self.given_name().map_or_else(|| self.host(), str::to_owned)
+    }
+
+    /// The name that a person chose, if any.
+    pub(crate) fn given_name(&self) -> Option<&str> {
         if let Some(login) = &self.hub {
-            return login.name.clone();
+            return Some(&login.name);
         }
         let is_generated = ["admin", "default"].contains(&self.context.as_str())
             || self.context.contains(['/', '@']);
-        if !is_generated {
-            return self.context.clone();
-        }
+        (!is_generated).then_some(&self.context)
+    }
+
+    /// `prod.example.com` for `https://api.prod.example.com:6443`.
+    pub(crate) fn host(&self) -> String {
         let address = self.server.rsplit("://").next().unwrap_or_default();
         let host = address.split('/').next().unwrap_or_default();
         let host = host.trim_start_matches("api.").trim_end_matches(":6443");

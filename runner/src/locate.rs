@@ -9,6 +9,7 @@ use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
 use crate::access::ClusterAccess;
 use crate::contexts::{self, KnownContext};
 use crate::failure::{Failure, FailureClass};
+use crate::labels;
 use crate::runner::Runner;
 
 /// Pages ask for each cluster's name, which rarely changes.
@@ -37,11 +38,12 @@ impl Runner {
 
     /// `cluster east, run 8a91c0de`, or only the run if its cluster has no known name.
     pub fn run_title(&self, run: RunId) -> String {
-        let state = self.first_state(run);
-        match state.and_then(|state| self.known_context(&state.cluster?)) {
-            Some(known) => format!("cluster {}, run {run:#}", known.label()),
-            None => format!("run {run:#}"),
-        }
+        let read = self.view().and_then(|journal| journal.run(run));
+        let title = read.ok().and_then(|read| labels::title(&read.view.state));
+        title.map_or_else(
+            || format!("run {run:#}"),
+            |title| format!("{title}, run {run:#}"),
+        )
     }
 
     /// The clock of a cluster's runs. A simulated cluster has its own.

@@ -169,10 +169,11 @@ impl Runner {
 
     /// Opens the journal for reading, without its lock.
     pub fn view(&self) -> Result<JournalView, Failure> {
-        match self.etcd()? {
-            Some(store) => Ok(JournalView::in_etcd(store, self.unchecked_dir()?)),
-            None => JournalView::open(self.journal_dir()?),
-        }
+        let view = match self.etcd()? {
+            Some(store) => JournalView::in_etcd(store, self.unchecked_dir()?),
+            None => JournalView::open(self.journal_dir()?)?,
+        };
+        Ok(view.named_by(self))
     }
 
     /// `None` if there is no journal yet.

@@ -14,11 +14,13 @@ use windlass_workflows::local::LocalUse;
 use crate::access::ClusterAccess;
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
+use crate::contexts::KnownContext;
 use crate::elsewhere::RunElsewhere;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
 use crate::journal::{PLAN_SIGNAL, StartLock};
+use crate::labels::RunLabels;
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
 use crate::replica::{ClusterReplication, IN_CLUSTER, ReplicaOptions};
@@ -112,6 +114,7 @@ impl Runner {
                     clock,
                     open: Vec::new(),
                     learns_from: None,
+                    name: None,
                 },
                 mode: StartMode::Rehearsal(seed),
             })
@@ -273,7 +276,17 @@ impl Starter {
             approvals: options.approvals.clone(),
             plan: Some(prepared.plan.digest.clone()),
         };
-        let plan = plan_signal(&prepared.plan, &options.shown, options.reason.clone())?;
+        let labels = match &self.mode {
+            StartMode::Real(access) => RunLabels::of(prepared, options.reason.as_deref())
+                .on(KnownContext::of(&prepared.plan.cluster, &access.endpoint).as_ref()),
+            StartMode::Rehearsal(_) => RunLabels::default(),
+        };
+        let plan = plan_signal(
+            &prepared.plan,
+            &options.shown,
+            options.reason.clone(),
+            &labels,
+        )?;
         Ok(match self.mode {
             StartMode::Rehearsal(_) => [start, plan].map(|what| Request {
                 run,
@@ -303,6 +316,8 @@ struct ApprovedPlan<'a> {
     #[serde(flatten)]
     plan: &'a Plan,
     approved: PlanApproval,
+    #[serde(flatten)]
+    labels: &'a RunLabels,
 }
 
 /// Who agreed to a plan, why, and what they saw.
@@ -321,6 +336,7 @@ pub(crate) fn plan_signal(
     plan: &Plan,
     shown: &str,
     reason: Option<String>,
+    labels: &RunLabels,
 ) -> Result<Action, Failure> {
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval {
@@ -329,7 +345,12 @@ pub(crate) fn plan_signal(
         digest: plan.digest.clone(),
         seen,
     };
-    let payload = Json::of(&ApprovedPlan { plan, approved }).map_err(|e| {
+    let payload = Json::of(&ApprovedPlan {
+        plan,
+        approved,
+        labels,
+    })
+    .map_err(|e| {
         Failure::new(
             FailureClass::Failed,
             format!("the plan can't be written as JSON: {e}"),

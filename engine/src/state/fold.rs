@@ -7,7 +7,10 @@ use std::time::Duration;
 use crate::activity::{ActivityError, Effect};
 use crate::event::{Event, OutcomeVerdict, ParkReason, Record};
 use crate::ids::CommandId;
-use crate::state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
+use crate::json::Json;
+use crate::state::{
+    LABELS_FIELD, OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd,
+};
 use crate::time::Timestamp;
 
 impl OpenRun {
@@ -29,6 +32,7 @@ impl OpenRun {
             revision: *revision,
             input: input.clone(),
             cluster: cluster.clone(),
+            labels: BTreeMap::new(),
             started_at: record.at,
             last_at: record.at,
             next_seq: record.seq + 1,
@@ -91,7 +95,9 @@ impl OpenRun {
                 self.open.remove(command);
             }
             Event::SignalReceived { .. } if record.event.is_observation() => {}
-            Event::SignalReceived { signal, .. } => self.on_signal(signal),
+            Event::SignalReceived {
+                signal, payload, ..
+            } => self.on_signal(signal, payload),
             Event::GateApproved { gate, .. } => {
                 self.approved.insert(gate.clone());
                 self.gate_decided(gate);
@@ -270,7 +276,8 @@ impl OpenRun {
         }
     }
 
-    fn on_signal(&mut self, name: &str) {
+    fn on_signal(&mut self, name: &str, payload: &Json) {
+        self.labels.extend(labels_in(payload).unwrap_or_default());
         match self.first_open(|c| matches!(c, OpenCommand::Signal { signal } if signal == name)) {
             Some(command) => drop(self.open.remove(&command)),
             None => *self.early_signals.entry(name.to_owned()).or_default() += 1,
@@ -361,4 +368,11 @@ impl OpenRun {
         self.paused = None;
         self.open.clear();
     }
+}
+
+fn labels_in(payload: &Json) -> Option<BTreeMap<String, String>> {
+    // Most signals have none, and are not parsed.
+    let labelled = Some(payload).filter(|payload| payload.as_str().contains(LABELS_FIELD))?;
+    let fields: BTreeMap<String, Json> = labelled.to().ok()?;
+    fields.get(LABELS_FIELD)?.to().ok()
 }

@@ -3,4 +3,6 @@
 mod fold;
 mod open;
 
-pub use open::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
+pub use open::{
+    LABELS_FIELD, OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd,
+};

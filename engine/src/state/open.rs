@@ -11,6 +11,10 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::time::Timestamp;
 
+/// The payload of any signal may have this field, with an object of texts. They are added to
+/// [`OpenRun::labels`], so a list of runs can show them without reading histories.
+pub const LABELS_FIELD: &str = "engine/labels";
+
 /// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays
 /// small. Its serialized form is for caches only: it may change with any version.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,6 +29,9 @@ pub struct OpenRun {
     pub input: Json,
     /// The cluster it is bound to.
     pub cluster: Option<String>,
+    /// Short texts for people, such as a name or a ticket; see [`LABELS_FIELD`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
     /// When it was created.
     pub started_at: Timestamp,
     /// When its last event was recorded.

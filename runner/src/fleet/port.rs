@@ -17,6 +17,7 @@ use super::child::awaits_plan;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::BUILD;
 use crate::journal::StartLock;
+use crate::labels::{self, RunLabels};
 use crate::locate::{ReachedCluster, no_context};
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
@@ -189,6 +190,7 @@ impl WorkerPort {
                 clock: reached.access.settings.clock.clone(),
                 open: Vec::new(),
                 learns_from: None,
+                name: None,
             });
         }
         let mut planner = self.runner.planner(&reached.access).await?;
@@ -243,7 +245,16 @@ impl WorkerPort {
             });
         }
         let reason = format!("approved with the plan of fleet {:#}", self.fleet);
-        actions.push(plan_signal(&prepared.plan, &member.plan, Some(reason))?);
+        let fleet = self.board.state(self.fleet).map_err(unavailable)?;
+        let known = self.runner.known_context(&member.id);
+        let labels = RunLabels::of(prepared, fleet.as_ref().and_then(labels::reason))
+            .in_fleet(&member.name, known.as_ref());
+        actions.push(plan_signal(
+            &prepared.plan,
+            &member.plan,
+            Some(reason),
+            &labels,
+        )?);
         Ok(actions)
     }
 

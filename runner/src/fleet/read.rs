@@ -7,6 +7,7 @@ use windlass_engine::{Clock, OpenRun, RunId};
 use windlass_workflows::fleet::{FLEET, FleetHistory, FleetInput};
 
 use crate::failure::Failure;
+use crate::labels;
 use crate::report::fleet::FleetTable;
 use crate::runner::Runner;
 
@@ -42,8 +43,8 @@ impl Runner {
 
     /// What a run works on, for people: its cluster, or the name of a fleet.
     pub fn run_label(&self, run: &OpenRun) -> String {
-        match fleet_input(run) {
-            Some(input) => input.name,
+        match labels::name(run) {
+            Some(name) => name,
             None => self.cluster_label(run.cluster.as_deref()),
         }
     }

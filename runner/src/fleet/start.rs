@@ -10,6 +10,7 @@ use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
 use crate::failure::Failure;
 use crate::identity::BUILD;
+use crate::labels::reason_signal;
 use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
@@ -52,6 +53,8 @@ impl Runner {
                 plan: Some(start.digest),
             };
             let run = RunId::generate(clock.now());
+            let labels = reason.as_deref().map(reason_signal);
+            let labels = labels.map(|signal| user_request(run, None, signal));
             let request = user_request(run, reason, action);
             let dir = self.journal_dir()?;
             refuse_newer(dir)?;
@@ -60,12 +63,19 @@ impl Runner {
                 let mut session = Session::open(self, clock, Some(run), &replica)?;
                 session.replicas.attach_directory(clock).await?;
                 session.record(&request)?;
+                labels
+                    .iter()
+                    .try_for_each(|labels| session.record(labels))?;
                 return Ok((run, Started::Here(Box::new(session))));
             }
             if replica.changes_anything() {
                 return Err(mirror_is_taken());
             }
-            Ok(match self.send(request, clock).await? {
+            let mut delivery = self.send(request, clock).await?;
+            if let Some(labels) = labels {
+                delivery = self.send(labels, clock).await?;
+            }
+            Ok(match delivery {
                 Delivery::Worker => (run, Started::HandedOver),
                 Delivery::Offline => (run, Started::Recorded),
             })

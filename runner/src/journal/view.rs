@@ -25,6 +25,8 @@ use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::is_fleet_child;
+use crate::runner::Runner;
+use crate::select::or_by_name;
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
@@ -33,6 +35,8 @@ pub struct JournalView {
     source: RecordSource,
     /// Limits the runs that are listed and resolved.
     scope: Option<ContextScope>,
+    /// Knows the names of clusters that earlier builds did not record.
+    names: Option<Runner>,
 }
 
 enum RecordSource {
@@ -75,6 +79,7 @@ impl JournalView {
             dir: dir.to_owned(),
             source: RecordSource::Folder(JournalReader::open(dir)?),
             scope: None,
+            names: None,
         })
     }
 
@@ -83,6 +88,14 @@ impl JournalView {
             dir: local_dir.to_owned(),
             source: RecordSource::Etcd(store),
             scope: None,
+            names: None,
+        }
+    }
+
+    pub(crate) fn named_by(self, runner: &Runner) -> Self {
+        Self {
+            names: Some(runner.clone()),
+            ..self
         }
     }
 
@@ -128,6 +141,15 @@ impl JournalView {
         ReadRuns { runs, damage }
     }
 
+    /// The same, with a name for each cluster that has one.
+    pub fn named_runs(&self) -> ReadRuns {
+        let mut read = self.runs();
+        if let Some(runner) = &self.names {
+            runner.add_names(&mut read.runs);
+        }
+        read
+    }
+
     /// The last run to own each temporary change, by cluster and key. A later run may take over an
     /// earlier one's. In etcd, it covers only the changes that ended runs left behind.
     pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
@@ -167,6 +189,9 @@ impl JournalView {
                 (Ok(record), none) => *none = RunView::begin(&record),
                 (Err(error), _) => damage = Some(error),
             }
+        }
+        if let Some((runner, view)) = self.names.as_ref().zip(view.as_mut()) {
+            runner.add_names([&mut view.state]);
         }
         match (view, damage) {
             (Some(view), damage) => Ok(ReadRun { view, damage }),
@@ -281,9 +306,21 @@ impl JournalView {
         text.map_or_else(|| self.only_open(), |text| self.resolve(text))
     }
 
-    /// Resolves a full run ID, or a unique prefix or suffix.
+    /// Resolves a run's id, a unique prefix or suffix of it, or the name of a cluster or fleet.
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
-        let run = self.find(text)?;
+        self.in_scope(or_by_name(text, self.find(text), || {
+            let ReadRuns { runs, damage } = self.named_runs();
+            // An unreadable run may be the one that is meant.
+            damage.map_or(Ok(runs), |damage| Err(damage.into()))
+        })?)
+    }
+
+    /// The same without names, for a word that may be something else.
+    pub fn resolve_id(&self, text: &str) -> Result<RunId, Failure> {
+        self.in_scope(self.find(text)?)
+    }
+
+    fn in_scope(&self, run: RunId) -> Result<RunId, Failure> {
         if let Some(scope) = &self.scope {
             let state = self.run(run)?.view.state;
             if !scope.covers(&state) {

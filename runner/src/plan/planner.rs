@@ -32,6 +32,8 @@ pub struct Planner {
     pub(crate) open: Vec<BlockingRun>,
     /// The journal whose earlier runs say how long nodes take; none for the plan of a given input.
     pub(crate) learns_from: Option<Runner>,
+    /// What people call the cluster. Without it, a plan shows the cluster's own name.
+    pub(crate) name: Option<String>,
 }
 
 impl Runner {
@@ -41,6 +43,7 @@ impl Runner {
             let (cluster, open) = self.connect_and_find_open_run(access).await?;
             self.refuse_own_cluster(&cluster).await?;
             Ok(Planner {
+                name: self.cluster_name(cluster.id().as_str(), &access.endpoint),
                 cluster,
                 clock: access.settings.clock.clone(),
                 open,
@@ -101,7 +104,7 @@ impl Planner {
             input.inherit_paused_pools(cluster.left_paused());
             let left_waves = survey.read(FindLeftWaves {}).await?;
             input.inherit_marks(left_waves, inventory.is_pause_enforced);
-            Box::pin(plan_for(input, &inventory, cluster, clock)).await
+            Box::pin(plan_for(input, &inventory, self)).await
         })
     }
 
@@ -125,7 +128,7 @@ impl Planner {
                 Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
                 None => Inventory::default(),
             };
-            Box::pin(plan_for(input, &inventory, cluster, clock)).await
+            Box::pin(plan_for(input, &inventory, self)).await
         })
     }
 }
@@ -133,9 +136,9 @@ impl Planner {
 async fn plan_for(
     input: WorkflowInput,
     inventory: &Inventory,
-    cluster: &Arc<Cluster>,
-    clock: &Arc<dyn Clock>,
+    planner: &Planner,
 ) -> Result<PreparedRun, Failure> {
+    let Planner { cluster, clock, .. } = planner;
     let asked = input.unpinned();
     let workflow = asked.workflow();
     let estimates = match asked.terms() {
@@ -186,7 +189,10 @@ async fn plan_for(
         plan.digest = plan.digest_of_content();
     }
     let outline = Outline {
-        cluster_name: cluster_name(cluster).await,
+        cluster_name: match &planner.name {
+            Some(name) => Some(name.clone()),
+            None => cluster_name(cluster).await,
+        },
         ..outline(&found, &plan)
     };
     Ok(PreparedRun {

@@ -16,6 +16,7 @@ use windlass_engine::{
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
+use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::change;
 use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
@@ -665,6 +666,10 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
             plan.digest,
             format::count(plan.steps.len(), "step"),
             because(start_reason(&record.event).as_ref())
+        ),
+        None if signal == REASON_SIGNAL => format!(
+            "{by} gave the reason{}",
+            because(reason_in(payload).as_ref())
         ),
         None => format!("{by} sent signal {signal}: {payload}"),
     }

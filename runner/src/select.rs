@@ -1,0 +1,115 @@
+//! A name in place of a run's id: that of a cluster, a hosted cluster or a fleet.
+
+use std::borrow::Borrow;
+
+use windlass_engine::view::RunStatus;
+use windlass_engine::{OpenRun, RunId};
+use windlass_workflows::hosted::hosted_cluster;
+
+use crate::failure::{Failure, FailureClass};
+use crate::journal::{LATEST, short_ids};
+use crate::labels;
+use crate::report::list::subject;
+
+/// No name is taken for a part of an id that is as long as those that we print.
+const SHORT_ID: usize = 8;
+
+/// How many runs a refusal offers.
+const CHOICES: usize = 8;
+
+/// Whether a run is of the fleet or cluster with this name. A hosted cluster is `NAME` or
+/// `NAMESPACE/NAME`, and any cluster's id is a name too.
+pub fn is_named(run: &OpenRun, name: &str) -> bool {
+    let is_hosted = |hosted: String| hosted == name || hosted.rsplit('/').next() == Some(name);
+    labels::name(run).as_deref() == Some(name)
+        || run.cluster.as_deref() == Some(name)
+        || hosted(run).is_some_and(is_hosted)
+}
+
+fn hosted(run: &OpenRun) -> Option<String> {
+    // Spares a list the parsing of every other input.
+    let input = run.workflow.starts_with("hosted-").then_some(&run.input)?;
+    hosted_cluster(input).map(String::from)
+}
+
+/// Takes `text` for a name, unless `by_id`, its meaning as an id, leaves no doubt.
+pub fn or_by_name<R: Borrow<OpenRun>>(
+    text: &str,
+    by_id: Result<RunId, Failure>,
+    runs: impl FnOnce() -> Result<Vec<R>, Failure>,
+) -> Result<RunId, Failure> {
+    let text = text.trim();
+    match &by_id {
+        Ok(_) if text.len() >= SHORT_ID => return by_id,
+        Err(failure) if failure.kind != FailureClass::NotFound => return by_id,
+        Ok(_) | Err(_) if text == LATEST => return by_id,
+        Ok(_) | Err(_) => {}
+    }
+    let runs = match runs() {
+        Ok(runs) => runs,
+        // An id must work in a damaged journal.
+        Err(failure) => return by_id.map_err(|_| failure),
+    };
+    match (by_id, run_named(text, &runs)?) {
+        (Ok(one), Some(other)) if one != other => {
+            let all = runs.iter().map(Borrow::borrow);
+            let both = all.filter(|run: &&OpenRun| [one, other].contains(&run.run));
+            let problem = format!("{text} is a name, and also part of the id of run {one:#}");
+            Err(ambiguous(&problem, &both.collect::<Vec<_>>()))
+        }
+        (_, Some(run)) => Ok(run),
+        (by_id, None) => by_id,
+    }
+}
+
+/// The open run with this name, or else the latest.
+pub fn run_named<R: Borrow<OpenRun>>(name: &str, runs: &[R]) -> Result<Option<RunId>, Failure> {
+    let mut named: Vec<&OpenRun> = runs.iter().map(Borrow::borrow).collect();
+    named.retain(|run| is_named(run, name));
+    // The open runs, then the ended ones, each newest first.
+    named.sort_by_key(|run| std::cmp::Reverse((run.ended.is_none(), run.started_at, run.run)));
+    // A management cluster's name covers all of its hosted clusters.
+    let owner = |run: &OpenRun| {
+        let is_own = labels::cluster(run) == Some(name) || run.cluster.as_deref() == Some(name);
+        (run.cluster.clone(), hosted(run).filter(|_| !is_own))
+    };
+    let mut first_of_each: Vec<&OpenRun> = Vec::new();
+    for &run in &named {
+        if first_of_each.iter().all(|other| owner(other) != owner(run)) {
+            first_of_each.push(run);
+        }
+    }
+    let all = first_of_each.clone();
+    first_of_each.retain(|old| !all.iter().any(|new| labels::is_rebuilt_as(old, new)));
+    if first_of_each.len() > 1 {
+        let problem = format!(
+            "{} clusters or fleets are named {name}",
+            first_of_each.len()
+        );
+        return Err(ambiguous(&problem, &first_of_each));
+    }
+    let first = named.first().map(|run| run.run);
+    named.retain(|run| run.ended.is_none());
+    if named.len() > 1 {
+        let problem = format!("{name} has {} open runs", named.len());
+        return Err(ambiguous(&problem, &named));
+    }
+    Ok(first)
+}
+
+fn ambiguous(problem: &str, runs: &[&OpenRun]) -> Failure {
+    let ids = short_ids(&runs.iter().map(|run| run.run).collect::<Vec<_>>());
+    let choice = |(run, id): (&&OpenRun, String)| {
+        let on = run.cluster.as_ref().map(|id| format!(", cluster {id}"));
+        let state = RunStatus::of(run);
+        format!("{id} ({}, {state}{})", subject(run), on.unwrap_or_default())
+    };
+    let mut choices: Vec<String> = runs.iter().zip(ids).take(CHOICES).map(choice).collect();
+    if runs.len() > CHOICES {
+        choices.push(format!("and {} more", runs.len() - CHOICES));
+    }
+    Failure::usage(
+        format!("{problem}: {}", choices.join(", ")),
+        "use one of these ids",
+    )
+}

@@ -3,7 +3,8 @@
 use windlass_cluster::lease::NAMESPACE;
 use windlass_runner::report::list::{step, subject};
 use windlass_runner::{
-    Failure, FailureClass, RunElsewhere, WITHOUT_REPLICA, local_time, replica_selector,
+    Failure, FailureClass, PreparedRun, RunElsewhere, WITHOUT_REPLICA, WorkflowInput, local_time,
+    replica_selector,
 };
 
 use crate::app::App;
@@ -47,8 +48,24 @@ pub(crate) async fn explain(app: &App, mut failure: Failure) -> Failure {
     failure
 }
 
+/// Only a person who is asked after the notice may start over another machine's open run.
+pub(crate) fn check(
+    app: &App,
+    prepared: &PreparedRun,
+    others: &[RunElsewhere],
+    is_asked: bool,
+) -> Result<(), Failure> {
+    let input = WorkflowInput::read(&prepared.plan.workflow, &prepared.input)?;
+    let is_in_the_way = |other: &&RunElsewhere| !is_asked && !other.allows(&input);
+    if let Some(other) = others.iter().find(is_in_the_way) {
+        return Err(refusal(app, other));
+    }
+    print(app, others);
+    Ok(())
+}
+
 /// The error for a start beside such a run, with the class that it has within one journal.
-pub(crate) fn refusal(app: &App, run: &RunElsewhere) -> Failure {
+fn refusal(app: &App, run: &RunElsewhere) -> Failure {
     let kind = if run.driver.is_some() {
         FailureClass::Busy
     } else {

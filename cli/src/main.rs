@@ -1,6 +1,7 @@
 //! The `windlass` command: one file per command in `commands/`, everything else serves them.
 
 mod app;
+mod apply;
 mod args;
 mod clock;
 mod commands;

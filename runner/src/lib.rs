@@ -40,6 +40,7 @@ mod abandon;
 mod access;
 mod adopt;
 mod allowed;
+mod applied;
 mod claim;
 mod connect;
 mod contexts;
@@ -78,6 +79,7 @@ mod workers;
 
 pub use access::{ClusterAccess, ClusterEndpoint};
 pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
+pub use applied::{FileRun, FileRuns};
 pub use contexts::KnownContext;
 pub use elsewhere::RunElsewhere;
 pub use event::RunnerEvent;

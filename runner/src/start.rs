@@ -9,6 +9,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::Plan;
+use windlass_workflows::fleet::AppliedFile;
 use windlass_workflows::local::LocalUse;
 
 use crate::access::ClusterAccess;
@@ -73,6 +74,16 @@ pub struct StartOptions {
     pub approvals: Vec<String>,
     pub reason: Option<String>,
     pub replica: ReplicaOptions,
+    /// Who starts it; by default, the user of this process.
+    pub by: Option<String>,
+    /// Recorded with the plan. A fleet has it in its input.
+    pub file: Option<AppliedFile>,
+}
+
+impl StartOptions {
+    pub(crate) fn requester(&self) -> String {
+        self.by.clone().unwrap_or_else(current_user)
+    }
 }
 
 impl Runner {
@@ -281,12 +292,7 @@ impl Starter {
                 .on(KnownContext::of(&prepared.plan.cluster, &access.endpoint).as_ref()),
             StartMode::Rehearsal(_) => RunLabels::default(),
         };
-        let plan = plan_signal(
-            &prepared.plan,
-            &options.shown,
-            options.reason.clone(),
-            &labels,
-        )?;
+        let plan = approval_signal(&prepared.plan, options, &labels)?;
         Ok(match self.mode {
             StartMode::Rehearsal(_) => [start, plan].map(|what| Request {
                 run,
@@ -297,7 +303,11 @@ impl Starter {
             StartMode::Real(_) => [
                 user_request(run, options.reason.clone(), start),
                 user_request(run, None, plan),
-            ],
+            ]
+            .map(|request| Request {
+                by: options.requester(),
+                ..request
+            }),
         })
     }
 }
@@ -318,6 +328,8 @@ struct ApprovedPlan<'a> {
     approved: PlanApproval,
     #[serde(flatten)]
     labels: &'a RunLabels,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<&'a AppliedFile>,
 }
 
 /// Who agreed to a plan, why, and what they saw.
@@ -338,10 +350,24 @@ pub(crate) fn plan_signal(
     reason: Option<String>,
     labels: &RunLabels,
 ) -> Result<Action, Failure> {
-    let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
-    let approved = PlanApproval {
-        by: current_user(),
+    let options = StartOptions {
+        shown: shown.to_owned(),
         reason,
+        ..StartOptions::default()
+    };
+    approval_signal(plan, &options, labels)
+}
+
+fn approval_signal(
+    plan: &Plan,
+    options: &StartOptions,
+    labels: &RunLabels,
+) -> Result<Action, Failure> {
+    let seen = blake3::hash(options.shown.as_bytes()).to_hex()[..16].to_owned();
+    let file = options.file.as_ref();
+    let approved = PlanApproval {
+        by: options.requester(),
+        reason: options.reason.clone(),
         digest: plan.digest.clone(),
         seen,
     };
@@ -349,6 +375,7 @@ pub(crate) fn plan_signal(
         plan,
         approved,
         labels,
+        file,
     })
     .map_err(|e| {
         Failure::new(

@@ -10,7 +10,14 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Prepare", &["preflight", "plan", "rbac"]),
     (
         "Start and resume",
-        &["start", "resume", "serve", "adopt", "adopt-procedure"],
+        &[
+            "apply",
+            "start",
+            "resume",
+            "serve",
+            "adopt",
+            "adopt-procedure",
+        ],
     ),
     (
         "Inspect",
@@ -51,6 +58,10 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "rbac",
         "windlass rbac eus-update --to-user ana | oc apply -f -",
+    ),
+    (
+        "apply",
+        "windlass apply -f update.yaml\nwindlass apply -f update.yaml --yes --detach",
     ),
     (
         "start",
@@ -228,7 +239,14 @@ const HEADINGS: [(&str, &[&str]); 8] = [
 ];
 
 /// The commands that drive runs, and so send notifications.
-const DRIVING: [&str; 5] = ["start", "resume", "serve", "adopt", "adopt-procedure"];
+const DRIVING: [&str; 6] = [
+    "apply",
+    "start",
+    "resume",
+    "serve",
+    "adopt",
+    "adopt-procedure",
+];
 
 /// The whole command line, with its pages.
 pub(crate) fn command() -> Command {

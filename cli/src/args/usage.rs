@@ -38,7 +38,7 @@ const MEANT: [(&[&str], &str); 9] = [
         &["upgrade", "update", "eus-update"],
         "plan eus-update --help",
     ),
-    (&["apply", "run", "begin", "launch"], "start --help"),
+    (&["run", "begin", "launch"], "start --help"),
     (&["continue", "go", "unpark"], "resume --help"),
     (&["stop", "abort", "kill", "delete"], "cancel --help"),
     (&["log", "logs", "events"], "history"),

@@ -3,6 +3,7 @@
 
 mod adopt;
 mod adopt_procedure;
+mod apply;
 mod approve;
 mod cancel;
 mod check;
@@ -53,6 +54,8 @@ pub(crate) enum CliCommand {
     Plan(plan::Args),
     /// Print the minimum RBAC that a workflow needs
     Rbac(rbac::Args),
+    /// Bring clusters to the goal in a file; safe to repeat
+    Apply(apply::Args),
     /// Plan, ask, and run a workflow; Ctrl-C leaves it resumable
     Start(start::Args),
     /// Continue open runs where they stopped
@@ -131,6 +134,7 @@ impl CliCommand {
             self,
             Self::Preflight(_)
                 | Self::Plan(_)
+                | Self::Apply(_)
                 | Self::Start(_)
                 | Self::Serve(_)
                 | Self::AdoptProcedure(_)
@@ -143,6 +147,7 @@ impl CliCommand {
             Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,
             Self::Plan(args) => plan::run(app, &args).await,
             Self::Preflight(args) => preflight::run(app, &args).await,
+            Self::Apply(args) => Box::pin(apply::run(app, &args)).await,
             Self::Start(args) => start::run(app, &args).await,
             Self::Resume(args) => resume::run(app, &args).await,
             Self::Serve(args) => serve::run(app, &args).await,

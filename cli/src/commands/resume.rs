@@ -43,13 +43,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.reason.clone(),
         replica: args.replica.options(),
     };
-    let resumed = match app.runner.resume(&app.cluster_access(), &options).await {
+    resume(app, &options, args.detach).await
+}
+
+pub(super) async fn resume(app: &App, options: &ResumeOptions, detach: bool) -> Outcome {
+    let resumed = match app.runner.resume(&app.cluster_access(), options).await {
         Ok(resumed) => resumed,
         Err(failure) => return Err(elsewhere::explain(app, failure).await),
     };
     match resumed {
         Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
-        Resumed::HandedOver(run) => follow_handed_over(app, run, args.detach).await,
+        Resumed::HandedOver(run) => follow_handed_over(app, run, detach).await,
         Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {

@@ -4,11 +4,8 @@ mod fleet;
 
 use std::path::{Path, PathBuf};
 
-use windlass_engine::RunId;
 use windlass_runner::report::format;
-use windlass_runner::{
-    Failure, FailureClass, PreparedRun, RunElsewhere, StartOptions, Started, Starter, WorkflowInput,
-};
+use windlass_runner::{Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput};
 use windlass_workflows::Plan;
 
 use crate::app::App;
@@ -18,8 +15,7 @@ use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::fleet::{CommandTarget, FleetArgs};
-use crate::live::drive::{drive, follow_handed_over};
-use crate::live::unattended;
+use crate::live::drive::{follow_started, require_worker};
 use crate::output::progress::ReadProgress;
 use crate::procedure::{ManualProcedure, typed};
 use crate::render::essentials;
@@ -83,21 +79,9 @@ impl Args {
     }
 }
 
-/// Fails if there is no place for a journal, or if its etcd does not answer.
-async fn has_worker(app: &App) -> Result<bool, Failure> {
-    app.journal()?;
-    match app.runner.etcd() {
-        Err(failure) if failure.kind != FailureClass::NotFound => Err(failure),
-        Ok(_) | Err(_) => Ok(app.runner.worker().await.is_some()),
-    }
-}
-
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    if args.consent.detach && !has_worker(app).await? {
-        return Err(Failure::usage(
-            "--detach needs a running worker, and this journal has none",
-            "start `windlass serve` first, or leave out --detach",
-        ));
+    if args.consent.detach {
+        require_worker(app).await?;
     }
     if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
         return fleet::run(app, fleet, &args.consent).await;
@@ -109,14 +93,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         &plan::with_hints(&prepared.plan, &app.ui.hints),
         &prepared.outline,
         Layout {
-            width: width_of_stderr(),
+            width: plan::width_of_stderr(),
             ..Layout::default()
         },
     );
     app.ui.page(&shown);
     let replica = args.consent.replica.options();
     let others = elsewhere::or_none(app, starter.runs_elsewhere(&replica).await);
-    check_runs_elsewhere(app, &args.consent, &prepared, &others)?;
+    let is_asked = app.ui.asks && !args.consent.yes && args.consent.digest.is_none();
+    elsewhere::check(app, &prepared, &others, is_asked)?;
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
@@ -135,32 +120,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         approvals,
         reason: args.consent.reason.clone(),
         replica,
+        ..StartOptions::default()
     };
     let (run, driver) = starter.start(&prepared, options).await?;
-    let exit = args.consent.follow(app, run, driver).await?;
+    let exit = follow_started(app, run, driver, args.consent.detach).await?;
     if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, run).await?;
     }
     Ok(exit)
-}
-
-impl Consent {
-    /// Drives a run that has just started, or follows it in its worker.
-    async fn follow(&self, app: &App, run: RunId, driver: Started) -> Outcome {
-        app.ui.info(&format!("run {run:#}"));
-        Ok(match driver {
-            Started::Here(session) => {
-                unattended::print_hint(app)?;
-                drive(app, *session).await?.conclude_one(app, run)?
-            }
-            Started::HandedOver => follow_handed_over(app, run, self.detach).await?,
-            Started::Recorded => {
-                app.ui.notice("the worker stopped before it took the run");
-                app.ui.notice(&format!("next: windlass resume {run:#}"));
-                Exit::NeedsPerson
-            }
-        })
-    }
 }
 
 /// The work to run, and any drift since it was planned.
@@ -216,25 +183,6 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             "windlass start --help",
         )),
     }
-}
-
-/// Only a person who is asked after the notice may start over another machine's open run.
-fn check_runs_elsewhere(
-    app: &App,
-    consent: &Consent,
-    prepared: &PreparedRun,
-    others: &[RunElsewhere],
-) -> Result<(), Failure> {
-    let input = WorkflowInput::read(&prepared.plan.workflow, &prepared.input)?;
-    let is_asked = app.ui.asks && !consent.yes && consent.digest.is_none();
-    if let Some(other) = others
-        .iter()
-        .find(|other| !is_asked && !other.allows(&input))
-    {
-        return Err(elsewhere::refusal(app, other));
-    }
-    elsewhere::print(app, others);
-    Ok(())
 }
 
 /// An approval is for one digest.
@@ -301,12 +249,6 @@ fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Fai
         message,
         typed(command.chain(consent)),
     )
-}
-
-/// Terminal width of stderr, where the plan is shown.
-fn width_of_stderr() -> Option<usize> {
-    let term = console::Term::stderr();
-    term.is_term().then(|| usize::from(term.size().1))
 }
 
 /// Drift from the plan needs a human decision.

@@ -11,9 +11,10 @@ use windlass_runner::rollout::{
     ClusterSelection, ClusterSource, HUB_WAVE, LAST_WAVE, LabelQuery, Labels, NamePattern,
     SourceKind, WaveRule,
 };
-use windlass_workflows::fleet::{ClusterCount, RolloutStrategy};
+use windlass_workflows::fleet::{AppliedFile, ClusterCount, RolloutStrategy};
 
 use super::options::{FileOption, FileProcedure, overlay};
+use super::statement::statement;
 use super::yaml::{FilePlace, YamlNode};
 use crate::files::text_file;
 
@@ -32,6 +33,10 @@ pub(crate) struct FleetFile {
     pub(crate) overrides: Vec<(FilePlace, ClusterSelection, Vec<FileOption>)>,
     pub(crate) waves: Vec<(FilePlace, WaveRule)>,
     pub(crate) strategy: RolloutStrategy,
+    /// The gates that are approved in advance, as name patterns.
+    pub(crate) approve: Vec<(FilePlace, String)>,
+    pub(crate) reason: Option<String>,
+    pub(crate) applied: AppliedFile,
 }
 
 impl FleetFile {
@@ -51,6 +56,8 @@ impl FleetFile {
             overrides,
             waves,
             strategy,
+            approve,
+            reason,
         ] = root.fields([
             "name",
             "procedure",
@@ -60,9 +67,10 @@ impl FleetFile {
             "overrides",
             "waves",
             "strategy",
+            "approve",
+            "reason",
         ])?;
         let procedure = FileProcedure::read(procedure.ok_or_else(|| needs(&root, "procedure"))?)?;
-        let clusters = clusters.ok_or_else(|| needs(&root, "clusters"))?;
         let overrides = each(overrides, |node| {
             let [clusters, selector, options] = node.fields(["clusters", "selector", "options"])?;
             if clusters.is_none() && selector.is_none() {
@@ -72,16 +80,29 @@ impl FleetFile {
                 procedure.options(Some(options.ok_or_else(|| needs(node, "options"))?))?;
             Ok((node.place.clone(), selection(clusters, selector)?, options))
         })?;
+        let name = name.map_or_else(|| Ok(procedure.name().to_owned()), plain_name)?;
         Ok(Self {
-            name: name.map_or_else(|| Ok(procedure.name().to_owned()), plain_name)?,
+            applied: statement(&name, &root),
+            name,
+            approve: each(approve, |n| Ok((n.place.clone(), n.text()?.to_owned())))?,
+            reason: reason.map(YamlNode::text).transpose()?.map(str::to_owned),
             options: procedure.options(options)?,
-            sources: each(Some(clusters), |n| Ok((n.place.clone(), source(n, own)?)))?,
+            sources: each(clusters, |n| Ok((n.place.clone(), source(n, own)?)))?,
             exclude: each(exclude, |node| Ok((node.place.clone(), pattern(node)?)))?,
             overrides,
             waves: wave_rules(waves)?,
             strategy: strategy.map_or_else(|| Ok(RolloutStrategy::default()), rollout_strategy)?,
             procedure,
         })
+    }
+
+    /// Whether it leaves the cluster to the command line and the kubeconfig.
+    pub(crate) fn is_for_one_cluster(&self) -> bool {
+        self.sources.is_empty()
+    }
+
+    pub(crate) fn approves(&self, gate: &str) -> bool {
+        (self.approve.iter()).any(|(_, name)| NamePattern(name.clone()).matches(gate))
     }
 
     /// The options of one cluster.

@@ -66,6 +66,7 @@ impl FleetPlan {
                 workflow: file.procedure.name().to_owned(),
                 strategy: file.strategy.clone(),
                 waves,
+                file: Some(file.applied.clone()),
             },
             members: members.into_iter().map(|one| (one.id(), one)).collect(),
             blocked,

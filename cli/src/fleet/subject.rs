@@ -38,12 +38,29 @@ pub(crate) struct FleetArgs {
 }
 
 impl FleetArgs {
+    pub(crate) fn read(&self, app: &App) -> Result<FleetFile, Failure> {
+        FleetFile::read(&self.file, app.global.kubeconfig.as_deref())
+    }
+
     pub(crate) async fn plan(&self, app: &App) -> Result<FleetPlan, Failure> {
+        FleetPlan::of_fleet(app, &self.read(app)?).await
+    }
+}
+
+impl FleetPlan {
+    /// The plan of a file that names its clusters.
+    pub(crate) async fn of_fleet(app: &App, file: &FleetFile) -> Result<Self, Failure> {
+        if file.is_for_one_cluster() {
+            let message = "the file has no key clusters, so it describes no fleet";
+            return Err(Failure::usage(
+                message,
+                "add it, or use `windlass apply -f FILE`",
+            ));
+        }
         if app.global.context.is_some() {
             let message = "--context does not apply to a fleet: its file names the clusters";
             return Err(Failure::usage(message, "leave out --context"));
         }
-        let file = FleetFile::read(&self.file, app.global.kubeconfig.as_deref())?;
-        Box::pin(FleetPlan::of(app, &file)).await
+        Box::pin(Self::of(app, file)).await
     }
 }

@@ -9,13 +9,15 @@ use windlass_runner::report::result::{
 };
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::{change, logbook};
-use windlass_runner::{ActiveWorker, DrivenRun, Failure, GatePolicy, Session, local_time};
+use windlass_runner::{
+    ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, local_time,
+};
 use windlass_workflows::FLEET;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::notify::Notifier;
-use crate::live::{Feed, LiveView, RequestSink, WatchEnd, watch_remote};
+use crate::live::{Feed, LiveView, RequestSink, WatchEnd, unattended, watch_remote};
 use crate::output::ui::Ui;
 
 /// The runs after their worker has stopped.
@@ -107,6 +109,41 @@ pub(crate) async fn show(
     Ok(DriveOutcome {
         ending,
         runs: runs?,
+    })
+}
+
+/// For `--detach`. Also fails if there is no place for a journal, or if its etcd does not answer.
+pub(crate) async fn require_worker(app: &App) -> Result<(), Failure> {
+    app.journal()?;
+    match app.runner.etcd() {
+        Err(failure) if failure.kind != FailureClass::NotFound => Err(failure),
+        Ok(_) | Err(_) if app.runner.worker().await.is_some() => Ok(()),
+        Ok(_) | Err(_) => Err(Failure::usage(
+            "--detach needs a running worker, and this journal has none",
+            "start `windlass serve` first, or leave out --detach",
+        )),
+    }
+}
+
+/// Drives a run that has just started, or follows it in its worker.
+pub(crate) async fn follow_started(
+    app: &App,
+    run: RunId,
+    driver: Started,
+    detach: bool,
+) -> Outcome {
+    app.ui.info(&format!("run {run:#}"));
+    Ok(match driver {
+        Started::Here(session) => {
+            unattended::print_hint(app)?;
+            drive(app, *session).await?.conclude_one(app, run)?
+        }
+        Started::HandedOver => follow_handed_over(app, run, detach).await?,
+        Started::Recorded => {
+            app.ui.notice("the worker stopped before it took the run");
+            app.ui.notice(&format!("next: windlass resume {run:#}"));
+            Exit::NeedsPerson
+        }
     })
 }
 

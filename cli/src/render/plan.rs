@@ -40,6 +40,12 @@ pub(crate) struct Layout {
     pub(crate) open_run: Option<RunId>,
 }
 
+/// The width of the terminal on which a plan is shown before a question.
+pub(crate) fn width_of_stderr() -> Option<usize> {
+    let term = console::Term::stderr();
+    term.is_term().then(|| usize::from(term.size().1))
+}
+
 /// Completes the commands in a plan's advice. What the run itself does stays verbatim.
 pub(crate) fn with_hints(plan: &Plan, hints: &Hints) -> Plan {
     let complete = |lines: &[String]| lines.iter().map(|line| hints.complete(line)).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use windlass_engine::control::Action;
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{MAX_PAYLOAD_BYTES, private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
@@ -37,6 +37,7 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, (RunId, Started)> {
         Box::pin(async move {
+            let by = start.options.requester();
             let StartOptions {
                 approvals,
                 reason,
@@ -55,7 +56,10 @@ impl Runner {
             let run = RunId::generate(clock.now());
             let labels = reason.as_deref().map(reason_signal);
             let labels = labels.map(|signal| user_request(run, None, signal));
-            let request = user_request(run, reason, action);
+            let request = Request {
+                by,
+                ..user_request(run, reason, action)
+            };
             let dir = self.journal_dir()?;
             refuse_newer(dir)?;
             private::check(dir)?;

@@ -22,7 +22,24 @@ impl Runner {
         run: RunId,
         send: impl Fn(Request) -> Sent,
     ) -> Result<Withdrawal, Failure> {
-        let by = requester(fleet);
+        let reason = "its fleet was rejected, or its cluster skipped";
+        self.withdraw(run, &requester(fleet), reason, send).await
+    }
+
+    /// Whether a run has begun a step that changes its cluster.
+    pub fn has_changed_cluster(&self, run: RunId) -> Result<bool, Failure> {
+        let records = self.view()?.records_of(run);
+        Ok(has_changed(&records.collect::<Result<Vec<Record>, _>>()?))
+    }
+
+    /// The same as [`Self::withdraw_child`], for any run and requester.
+    pub async fn withdraw<Sent: Future<Output = Result<(), Failure>>>(
+        &self,
+        run: RunId,
+        by: &str,
+        reason: &str,
+        send: impl Fn(Request) -> Sent,
+    ) -> Result<Withdrawal, Failure> {
         let mut refused = None;
         loop {
             let records = self.view()?.records_of(run);
@@ -46,8 +63,8 @@ impl Runner {
             };
             let request = Request {
                 run,
-                by: by.clone(),
-                reason: Some("its fleet was rejected, or its cluster skipped".to_owned()),
+                by: by.to_owned(),
+                reason: Some(reason.to_owned()),
                 what,
             };
             let answer = send(request).await;

@@ -13,6 +13,16 @@ pub struct FleetInput {
     pub strategy: RolloutStrategy,
     /// In order; canary waves come first.
     pub waves: Vec<FleetWave>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<AppliedFile>,
+}
+
+/// What the file said from which a run was started.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct AppliedFile {
+    pub name: String,
+    /// One for each value, such as `options.to: 4.18`, without comments and layout.
+    pub lines: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ mod workflow;
 
 pub use decide::{FleetDecision, decide, is_stopped};
 pub use history::FleetHistory;
-pub use input::{ClusterCount, FleetInput, FleetMember, FleetWave, RolloutStrategy};
+pub use input::{AppliedFile, ClusterCount, FleetInput, FleetMember, FleetWave, RolloutStrategy};
 pub use progress::{
     CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberProgress,
     MemberState,

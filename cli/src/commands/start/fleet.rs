@@ -1,25 +1,26 @@
 //! `windlass start fleet`
 
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, FleetStart, StartOptions};
-use windlass_workflows::fleet::FleetInput;
+use windlass_runner::{Failure, FailureClass, StartOptions};
 
 use super::Consent;
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::{FleetArgs, FleetPlan, render};
+use crate::fleet::{FleetArgs, FleetFile, FleetPlan, render};
+use crate::live::drive::follow_started;
 use crate::output::ui::Format;
 use crate::procedure::typed;
 
 pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outcome {
-    let plan = args.plan(app).await?;
+    let file = args.read(app)?;
+    let plan = FleetPlan::of_fleet(app, &file).await?;
     let shown = render::text(&plan);
     app.ui.page(&shown);
     let digest = plan.digest();
     let is_agreed = consent.digest.is_some() || consent.yes;
     // A person is asked about the blocked clusters; --yes does not leave any out.
     plan.refuse_blocked(args.leave_out_blocked || (app.ui.asks && !is_agreed))?;
-    let (input, approvals) = approved(&plan, consent)?;
+    let approvals = approved(&plan, &file, consent)?;
     if let Some(given) = consent.digest.as_ref().filter(|given| **given != digest) {
         return Err(Failure::usage(
             format!("you approved plan {given}, but the plan for this fleet is now {digest}"),
@@ -30,38 +31,24 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
         app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
-    for (id, member) in &plan.members {
-        app.runner.remember_endpoint(id, &member.endpoint)?;
-    }
-    let first = input.members().next().map(|(_, first)| first.id.as_str());
-    let clock = app.runner.clock_of(first);
-    drop(plan);
-    let start = FleetStart {
-        input,
-        digest,
-        options: StartOptions {
-            shown,
-            approvals,
-            reason: consent.reason.clone(),
-            replica: consent.replica.options(),
-        },
+    let options = StartOptions {
+        shown,
+        approvals,
+        reason: consent.reason.clone().or(file.reason),
+        replica: consent.replica.options(),
+        ..StartOptions::default()
     };
-    let (run, driver) = app.runner.start_fleet(start, &clock).await?;
-    let exit = consent.follow(app, run, driver).await?;
+    let (run, driver) = plan.start(app, options).await?;
+    let exit = follow_started(app, run, driver, consent.detach).await?;
     if app.ui.format != Format::Table || !consent.detach {
         crate::commands::status::print(app, run).await?;
     }
     Ok(exit)
 }
 
-/// The input with the clusters' approved gates, and the fleet's own.
-fn approved(plan: &FleetPlan, consent: &Consent) -> Result<(FleetInput, Vec<String>), Failure> {
-    let mut own = plan.wave_gates();
-    let gates: Vec<String> = plan
-        .cluster_gates()
-        .into_keys()
-        .chain(own.clone())
-        .collect();
+/// The gates that are approved in advance.
+fn approved(plan: &FleetPlan, file: &FleetFile, consent: &Consent) -> Result<Vec<String>, Failure> {
+    let mut gates = plan.gates();
     if let Some(unknown) = consent.approve.iter().find(|name| !gates.contains(name)) {
         let next = match gates.len() {
             0 => "leave --approve out".to_owned(),
@@ -72,14 +59,8 @@ fn approved(plan: &FleetPlan, consent: &Consent) -> Result<(FleetInput, Vec<Stri
             next,
         ));
     }
-    let is_approved = |gate: &String| consent.yes || consent.approve.contains(gate);
-    let mut input = plan.input.clone();
-    for member in input.waves.iter_mut().flat_map(|wave| &mut wave.clusters) {
-        member.approvals = plan.members[&member.id].prepared.plan.gates();
-        member.approvals.retain(is_approved);
-    }
-    own.retain(is_approved);
-    Ok((input, own))
+    gates.retain(|gate| consent.yes || consent.approve.contains(gate) || file.approves(gate));
+    Ok(gates)
 }
 
 async fn confirm(app: &App, plan: &FleetPlan) -> Result<bool, Failure> {

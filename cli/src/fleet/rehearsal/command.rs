@@ -181,6 +181,7 @@ fn invented(app: &App, file: &FleetFile, count: usize) -> FleetInput {
         workflow: file.procedure.name().to_owned(),
         strategy: file.strategy.clone(),
         waves: waves.collect(),
+        file: None,
     }
 }
 

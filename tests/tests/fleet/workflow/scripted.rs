@@ -53,6 +53,7 @@ pub fn fleet_of(sizes: &[usize], strategy: RolloutStrategy) -> FleetInput {
         workflow: "cluster-update".to_owned(),
         strategy,
         waves: sizes.iter().enumerate().map(wave).collect(),
+        file: None,
     }
 }
 

@@ -1,0 +1,108 @@
+//! The run that applying a file would start.
+
+use serde_json::json;
+use windlass_engine::RunId;
+use windlass_runner::rollout::NamePattern;
+use windlass_runner::{Failure, PreparedRun, ReplicaOptions, StartOptions, Started, Starter};
+use windlass_workflows::fleet::AppliedFile;
+
+use crate::app::App;
+use crate::fleet::{FleetFile, FleetPlan};
+
+pub(crate) struct Proposal {
+    pub(crate) work: ProposedWork,
+    /// The gates that the file approves in advance.
+    pub(crate) approvals: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// How people stopped this work before. Starting it again needs a person or the digest.
+    pub(crate) stops: Vec<String>,
+    file: AppliedFile,
+    reason: Option<String>,
+}
+
+pub(crate) enum ProposedWork {
+    One {
+        starter: Starter,
+        prepared: PreparedRun,
+    },
+    Fleet(FleetPlan),
+}
+
+/// Who starts a proposal, and how.
+pub(crate) struct ApplyTerms {
+    pub(crate) by: String,
+    /// Replaces the file's.
+    pub(crate) reason: Option<String>,
+    pub(crate) replica: ReplicaOptions,
+}
+
+impl ProposedWork {
+    pub(super) fn digest(&self) -> String {
+        match self {
+            Self::One { prepared, .. } => prepared.plan.digest.clone(),
+            Self::Fleet(plan) => plan.digest(),
+        }
+    }
+
+    fn gates(&self) -> Vec<String> {
+        match self {
+            Self::One { prepared, .. } => prepared.plan.gates(),
+            Self::Fleet(plan) => plan.gates(),
+        }
+    }
+}
+
+impl Proposal {
+    pub(super) fn new(file: &FleetFile, work: ProposedWork, stops: Vec<String>) -> Self {
+        let mut approvals = work.gates();
+        // No error: a cluster that is half done has fewer gates.
+        let names = file
+            .approve
+            .iter()
+            .map(|(_, name)| NamePattern(name.clone()));
+        let unused = names.filter(|name| !approvals.iter().any(|gate| name.matches(gate)));
+        let warnings = unused.map(|name| format!("approve: this plan has no gate {}", name.0));
+        let warnings = warnings.collect();
+        approvals.retain(|gate| file.approves(gate));
+        Self {
+            work,
+            approvals,
+            warnings,
+            stops,
+            file: file.applied.clone(),
+            reason: file.reason.clone(),
+        }
+    }
+
+    /// Covers the plan, the file with its approvals, and the stops that it overrules.
+    pub(crate) fn digest(&self) -> String {
+        super::digest_of(&json!([self.work.digest(), self.file, self.stops]))
+    }
+
+    pub(crate) fn refuse_blocked(&self, leave_out: bool) -> Result<(), Failure> {
+        match &self.work {
+            ProposedWork::One { prepared, .. } => prepared.refuse_blocked_as_printed(),
+            ProposedWork::Fleet(plan) => plan.refuse_blocked(leave_out),
+        }
+    }
+
+    /// Records the run. A fleet leaves its blocked clusters out.
+    pub(crate) async fn start(
+        self,
+        app: &App,
+        terms: ApplyTerms,
+    ) -> Result<(RunId, Started), Failure> {
+        let options = StartOptions {
+            shown: self.text(app, None),
+            approvals: self.approvals,
+            reason: terms.reason.or(self.reason),
+            replica: terms.replica,
+            by: Some(terms.by),
+            file: Some(self.file),
+        };
+        match self.work {
+            ProposedWork::One { starter, prepared } => starter.start(&prepared, options).await,
+            ProposedWork::Fleet(plan) => plan.start(app, options).await,
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! An application as text and as JSON.
+
+use serde_json::{Value, json};
+use windlass_runner::report::format::{self, PushLine as _};
+use windlass_runner::{Failure, FailureClass, local_time};
+use windlass_workflows::FLEET;
+
+use super::{Application, FileChange, Proposal, ProposedWork};
+use crate::app::App;
+use crate::fleet;
+use crate::render::plan::{self, Layout};
+
+impl Application {
+    pub(crate) fn text(&self, app: &App, width: Option<usize>) -> String {
+        let mut text = String::new();
+        match self {
+            Self::Nothing(done) => {
+                let count = format::count(done.len(), "cluster");
+                text.line(format!("nothing to do on {count}"));
+                for (name, why) in done {
+                    text.line(format!("  {name}: {why}"));
+                }
+            }
+            Self::Open { run, outside } => {
+                let since = local_time::moment(run.started_at);
+                text.line(format!(
+                    "run {:#} of this file is open since {since}",
+                    run.run
+                ));
+                if !outside.is_empty() {
+                    let names = outside.join(", ");
+                    text.line(format!(
+                        "not in it, and left for the next apply after its end: {names}"
+                    ));
+                }
+            }
+            Self::Changed(change) => text = change.text(),
+            Self::Start(proposal) => text = proposal.text(app, width),
+        }
+        text
+    }
+
+    /// The JSON form is a public contract.
+    pub(crate) fn value(&self) -> Result<Value, Failure> {
+        let mut value = match self {
+            Self::Nothing(done) => json!({"action": "none", "done": done}),
+            Self::Open { run, outside } => {
+                json!({"action": "continue", "run": run.run, "outside": outside})
+            }
+            Self::Changed(change) => json!({
+                "action": "replace",
+                "run": change.run.run,
+                "difference": change.difference,
+                "under_way": change.is_under_way,
+            }),
+            Self::Start(proposal) => proposal.value()?,
+        };
+        value["digest"] = json!(self.digest());
+        Ok(value)
+    }
+}
+
+impl FileChange {
+    fn text(&self) -> String {
+        let mut text = String::new();
+        text.line(format!(
+            "the file has changed since run {:#} began",
+            self.run.run
+        ));
+        for line in &self.difference {
+            text.line(format!("  {line}"));
+        }
+        if self.is_under_way {
+            return text;
+        }
+        text.push('\n');
+        text.line(if self.run.workflow == FLEET {
+            "Applying it ends that run and plans anew. The runs of clusters that have changed \
+             nothing are cancelled. The others go on as they began, and the new run waits for them."
+        } else {
+            "Applying it cancels that run, which has changed nothing, and plans anew."
+        });
+        text.line(format!("\ndigest {}", self.digest));
+        text
+    }
+}
+
+impl Proposal {
+    pub(super) fn text(&self, app: &App, width: Option<usize>) -> String {
+        let text = match &self.work {
+            ProposedWork::One { prepared, .. } => plan::text(
+                &plan::with_hints(&prepared.plan, &app.ui.hints),
+                &prepared.outline,
+                Layout {
+                    width,
+                    ..Layout::default()
+                },
+            ),
+            ProposedWork::Fleet(plan) => fleet::render::text(plan),
+        };
+        // A person sees one digest: the one that `apply` takes.
+        let mut text = text.replace(&self.work.digest(), &self.digest());
+        if !self.approvals.is_empty() {
+            text.line(format!(
+                "approved in advance: {}",
+                self.approvals.join(", ")
+            ));
+        }
+        for warning in &self.warnings {
+            text.line(format!("warning: {warning}"));
+        }
+        if !self.stops.is_empty() {
+            text.line("\nthis starts again what people have stopped");
+        }
+        for stop in &self.stops {
+            text.line(format!("  {stop}"));
+        }
+        text
+    }
+
+    fn value(&self) -> Result<Value, Failure> {
+        let mut value = json!({
+            "action": "start",
+            "approvals": self.approvals,
+            "warnings": self.warnings,
+            "stops": self.stops,
+        });
+        match &self.work {
+            ProposedWork::One { prepared, .. } => {
+                value["plan"] =
+                    plan::value(&prepared.plan, &prepared.outline).map_err(|error| {
+                        let message = format!("the plan can't be written as JSON: {error}");
+                        Failure::new(FailureClass::Failed, message, "leave out -o")
+                    })?;
+            }
+            ProposedWork::Fleet(plan) => value["fleet"] = fleet::render::value(plan),
+        }
+        Ok(value)
+    }
+}

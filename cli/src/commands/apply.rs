@@ -1,0 +1,208 @@
+//! `windlass apply`
+
+use std::path::PathBuf;
+
+use windlass_engine::OpenRun;
+use windlass_runner::report::format;
+use windlass_runner::{Failure, FailureClass, ResumeOptions, current_user};
+
+use crate::app::App;
+use crate::apply::{Application, ApplyTerms, FileChange, Proposal, ProposedWork};
+use crate::args::replica::ReplicaArgs;
+use crate::elsewhere;
+use crate::exit::{Exit, Outcome};
+use crate::fleet::FleetFile;
+use crate::live::WatchEnd;
+use crate::live::drive::{conclude, follow_handed_over, follow_started, require_worker};
+use crate::output::ui::Format;
+use crate::procedure::typed;
+use crate::render::{essentials, plan};
+
+/// Bring clusters to the goal that a file states. It shows the plan, asks and starts; or it
+/// continues the file's open run; or it says that there is nothing to do. Safe to repeat.
+///
+/// To see what it would do: `windlass plan -f FILE`
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The workflow, its options and its clusters
+    #[arg(short, long, value_name = "FILE")]
+    file: PathBuf,
+    /// Start without asking. Gates are approved only by the file, or by people
+    #[arg(long)]
+    yes: bool,
+    /// Go ahead only if the plan has this digest. Also replaces the open run of a changed file, or
+    /// starts again what a person has stopped
+    #[arg(long, value_name = "DIGEST")]
+    digest: Option<String>,
+    /// Go ahead without the clusters that can't start
+    #[arg(long)]
+    leave_out_blocked: bool,
+    /// Why, for the record [default: the file's reason]
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    /// Leave the run to the running worker and return at once
+    #[arg(long)]
+    detach: bool,
+    #[command(flatten)]
+    replica: ReplicaArgs,
+}
+
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let file = FleetFile::read(&args.file, app.global.kubeconfig.as_deref())?;
+    if args.detach {
+        require_worker(app).await?;
+    }
+    let mut digest = args.digest.as_deref();
+    loop {
+        let application = Application::of(app, &file).await?;
+        let text = application.text(app, plan::width_of_stderr());
+        match application {
+            Application::Nothing(_) if app.ui.format == Format::Table => app.ui.data(&text)?,
+            Application::Nothing(_) => app.ui.value(&application.value()?)?,
+            Application::Open { run, .. } => {
+                app.ui.page(&text);
+                let exit = go_on(app, args, &run).await?;
+                return print_status(app, run.run, exit).await;
+            }
+            Application::Changed(ref change) => {
+                app.ui.page(&text);
+                let own = application.digest().unwrap_or_default();
+                // The digest was for the change, not for the plan that follows.
+                if !agrees_to_change(app, change, digest.take(), &own).await? {
+                    return Ok(declined(app));
+                }
+                change.replace(app, &current_user()).await?;
+                app.ui.info(&format!("run {:#} has ended", change.run.run));
+                continue;
+            }
+            Application::Start(proposal) => {
+                app.ui.page(&text);
+                return start(app, args, *proposal, digest).await;
+            }
+        }
+        return Ok(Exit::Done);
+    }
+}
+
+/// Only a person lifts a pause or unparks a run.
+async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
+    if run.is_suspended() {
+        return Ok(conclude(app, std::slice::from_ref(run), WatchEnd::Settled));
+    }
+    let has_worker = args.detach || app.runner.driver_of(run).await.is_some();
+    if has_worker && !app.runner.undriven().await.contains_key(&run.run) {
+        return follow_handed_over(app, run.run, args.detach).await;
+    }
+    let options = ResumeOptions {
+        run: Some(run.run.to_string()),
+        replica: args.replica.options(),
+        ..ResumeOptions::default()
+    };
+    super::resume::resume(app, &options, args.detach).await
+}
+
+async fn start(app: &App, args: &Args, proposal: Proposal, digest: Option<&str>) -> Outcome {
+    let replica = args.replica.options();
+    let is_agreed = digest.is_some() || (args.yes && proposal.stops.is_empty());
+    let is_asked = app.ui.asks && !is_agreed;
+    if let ProposedWork::One { starter, prepared } = &proposal.work {
+        let others = elsewhere::or_none(app, starter.runs_elsewhere(&replica).await);
+        elsewhere::check(app, prepared, &others, is_asked)?;
+    }
+    // A person is asked about the blocked clusters; --yes does not leave any out.
+    proposal.refuse_blocked(args.leave_out_blocked || is_asked)?;
+    refuse_other(digest, &proposal.digest())?;
+    if !is_agreed && !confirm(app, &proposal).await? {
+        return Ok(declined(app));
+    }
+    let terms = ApplyTerms {
+        by: current_user(),
+        reason: args.reason.clone(),
+        replica,
+    };
+    let (run, driver) = proposal.start(app, terms).await?;
+    let exit = follow_started(app, run, driver, args.detach).await?;
+    print_status(app, run, exit).await
+}
+
+async fn print_status(app: &App, run: windlass_engine::RunId, exit: Exit) -> Outcome {
+    if app.ui.format != Format::Table || app.runner.fleet_table(run)?.is_some() {
+        super::status::print(app, run).await?;
+    }
+    Ok(exit)
+}
+
+fn declined(app: &App) -> Exit {
+    app.ui.info("nothing was changed");
+    Exit::NeedsPerson
+}
+
+async fn agrees_to_change(
+    app: &App,
+    change: &FileChange,
+    given: Option<&str>,
+    digest: &str,
+) -> Result<bool, Failure> {
+    change.refuse_under_way()?;
+    refuse_other(given, digest)?;
+    if given.is_some() {
+        return Ok(true);
+    }
+    if !app.ui.asks {
+        return Err(needs_digest("--yes does not replace an open run", digest));
+    }
+    let question = format!("End run {:#} and plan anew? [y/N]", change.run.run);
+    Ok(app.ui.confirm(&question).await)
+}
+
+async fn confirm(app: &App, proposal: &Proposal) -> Result<bool, Failure> {
+    if !app.ui.asks {
+        let cause = if proposal.stops.is_empty() {
+            "there is no terminal to confirm on. --digest starts exactly this plan, --yes any"
+        } else {
+            "--yes does not start again what a person has stopped"
+        };
+        return Err(needs_digest(cause, &proposal.digest()));
+    }
+    let question = match &proposal.work {
+        ProposedWork::One { prepared, .. } => {
+            // The plan may have scrolled away.
+            let summary = essentials::text(&prepared.plan, &prepared.outline);
+            app.ui.page(summary.trim_end());
+            "Start this run? [y/N]".to_owned()
+        }
+        ProposedWork::Fleet(plan) => {
+            let clusters = format::count(plan.members.len(), "cluster");
+            match plan.blocked.len() {
+                0 => format!("Start this fleet of {clusters}? [y/N]"),
+                blocked => format!(
+                    "Start this fleet of {clusters}, without the {blocked} that can't start? [y/N]"
+                ),
+            }
+        }
+    };
+    Ok(app.ui.confirm(&question).await)
+}
+
+fn refuse_other(given: Option<&str>, digest: &str) -> Result<(), Failure> {
+    match given {
+        Some(given) if given != digest => Err(Failure::new(
+            FailureClass::NeedsPerson,
+            format!("nothing was changed: you approved {given}, but the digest is now {digest}"),
+            format!("read what is above, then approve it with --digest {digest}"),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn needs_digest(cause: &str, digest: &str) -> Failure {
+    let mut words: Vec<String> = std::env::args().collect();
+    // One that was given is used up.
+    if let Some(at) = words.iter().position(|word| word == "--digest") {
+        words.drain(at..words.len().min(at + 2));
+    }
+    words.retain(|word| !word.starts_with("--digest="));
+    words.extend(["--digest".to_owned(), digest.to_owned()]);
+    let message = format!("nothing was changed: {cause}");
+    Failure::new(FailureClass::NeedsPerson, message, typed(words.into_iter()))
+}

@@ -1,0 +1,43 @@
+//! Records the run of a fleet whose plan was approved.
+
+use windlass_engine::RunId;
+use windlass_runner::{Failure, FleetStart, StartOptions, Started};
+
+use super::plan::FleetPlan;
+use crate::app::App;
+
+impl FleetPlan {
+    /// The gates of the clusters' runs, then those of the fleet's own.
+    pub(crate) fn gates(&self) -> Vec<String> {
+        let of_clusters = self.cluster_gates().into_keys();
+        of_clusters.chain(self.wave_gates()).collect()
+    }
+
+    /// The approvals of `options` are any of [`Self::gates`].
+    pub(crate) async fn start(
+        self,
+        app: &App,
+        mut options: StartOptions,
+    ) -> Result<(RunId, Started), Failure> {
+        let mut input = self.input.clone();
+        for member in input.waves.iter_mut().flat_map(|wave| &mut wave.clusters) {
+            member.approvals = self.members[&member.id].prepared.plan.gates();
+            (member.approvals).retain(|gate| options.approvals.contains(gate));
+        }
+        let own = self.wave_gates();
+        options.approvals.retain(|gate| own.contains(gate));
+        for (id, member) in &self.members {
+            app.runner.remember_endpoint(id, &member.endpoint)?;
+        }
+        let first = input.members().next().map(|(_, first)| first.id.as_str());
+        let clock = app.runner.clock_of(first);
+        let digest = self.digest();
+        drop(self);
+        let start = FleetStart {
+            input,
+            digest,
+            options,
+        };
+        app.runner.start_fleet(start, &clock).await
+    }
+}

@@ -90,16 +90,14 @@ impl RunView {
             | Event::TimeoutChanged { .. } => self.overridden(record),
             Event::CancelRequested { by, reason } => {
                 self.cancel = Some(decision(false, by, reason.as_ref(), record.at));
-                self.parked_at = None;
-                self.close_answered(StepState::GivenUp, record.at);
+                self.give_up(record.at);
             }
             Event::RunParked { why } => self.parked(why, record.at),
             Event::RunUnparked { .. } => self.parked_at = None,
             Event::RunResumed { .. } => self.resumes.extend(resume_of(record)),
             Event::RunCompleted { .. } | Event::RunFailed { .. } | Event::RunCancelled { .. } => {
                 self.ended_at = Some(record.at);
-                self.parked_at = None;
-                self.close_answered(StepState::GivenUp, record.at);
+                self.give_up(record.at);
             }
             Event::RunStarted { .. }
             | Event::RunAdopted { .. }
@@ -381,6 +379,15 @@ impl RunView {
             step.ended_at = Some(at);
         });
         self.live.remove(&command);
+    }
+
+    /// After a cancellation or the end, no gate can be answered any more.
+    fn give_up(&mut self, at: Timestamp) {
+        self.parked_at = None;
+        for gate in self.gates.iter_mut().filter(|gate| gate.is_open()) {
+            gate.opened_at = None;
+        }
+        self.close_answered(StepState::GivenUp, at);
     }
 
     /// Closes the steps that the shared fold closed after an external request.

@@ -135,7 +135,8 @@ pub struct GateView {
     pub name: String,
     /// The question shown to the approver; empty until it opens.
     pub text: String,
-    /// When it opened, if it has.
+    /// When it opened; `None` before that, and once a cancellation or the end has left it
+    /// unanswered.
     pub opened_at: Option<Timestamp>,
     /// The last decision on it.
     pub decision: Option<Decision>,

@@ -371,6 +371,10 @@ fn a_gate_keeps_who_decided_and_why() {
         assert_eq!(view.open_gates().count(), usize::from(open));
     };
     check(vec![gate(0)], true, None);
+    check(vec![gate(0), cancel()], false, None);
+    check(vec![gate(0), cancel(), gate(1)], true, None);
+    let error = "lost".to_owned();
+    check(vec![gate(0), E::RunFailed { error }], false, None);
     check(vec![approved(true)], false, Some((true, "bo", None)));
     check(
         vec![approved(true), gate(0)],

@@ -3,6 +3,7 @@
 mod access;
 mod certificate;
 pub(crate) mod error;
+mod hive;
 mod http_client;
 pub(crate) mod hub;
 pub(crate) mod identity;
@@ -26,6 +27,22 @@ impl Connection {
         Kubeconfig::read(self)
             .map(|kubeconfig| kubeconfig.context_names())
             .unwrap_or_default()
+    }
+
+    /// The names of the kubeconfig's contexts that lead to a server, in the form that
+    /// [`pinned`](Self::pinned) gives. Empty if the kubeconfig is unreadable.
+    pub fn contexts_at(&self, is_server: impl Fn(&str) -> bool) -> Vec<String> {
+        let Ok(kubeconfig) = Kubeconfig::read(self) else {
+            return Vec::new();
+        };
+        let server_of = |name: &str| {
+            let target = kubeconfig.target(Some(name)).ok()?;
+            let server = access::address(target.cluster.server.as_deref()).ok()?;
+            Some(server.to_string())
+        };
+        let mut names = kubeconfig.context_names();
+        names.retain(|name| server_of(name).is_some_and(|it| is_server(it.trim_end_matches('/'))));
+        names
     }
 
     /// The same connection, independent of the environment, the working directory and the current

@@ -208,7 +208,7 @@ fn unusable(cause: impl Into<String>) -> ConnectError {
 }
 
 /// As in kubectl, an address without a scheme means plain HTTP.
-fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
+pub(super) fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
     let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
     let whole = if server.contains("://") {
         server.to_owned()

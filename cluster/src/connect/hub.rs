@@ -15,6 +15,7 @@ use crate::api::{Projection, Query};
 use crate::client::{Cluster, Settings};
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
+use crate::connect::hive;
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
 use crate::limiter::Limiter;
@@ -167,11 +168,15 @@ impl HubLogin {
     ) -> BoxFuture<'a, Result<ApiAccess, ConnectError>> {
         Box::pin(async move {
             let hub = Cluster::open(hub, hub.access()?, None, settings, attendance).await?;
-            let kubeconfig = self.kubeconfig(&hub).await?;
+            let (kubeconfig, deployment) = self.kubeconfig(&hub).await?;
             // A parser's message could quote the credentials.
-            let access = Kubeconfig::foreign(&kubeconfig)
-                .and_then(ApiAccess::to)
-                .map_err(|_| self.missing("its address, certificates or kubeconfig are invalid"))?;
+            let invalid = |_| self.missing("its address, certificates or kubeconfig are invalid");
+            let mut target = Kubeconfig::foreign(&kubeconfig).map_err(invalid)?;
+            if let Some(deployment) = deployment {
+                hive::redirect(&mut target.cluster, &deployment)
+                    .map_err(|why| self.missing(why))?;
+            }
+            let access = ApiAccess::to(target).map_err(invalid)?;
             if !access.verifies_server() {
                 return Err(self.missing("its address does not start with https://"));
             }
@@ -179,7 +184,8 @@ impl HubLogin {
         })
     }
 
-    async fn kubeconfig(&self, hub: &Cluster) -> Result<Vec<u8>, ConnectError> {
+    /// With the ClusterDeployment, if it is Hive's.
+    async fn kubeconfig(&self, hub: &Cluster) -> Result<(Vec<u8>, Option<Value>), ConnectError> {
         let namespace = Some(self.namespace.as_str());
         match &self.inventory {
             HubInventory::Acm { account } => {
@@ -189,7 +195,8 @@ impl HubLogin {
                     return Err(self.missing("it has no API address"));
                 }
                 let token = self.secret(hub, account, "token").await?;
-                Ok(token_kubeconfig(config, &String::from_utf8_lossy(&token)))
+                let token = String::from_utf8_lossy(&token);
+                Ok((token_kubeconfig(config, &token), None))
             }
             HubInventory::Hive => {
                 let deployment = self.get(hub, CLUSTER_DEPLOYMENTS, namespace, &self.name);
@@ -197,11 +204,12 @@ impl HubLogin {
                 let reference = &deployment["spec"]["clusterMetadata"]["adminKubeconfigSecretRef"];
                 let secret = reference["name"].as_str().filter(|name| !name.is_empty());
                 let secret = secret.ok_or_else(|| self.missing("it names no admin kubeconfig"))?;
-                self.secret(hub, secret, "kubeconfig").await
+                let kubeconfig = self.secret(hub, secret, "kubeconfig").await?;
+                Ok((kubeconfig, Some(deployment)))
             }
             HubInventory::ClusterApi => {
                 let secret = format!("{}-kubeconfig", self.name);
-                self.secret(hub, &secret, "value").await
+                Ok((self.secret(hub, &secret, "value").await?, None))
             }
         }
     }

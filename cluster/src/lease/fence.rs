@@ -1,5 +1,6 @@
 //! The fence: checks the lease before each write, and blocks the write if it is lost.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::watch;
@@ -24,6 +25,8 @@ pub(crate) struct Fence {
     lost: watch::Sender<Option<Lost>>,
     /// When the last unanswered write was sent.
     unsettled: Mutex<Option<Instant>>,
+    /// The permits that exist. An aborted task keeps its own for a moment.
+    in_flight: AtomicUsize,
 }
 
 impl Fence {
@@ -34,6 +37,7 @@ impl Fence {
             epoch,
             lost: watch::Sender::new(None),
             unsettled: Mutex::new(None),
+            in_flight: AtomicUsize::new(0),
         })
     }
 
@@ -94,6 +98,7 @@ impl Fence {
             self.check(current.as_ref(), time.at(clock.now()))
                 .map_err(|lost| refused(CallFailure::Fenced(lost.to_string())))?;
             if began.is_recent(clock) {
+                self.in_flight.fetch_add(1, Ordering::SeqCst);
                 return Ok(WritePermit {
                     fence: self.clone(),
                     settled: false,
@@ -107,6 +112,9 @@ impl Fence {
 
     /// Whether one of our writes may still take effect.
     pub(super) fn is_unsettled(&self) -> bool {
+        if self.in_flight.load(Ordering::SeqCst) > 0 {
+            return true;
+        }
         let left = *self
             .unsettled
             .lock()
@@ -140,6 +148,7 @@ impl Drop for WritePermit {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
+        self.fence.in_flight.fetch_sub(1, Ordering::SeqCst);
     }
 }
 

@@ -353,7 +353,7 @@ const FASTEST: f64 = 30.0;
 
 impl Cluster {
     /// Scales a duration, typically a lease timing, to this cluster's clock speed.
-    pub(crate) fn scaled(&self, time: Duration) -> Duration {
+    pub fn scaled(&self, time: Duration) -> Duration {
         time.div_f64(self.transport.clock.speed().clamp(1.0, FASTEST))
     }
 

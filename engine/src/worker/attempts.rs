@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tracing::Instrument as _;
 
 use crate::activity::{ActivityError, Attempt, Effect};
@@ -37,7 +37,10 @@ impl Worker {
         let number = info.attempt.number;
         let hook = self.options.hook.clone();
         let observer = self.observer(run, Some(command));
+        let (ready, until_ready) = oneshot::channel::<()>();
         let attempt = async move {
+            // On another thread, it must not lift a change that is still being watched.
+            let _ = until_ready.await;
             let make = || (entry.run)(&input, setting.clone());
             let run_once = || observer.clone().scope(guarded(make));
             let before = hook
@@ -68,9 +71,10 @@ impl Worker {
                 result,
             });
         };
-        let task = tokio::spawn(attempt.instrument(span)).abort_handle();
+        let task = self.steps.spawn(attempt.instrument(span));
         self.track_attempt(run, command, number, false, task);
         self.follow_lift(run, command);
+        drop(ready);
     }
 
     /// Call this when an attempt has started or failed.
@@ -117,7 +121,7 @@ impl Worker {
                 result,
             });
         };
-        let task = tokio::spawn(outcome_check.instrument(span)).abort_handle();
+        let task = self.steps.spawn(outcome_check.instrument(span));
         self.track_attempt(run, command, number, true, task);
     }
 
@@ -382,10 +386,13 @@ impl Worker {
             driven.attempts.clear();
         }
         let grace = STOP_GRACE.mul_f64(self.clock.speed());
-        for keeper in lifted {
-            keeper.restore_within(grace).await;
-        }
-        futures::future::join_all(kept.iter().map(|keeper| keeper.let_lapse(grace))).await;
+        let last_writes = async move {
+            for keeper in lifted {
+                keeper.restore_within(grace).await;
+            }
+            futures::future::join_all(kept.iter().map(|keeper| keeper.let_lapse(grace))).await;
+        };
+        self.steps.run(last_writes).await;
         outcome
     }
 }

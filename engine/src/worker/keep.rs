@@ -109,8 +109,8 @@ impl Worker {
             if ending.contains(&keeping.generation) {
                 keeping.watch = None;
             } else if keeping.watch.is_none() {
-                let task = tokio::spawn(keeping.keeper.clone().watch());
-                keeping.watch = Some(WatchTask(task.abort_handle()));
+                let task = self.steps.spawn(keeping.keeper.clone().watch());
+                keeping.watch = Some(WatchTask(task));
             }
         }
         if let Some(driven) = self.runs.get_mut(&run) {

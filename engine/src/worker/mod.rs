@@ -22,6 +22,7 @@ mod outcome;
 mod progress;
 mod relay;
 mod shared_journal;
+mod step_runtime;
 mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -178,6 +179,7 @@ pub struct Worker {
     callers: calls::Callers,
     busy: Arc<blocking::PollTracker>,
     metrics: Option<MetricsHook>,
+    steps: step_runtime::StepRuntime,
 }
 
 impl Worker {
@@ -217,6 +219,7 @@ impl Worker {
             callers: calls::Callers::default(),
             busy: Arc::default(),
             metrics: None,
+            steps: step_runtime::StepRuntime::default(),
         }
     }
 

@@ -29,7 +29,7 @@ impl Exit {
 pub(crate) const fn exit_code(kind: FailureClass) -> u8 {
     match kind {
         FailureClass::Failed | FailureClass::Unavailable => 1,
-        FailureClass::Usage => 2,
+        FailureClass::Usage | FailureClass::Forbidden => 2,
         FailureClass::NeedsPerson => 3,
         FailureClass::NotFound => 4,
         FailureClass::Busy => 5,

@@ -282,7 +282,7 @@ impl RunAdoption<'_> {
 }
 
 /// The pause reason for a run that may be ahead of its replica.
-const PAUSE_REASON: &str =
+pub(crate) const PAUSE_REASON: &str =
     "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
 
 /// The requested runs.

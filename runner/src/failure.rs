@@ -22,6 +22,8 @@ pub enum FailureClass {
     Usage,
     /// A person must decide first.
     NeedsPerson,
+    /// A role or a rule about approvals does not allow it.
+    Forbidden,
     NotFound,
     /// Another worker holds the journal or the cluster.
     Busy,

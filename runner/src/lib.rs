@@ -41,6 +41,7 @@ mod access;
 mod adopt;
 mod allowed;
 mod applied;
+pub mod approval;
 mod claim;
 mod connect;
 mod contexts;

@@ -1,8 +1,12 @@
 //! An HTTP request that has passed the guards, and its reply.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Response, StatusCode};
+
+use crate::access::Caller;
 
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
@@ -13,10 +17,7 @@ pub(crate) struct HttpCall {
     pub(crate) path: Vec<String>,
     pub(crate) query: Params,
     pub(crate) body: Bytes,
-    /// Who is logged in, as the history records it.
-    pub(crate) user: String,
-    /// `false` for a read-only login.
-    pub(crate) may_steer: bool,
+    pub(crate) caller: Arc<Caller>,
 }
 
 impl HttpCall {

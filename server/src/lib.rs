@@ -3,6 +3,7 @@
 //! All four read one `Tracker`, which follows the worker's updates on the server's own thread. So
 //! no page, scrape or message can delay a step.
 
+mod access;
 mod api;
 mod call;
 mod drivers;

@@ -1,19 +1,20 @@
 //! The server's life: bound before anything is driven, then run on a thread of its own.
 
 use std::path::Path;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future::{FutureExt as _, try_join_all};
 use secrecy::ExposeSecret as _;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::LocalSet;
 use windlass_engine::WorkerHandle;
 use windlass_engine::journal::LockOwner;
 use windlass_runner::{Failure, FailureClass, JournalMember, Runner};
 
 use crate::drivers::RunDrivers;
-use crate::http::{AccessTokens, BoundListener, HttpOptions, PublicUrl, Site, accept};
+use crate::http::{BoundListener, Credentials, HttpOptions, PublicUrl, Site, accept};
 use crate::metrics::WorkerMetrics;
 use crate::notify::{self, NotifyTargets};
 use crate::tracker::{LogSink, Tracker};
@@ -22,7 +23,8 @@ use crate::tracker::{LogSink, Tracker};
 pub struct BoundServer {
     main: BoundListener,
     proxy: Option<BoundListener>,
-    tokens: AccessTokens,
+    credentials: Credentials,
+    reloads: Arc<Notify>,
     url: PublicUrl,
 }
 
@@ -43,16 +45,14 @@ pub struct ServedWorker {
 pub struct RunningServer {
     done: oneshot::Receiver<Result<(), Failure>>,
     outcome: Option<Result<(), Failure>>,
+    reloads: Arc<Notify>,
 }
 
 impl BoundServer {
     /// Changes nothing in the journal directory, which need not exist.
     pub fn bind(options: &HttpOptions, journal: &Path) -> Result<Self, Failure> {
         let url = options.url.as_deref().map(PublicUrl::parse).transpose()?;
-        let tokens = match &options.token_file {
-            Some(path) => AccessTokens::read(path)?,
-            None => AccessTokens::of_journal(journal)?,
-        };
+        let credentials = Credentials::read(options, journal)?;
         let (main, address) = BoundListener::main(options)?;
         Ok(Self {
             main,
@@ -61,9 +61,15 @@ impl BoundServer {
                 .as_ref()
                 .map(BoundListener::for_proxy)
                 .transpose()?,
-            tokens,
+            credentials,
+            reloads: Arc::default(),
             url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
         })
+    }
+
+    /// Refuses a journal whose rules about approvals this server could not keep.
+    pub fn check_rules(&self, runner: &Runner) -> Result<(), Failure> {
+        self.credentials.check_rules(runner)
     }
 
     /// Lines for the log, without a secret.
@@ -73,14 +79,14 @@ impl BoundServer {
         lines.extend(proxy.map(|proxy| format!("listening for the proxy on {}", proxy.address())));
         lines.push(format!(
             "log in with a token from {}",
-            self.tokens.path().display()
+            self.credentials.tokens.path().display()
         ));
         lines
     }
 
     /// The address of the first page. Only the journal's own token is ever included.
     pub fn link(&self, with_token: bool) -> String {
-        let token = self.tokens.shared().filter(|_| with_token);
+        let token = self.credentials.tokens.shared().filter(|_| with_token);
         let query = token.map(|token| {
             let encoded = form_urlencoded::byte_serialize(token.expose_secret().as_bytes());
             format!("?token={}", encoded.collect::<String>())
@@ -89,7 +95,8 @@ impl BoundServer {
     }
 
     pub fn start(self, worker: ServedWorker) -> Result<RunningServer, Failure> {
-        self.tokens.save()?;
+        self.credentials.save(&worker.runner)?;
+        let reloads = self.reloads.clone();
         let (report, done) = oneshot::channel();
         let thread = std::thread::Builder::new().name("server".to_owned());
         thread
@@ -101,6 +108,7 @@ impl BoundServer {
         Ok(RunningServer {
             done,
             outcome: None,
+            reloads,
         })
     }
 
@@ -129,7 +137,7 @@ impl BoundServer {
         let site = Site::new(
             tracker.clone(),
             metrics.clone(),
-            self.tokens,
+            self.credentials,
             self.url,
             stopping,
         );
@@ -148,11 +156,25 @@ impl BoundServer {
             drop(running);
             outcome
         };
-        tokio::try_join!(notifying.map(Ok), following, serving).map(drop)
+        let reloading = async {
+            let mut stopping = pin!(site.stopping());
+            loop {
+                tokio::select! {
+                    () = self.reloads.notified() => site.reload(),
+                    () = &mut stopping => break Ok(()),
+                }
+            }
+        };
+        tokio::try_join!(notifying.map(Ok), following, serving, reloading).map(drop)
     }
 }
 
 impl RunningServer {
+    /// Has it read its tokens, roles and certificate again. The log says what came of it.
+    pub fn reload(&self) {
+        self.reloads.notify_one();
+    }
+
     /// Waits until the server has ended. Cancel safe.
     pub async fn stopped(&mut self) {
         if self.outcome.is_none() {

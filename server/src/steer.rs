@@ -1,15 +1,20 @@
 //! A person's request to a run, bound to what that person saw.
 
+mod approval;
+
 use std::time::Duration;
 
-use windlass_engine::control::{Action, Refusal, text_digest};
+use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::GateView;
 use windlass_engine::{OpenCommand, RunId};
+use windlass_runner::approval::ApprovalSubject;
 use windlass_runner::report::fleet::FleetTable;
-use windlass_runner::{Failure, FailureClass, user_request};
+use windlass_runner::{Failure, FailureClass};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
+use self::approval::submit;
+use crate::access::{Role, RunRights};
 use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
@@ -111,6 +116,28 @@ impl Steering {
         }
     }
 
+    /// Skipping a cluster lets a fleet go on without its result, as approving its gate would. A
+    /// retry needs no approver: it repeats an approved step, and never one that may have happened.
+    fn check_rights(&self, rights: &RunRights<'_>, run: &TrackedRun) -> Result<(), Failure> {
+        match self {
+            Self::Approve { gate, .. } => {
+                rights.approve(ApprovalSubject::gate(run.state(), gate).as_ref())
+            }
+            Self::Reject { .. } => rights.require(Role::Approver),
+            Self::Cluster {
+                action: ClusterAction::Skip,
+                ..
+            } => rights.approve(None),
+            Self::Unpause { .. } => rights.unpause(),
+            Self::Note { .. } => rights.note(),
+            Self::Pause { .. }
+            | Self::Cluster { .. }
+            | Self::Resume
+            | Self::Retry { .. }
+            | Self::Cancel => rights.require(Role::Operator),
+        }
+    }
+
     fn action(
         self,
         tracker: &Tracker,
@@ -162,44 +189,40 @@ impl Steering {
 pub(crate) async fn send(
     tracker: &Tracker,
     run: RunId,
-    user: &str,
     reason: Option<&str>,
     seen: Option<&str>,
     steering: Steering,
 ) -> Result<(), Failure> {
     steering.check_reason(reason)?;
-    let to_worker = |request| async {
-        tracker.worker().send(request).await.map_err(|gone| {
-            let next = "retry when `windlass serve` is running again";
-            Failure::new(FailureClass::Unavailable, gone.to_string(), next)
-        })
-    };
-    let request = |run, action| {
-        let mut request = user_request(run, reason.map(str::to_owned), action);
-        user.clone_into(&mut request.by);
-        to_worker(request)
-    };
+    let user = tracker.caller().name.as_str();
     let deliver = async {
         tracker.refresh().await;
         let current = tracker.run(run)?;
+        steering.check_rights(&RunRights::of(tracker, &current), &current)?;
         let pauses = matches!(steering, Steering::Pause { .. });
         let with_children = matches!(
             steering,
             Steering::Pause { children: true } | Steering::Unpause { children: true }
         );
-        let action = steering.action(tracker, &current, seen, (user, reason))?;
+        let action = steering
+            .clone()
+            .action(tracker, &current, seen, (user, reason))?;
         if with_children {
-            fleet(tracker, &current)?;
+            // All or nothing: a child's pause may need another role than the fleet's.
+            for child in fleet(tracker, &current)?.open_children(!pauses) {
+                let child = tracker.run(child)?;
+                steering.check_rights(&RunRights::of(tracker, &child), &child)?;
+            }
         }
         let table = tracker.fleet_table(&current);
         let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));
         if !with_children || current.state().paused.is_some() != pauses {
-            request(run, action.clone()).await??;
+            submit(tracker, &current, reason, action.clone()).await??;
             tracker.refresh().await;
         }
         if with_children {
             for child in fleet(tracker, &*tracker.run(run)?)?.open_children(!pauses) {
-                match request(child, action.clone()).await? {
+                match submit(tracker, &*tracker.run(child)?, reason, action.clone()).await? {
                     Ok(()) | Err(Refusal::RunEnded { .. }) => {}
                     Err(refusal) => return Err(refusal.into()),
                 }
@@ -208,7 +231,7 @@ pub(crate) async fn send(
         }
         // The fleet would withdraw them too, but not while it is paused.
         for (_, child) in withdrawn {
-            let send = |request| async { Ok(to_worker(request).await??) };
+            let send = |request| async { Ok(to_worker(tracker, request).await??) };
             tracker.runner().withdraw_child(run, child, send).await?;
             tracker.refresh().await;
         }
@@ -221,6 +244,13 @@ pub(crate) async fn send(
             format!("the worker did not answer within {WORKER_LIMIT:?}"),
             "the request may still be recorded; check the run's history before you retry",
         ))
+    })
+}
+
+async fn to_worker(tracker: &Tracker, request: Request) -> Result<Result<(), Refusal>, Failure> {
+    tracker.worker().send(request).await.map_err(|gone| {
+        let next = "retry when `windlass serve` is running again";
+        Failure::new(FailureClass::Unavailable, gone.to_string(), next)
     })
 }
 

@@ -2,8 +2,10 @@
 //! for all readers.
 
 mod fleet;
+mod scope;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -24,6 +26,7 @@ use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
 use windlass_workflows::fleet::FleetHistory;
 
+use crate::access::Caller;
 use crate::drivers::RunDrivers;
 use crate::redact::RunRedactor;
 
@@ -45,7 +48,21 @@ const REFRESHES: usize = 64;
 /// Writes a line of the server's log.
 pub type LogSink = Box<dyn Fn(&str) + Send + Sync>;
 
+/// Shows only the runs that its caller may see.
 pub(crate) struct Tracker {
+    shared: Arc<TrackerState>,
+    caller: Arc<Caller>,
+}
+
+impl Deref for Tracker {
+    type Target = TrackerState;
+
+    fn deref(&self) -> &TrackerState {
+        &self.shared
+    }
+}
+
+pub(crate) struct TrackerState {
     runner: Runner,
     worker: WorkerHandle,
     pub(crate) drivers: RunDrivers,
@@ -145,7 +162,7 @@ impl Tracker {
         // Subscribe first, so that no event falls between the journal and the updates.
         let updates = worker.watch();
         let (sender, refreshes) = mpsc::channel(REFRESHES);
-        let tracker = Self {
+        let shared = TrackerState {
             runner,
             worker,
             drivers,
@@ -154,6 +171,10 @@ impl Tracker {
             changes: broadcast::Sender::new(BACKLOG),
             refreshes: sender,
             log,
+        };
+        let tracker = Self {
+            shared: Arc::new(shared),
+            caller: Arc::new(Caller::unlimited(String::new())),
         };
         tracker.catch_up()?;
         tracker.redact_again()?;
@@ -238,21 +259,29 @@ impl Tracker {
     /// The open runs, oldest first.
     pub(crate) fn open(&self) -> Vec<Arc<TrackedRun>> {
         let runs = self.lock();
-        runs.open.values().map(|run| run.tracked.clone()).collect()
+        let mut open: Vec<_> = runs.open.values().map(|run| run.tracked.clone()).collect();
+        drop(runs);
+        open.retain(|run| self.shows(run.state()));
+        open
     }
 
     /// The ended runs, oldest first, without the temporary changes that a later run took over.
     pub(crate) fn ended(&self) -> Vec<OpenRun> {
-        self.lock().ended.values().cloned().collect()
+        let mut ended: Vec<_> = self.lock().ended.values().cloned().collect();
+        ended.retain(|run| self.shows(run));
+        ended
     }
 
     /// The last log lines of all runs, newest last.
     pub(crate) fn recent(&self) -> Vec<RecentLine> {
-        self.lock().recent.iter().cloned().collect()
+        let mut recent: Vec<_> = self.lock().recent.iter().cloned().collect();
+        recent.retain(|line| self.shows_run(line.run));
+        recent
     }
 
     /// An open run from memory, or an ended one from the journal.
     pub(crate) fn run(&self, run: RunId) -> Result<Arc<TrackedRun>, Failure> {
+        self.refuse_hidden(run)?;
         if let Some(followed) = self.lock().open.get(&run) {
             return Ok(followed.tracked.clone());
         }
@@ -261,6 +290,7 @@ impl Tracker {
 
     /// A run's history, from the journal.
     pub(crate) fn records(&self, run: RunId) -> Result<Vec<Record>, Failure> {
+        self.refuse_hidden(run)?;
         let runs = self.lock();
         let clean = runs.open.get(&run).filter(|run| !run.redactor.has_found);
         self.read(run, clean.map_or(0, |run| run.tracked.state().next_seq))

@@ -16,14 +16,13 @@ use crate::app::App;
 use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
-use crate::live::signals::ProcessSignal::{Hangup, Interrupt, Terminate};
-use crate::live::signals::{ProcessSignal, Signals};
+use crate::live::signals::{ServerOrder, ServerSignals};
 
 /// Drive the open runs of all clusters, and each new one, until stopped. Serves a web page, an HTTP
 /// API and metrics, and sends notifications.
 ///
 /// Prints the address to open. `windlass start` hands its run over to this process. Ctrl-C or
-/// SIGTERM leaves every run resumable.
+/// SIGTERM leaves every run resumable. SIGHUP reloads the tokens, roles and certificate.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The IP address and port to listen on; beyond loopback only with TLS
@@ -36,6 +35,10 @@ pub(crate) struct Args {
     /// the journal directory, created if missing]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Who may do what: one `WHO ROLES CLUSTERS` or `require RULE CLUSTERS` per line [default:
+    /// every login may do everything, unless its token is read-only]
+    #[arg(long, value_name = "FILE")]
+    roles_file: Option<PathBuf>,
     /// Print the address without the token, to keep it out of a log
     #[arg(long)]
     hide_token: bool,
@@ -52,6 +55,9 @@ pub(crate) struct Args {
     /// The header in which the proxy names the user; trusted only on --proxy-listen
     #[arg(long, value_name = "NAME", requires = "proxy_listen")]
     proxy_header: Option<String>,
+    /// The header in which the proxy lists the user's groups, for the roles file
+    #[arg(long, value_name = "NAME", requires_all = ["proxy_listen", "roles_file"])]
+    proxy_groups_header: Option<String>,
     #[command(flatten)]
     replica: ReplicaArgs,
 }
@@ -64,8 +70,13 @@ impl Args {
             listen: self.listen,
             url: self.url.clone(),
             token_file: self.token_file.clone(),
+            roles_file: self.roles_file.clone(),
             tls: tls.map(|(certificate, key)| TlsFiles { certificate, key }),
-            proxy: proxy.map(|(listen, header)| ProxyOptions { listen, header }),
+            proxy: proxy.map(|(listen, header)| ProxyOptions {
+                listen,
+                header,
+                groups_header: self.proxy_groups_header.clone(),
+            }),
         }
     }
 }
@@ -73,7 +84,8 @@ impl Args {
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let targets = notify_targets(app)?;
     let bound = BoundServer::bind(&args.http_options(), &app.journal()?)?;
-    let mut signals = Signals::new()?;
+    bound.check_rules(&app.runner)?;
+    let mut signals = ServerSignals::new()?;
     let metrics = WorkerMetrics::default();
     let observer = metrics.clone();
     let options = ServeOptions {
@@ -89,10 +101,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             return Err(failure);
         }
     };
-    let is_requested = tokio::select! {
-        () = any_of(&mut signals, &[Interrupt, Terminate, Hangup]) => true,
-        () = worker.stopped() => false,
-        () = server.stopped() => false,
+    let is_requested = loop {
+        tokio::select! {
+            order = signals.next() => match order {
+                ServerOrder::Reload => server.reload(),
+                ServerOrder::Stop => break true,
+            },
+            () = worker.stopped() => break false,
+            () = server.stopped() => break false,
+        }
     };
     app.ui.info("stopping");
     worker.handle().stop();
@@ -100,7 +117,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         (driving, serving) = async { tokio::join!(worker.finish(), server.finish()) } => {
             driving.and(serving)?;
         }
-        () = any_of(&mut signals, &[Interrupt, Terminate]) => {
+        () = signals.interrupted() => {
             return Err(failed("stopped at once; leases may still be held until they expire"));
         }
     }
@@ -158,10 +175,6 @@ fn notify_targets(app: &App) -> Result<NotifyTargets, Failure> {
         targets: targets.collect::<Result<_, _>>()?,
         command: app.notify.command.clone(),
     })
-}
-
-async fn any_of(signals: &mut Signals, wanted: &[ProcessSignal]) {
-    while !wanted.contains(&signals.next().await) {}
 }
 
 fn failed(message: &str) -> Failure {

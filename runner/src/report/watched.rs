@@ -5,6 +5,7 @@ use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
 use windlass_workflows::{PlacedStep, PlannedStep};
 
+use crate::approval::FirstApproval;
 use crate::plan_in;
 use crate::report::cause::Situation;
 use crate::report::hints::Hints;
@@ -23,6 +24,8 @@ pub struct WatchedRun {
     /// The latest first.
     pub interference: Vec<Interference>,
     pub alerts: Vec<AlertNote>,
+    /// Those that still wait for a second one.
+    pub first_approvals: Vec<FirstApproval>,
     pub hints: Hints,
     /// Why its worker can't drive it, and since when that is known.
     pub obstacle: Option<(String, Timestamp)>,
@@ -42,6 +45,7 @@ impl WatchedRun {
             placements: Vec::new(),
             interference: Vec::new(),
             alerts: Vec::new(),
+            first_approvals: Vec::new(),
             hints,
             obstacle: None,
         }
@@ -55,6 +59,7 @@ impl WatchedRun {
         self.view.apply(record);
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
+        FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
         if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
             self.placements = plan.placements;

@@ -37,6 +37,7 @@ impl From<Failure> for HttpError {
     fn from(failure: Failure) -> Self {
         let status = match failure.kind {
             FailureClass::Usage => StatusCode::BAD_REQUEST,
+            FailureClass::Forbidden => StatusCode::FORBIDDEN,
             FailureClass::NotFound => StatusCode::NOT_FOUND,
             FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
             FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,

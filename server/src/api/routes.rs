@@ -48,7 +48,7 @@ async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
     let ["api", "v1", "runs", rest @ ..] = segments.as_slice() else {
         return Err(no_route(call));
     };
-    let resolve = |run: &str| tracker.runner().view()?.resolve(run);
+    let resolve = |run: &str| tracker.resolve(run);
     if let [run, action] = rest
         && let Some((_, fields)) = ACTIONS.iter().find(|(name, _)| name == action)
     {
@@ -151,16 +151,7 @@ async fn act(
     let steering = Steering::from_form(action, &fields)?;
     let reason = fields.get("reason");
     steering.check_reason(reason)?;
-    match steer::send(
-        tracker,
-        run,
-        &call.user,
-        reason,
-        fields.get("digest"),
-        steering,
-    )
-    .await
-    {
+    match steer::send(tracker, run, reason, fields.get("digest"), steering).await {
         Ok(()) => status(tracker, run),
         // The request is well-formed, so the run's state is what refuses it.
         Err(failure) if failure.kind == FailureClass::Usage => Err(HttpError::new(

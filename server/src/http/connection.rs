@@ -74,7 +74,8 @@ async fn serve(
     mut stream: Box<dyn ByteStream>,
     local: Option<IpAddr>,
 ) {
-    if let Some(tls) = &listener.tls {
+    let tls = site.credentials.borrow().tls.clone();
+    if let Some(tls) = tls.filter(|_| listener.is_encrypted) {
         let handshake = timeout(HEADER_LIMIT, tls.accept(stream)).await;
         match handshake.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(encrypted) => stream = Box::new(encrypted),

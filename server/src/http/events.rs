@@ -16,7 +16,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 
 use super::site::{MOST_STREAMS, Site};
 use crate::api::HttpError;
-use crate::tracker::RunChange;
+use crate::tracker::{RunChange, Tracker};
 
 /// A step writes several events at once; one message covers them.
 const COALESCE: Duration = Duration::from_millis(25);
@@ -29,7 +29,7 @@ const RELOAD: &str = "event: reload\ndata: {}\nretry: 1000\n\n";
 
 pub(super) type EventBody = StreamBody<LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
-pub(super) fn respond(site: &Site) -> Result<Response<EventBody>, HttpError> {
+pub(super) fn respond(site: &Site, tracker: Tracker) -> Result<Response<EventBody>, HttpError> {
     let permit = site.streams.clone().try_acquire_owned().map_err(|_| {
         let message = format!("{MOST_STREAMS} event streams are open already");
         HttpError::new(
@@ -38,13 +38,15 @@ pub(super) fn respond(site: &Site) -> Result<Response<EventBody>, HttpError> {
             "close some, then retry",
         )
     })?;
-    let state = (site.tracker.subscribe(), permit);
-    let changes = stream::unfold(state, |(mut changes, permit)| async {
-        Some((next_message(&mut changes).await, (changes, permit)))
+    let state = (tracker.subscribe(), tracker, permit);
+    let changes = stream::unfold(state, |(mut changes, tracker, permit)| async {
+        let message = next_message(&mut changes, &tracker).await;
+        Some((message, (changes, tracker, permit)))
     });
     let frames = stream::iter([RELOAD.to_owned()])
         .chain(changes)
         .take_until(site.stopping())
+        .take_until(site.reloaded())
         .map(|text| Ok(Frame::data(Bytes::from(text))));
     let mut response = Response::new(StreamBody::new(frames.boxed_local()));
     let headers = response.headers_mut();
@@ -55,10 +57,17 @@ pub(super) fn respond(site: &Site) -> Result<Response<EventBody>, HttpError> {
     Ok(response)
 }
 
-async fn next_message(changes: &mut Receiver<RunChange>) -> String {
-    let first = match tokio::time::timeout(KEEP_ALIVE, changes.recv()).await {
-        Ok(first) => first.ok(),
-        Err(_) => return ": keep-alive\n\n".to_owned(),
+async fn next_message(changes: &mut Receiver<RunChange>, tracker: &Tracker) -> String {
+    let next_shown = async {
+        loop {
+            let change = changes.recv().await.ok()?;
+            if tracker.shows_run(change.run) {
+                return Some(change);
+            }
+        }
+    };
+    let Ok(first) = tokio::time::timeout(KEEP_ALIVE, next_shown).await else {
+        return ": keep-alive\n\n".to_owned();
     };
     tokio::time::sleep(COALESCE).await;
     let mut has_lagged = first.is_none();
@@ -76,6 +85,7 @@ async fn next_message(changes: &mut Receiver<RunChange>) -> String {
     if has_lagged {
         return RELOAD.to_owned();
     }
+    latest.retain(|run, _| tracker.shows_run(*run));
     let events = latest.into_iter().map(|(run, seq)| {
         let data = json!({"run": run.to_string(), "seq": seq});
         format!("event: change\nid: {run}/{seq}\ndata: {data}\n\n")

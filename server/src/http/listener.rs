@@ -8,11 +8,9 @@ use std::path::{Path, PathBuf};
 use http::HeaderName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
-use tokio_rustls::TlsAcceptor;
 use windlass_runner::{Failure, FailureClass};
 
 use super::options::{HttpOptions, ProxyOptions};
-use super::tls;
 
 /// The owner and its group, to which the proxy belongs.
 const SOCKET_MODE: u32 = 0o660;
@@ -20,9 +18,11 @@ const SOCKET_MODE: u32 = 0o660;
 /// Not tied to a runtime yet.
 pub(crate) struct BoundListener {
     socket: BoundSocket,
-    pub(super) tls: Option<TlsAcceptor>,
+    pub(super) is_encrypted: bool,
     /// Names the user. Set only on the proxy's listener.
     pub(super) user_header: Option<HeaderName>,
+    /// Lists that user's groups.
+    pub(super) groups_header: Option<HeaderName>,
 }
 
 enum BoundSocket {
@@ -51,27 +51,24 @@ impl BoundListener {
                 "add --tls-cert FILE --tls-key FILE, or listen on 127.0.0.1",
             ));
         }
-        let tls = options.tls.as_ref().map(tls::acceptor).transpose()?;
         let (socket, address) = bind_tcp(options.listen, "--listen")?;
         Ok((
             Self {
                 socket,
-                tls,
+                is_encrypted: options.tls.is_some(),
                 user_header: None,
+                groups_header: None,
             },
             address,
         ))
     }
 
-    pub(crate) fn for_proxy(
-        ProxyOptions { listen, header }: &ProxyOptions,
-    ) -> Result<Self, Failure> {
-        let header = HeaderName::try_from(header).map_err(|_| {
-            Failure::usage(
-                format!("{header:?} is not the name of a header"),
-                "write it as in: --proxy-header X-Forwarded-User",
-            )
-        })?;
+    pub(crate) fn for_proxy(options: &ProxyOptions) -> Result<Self, Failure> {
+        let listen = &options.listen;
+        let header = header_name(&options.header, "--proxy-header X-Forwarded-User")?;
+        let groups_header = (options.groups_header.as_deref())
+            .map(|name| header_name(name, "--proxy-groups-header X-Forwarded-Groups"))
+            .transpose()?;
         let socket = match listen.parse::<SocketAddr>() {
             Ok(address) if address.ip().to_canonical().is_loopback() => {
                 bind_tcp(address, "--proxy-listen")?.0
@@ -87,8 +84,9 @@ impl BoundListener {
         };
         Ok(Self {
             socket,
-            tls: None,
+            is_encrypted: false,
             user_header: Some(header),
+            groups_header,
         })
     }
 
@@ -137,6 +135,15 @@ impl ListeningSocket {
             Self::Unix(listener) => Ok((Box::new(listener.accept().await?.0), None)),
         }
     }
+}
+
+fn header_name(name: &str, example: &str) -> Result<HeaderName, Failure> {
+    HeaderName::try_from(name).map_err(|_| {
+        Failure::usage(
+            format!("{name:?} is not the name of a header"),
+            format!("write it as in: {example}"),
+        )
+    })
 }
 
 fn bind_tcp(address: SocketAddr, option: &str) -> Result<(BoundSocket, SocketAddr), Failure> {

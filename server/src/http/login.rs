@@ -20,16 +20,30 @@ const SESSION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 pub(super) struct Visitor {
     pub(super) name: String,
+    /// Only a proxy names any.
+    pub(super) groups: Vec<String>,
+    /// `false` for a read-only token.
     pub(super) may_steer: bool,
     /// Whether a browser adds this login by itself, also to a request that another site made.
     pub(super) is_ambient: bool,
 }
 
 impl Visitor {
-    pub(super) fn of_proxy(headers: &HeaderMap, header: &HeaderName) -> Option<Self> {
+    pub(super) fn of_proxy(
+        headers: &HeaderMap,
+        header: &HeaderName,
+        groups: Option<&HeaderName>,
+    ) -> Option<Self> {
         let name = single(headers, header.as_str()).filter(|name| is_user_name(name))?;
+        // Of two lines, one may be the client's own.
+        let groups = groups.and_then(|header| single(headers, header.as_str()));
+        let groups = groups.unwrap_or_default().split(',').map(str::trim);
         Some(Self {
             name: name.to_owned(),
+            groups: groups
+                .filter(|group| !group.is_empty())
+                .map(str::to_owned)
+                .collect(),
             may_steer: true,
             is_ambient: true,
         })
@@ -49,6 +63,7 @@ impl Visitor {
         let name = token.name.clone().or(typed).unwrap_or_else(current_user);
         Self {
             name,
+            groups: Vec::new(),
             may_steer: token.may_steer,
             is_ambient,
         }

@@ -12,6 +12,8 @@ pub struct HttpOptions {
     pub url: Option<String>,
     /// Replaces the token in the journal directory.
     pub token_file: Option<PathBuf>,
+    /// Without it, every login has every role.
+    pub roles_file: Option<PathBuf>,
     pub tls: Option<TlsFiles>,
     pub proxy: Option<ProxyOptions>,
 }
@@ -30,4 +32,6 @@ pub struct ProxyOptions {
     pub listen: String,
     /// The header in which the proxy names the user.
     pub header: String,
+    /// The header in which it lists the user's groups.
+    pub groups_header: Option<String>,
 }

@@ -1,6 +1,7 @@
 //! Takes a request through the guards, in order: host, origin, login, size. Then routes it.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use super::listener::BoundListener;
 use super::login::{SessionCookie, Visitor};
 use super::origin::{Initiator, single};
 use super::site::Site;
+use crate::access::Role;
 use crate::api::{self, HttpError};
 use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
 use crate::{metrics, page};
@@ -126,10 +128,9 @@ impl<'a> Visit<'a> {
             path: segments.map(decode).collect(),
             query: Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
             body: Bytes::new(),
-            user: String::new(),
-            may_steer: false,
+            caller: Arc::default(),
         };
-        let is_secure = listener.tls.is_some() || site.url.is_https_for(&host);
+        let is_secure = listener.is_encrypted || site.url.is_https_for(&host);
         Ok(Self {
             site,
             listener,
@@ -151,19 +152,25 @@ impl<'a> Visit<'a> {
         let Some(visitor) = self.visitor() else {
             return self.ask_for_login().map(whole);
         };
+        self.call.caller = Arc::new(self.site.credentials.borrow().caller(&visitor));
+        if !self.call.caller.may_somewhere(Role::Viewer) {
+            return Err(forbidden(
+                &format!("{} has no role on any cluster", visitor.name),
+                "ask whoever runs this server for a line in its roles file",
+            ));
+        }
         if is_post {
             self.check_change(&visitor)?;
             self.call.body = read_body(&mut body).await?;
         }
-        self.call.user = visitor.name;
-        self.call.may_steer = visitor.may_steer;
-        let tracker = &self.site.tracker;
+        let seen = || self.site.tracker.seen_by(self.call.caller.clone());
+        let tracker = &seen();
         Ok(match self.call.segments().as_slice() {
             ["api", ..] => whole(api::respond(tracker, &self.call).await),
             ["events" | "metrics" | "healthz" | "readyz"] if is_post => {
                 return Err(wrong_method("GET"));
             }
-            ["events"] => events::respond(self.site)?.map(Either::Right),
+            ["events"] => events::respond(self.site, seen())?.map(Either::Right),
             ["metrics"] => {
                 let text = metrics::render(tracker, &self.site.metrics);
                 whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
@@ -206,9 +213,11 @@ impl<'a> Visit<'a> {
 
     fn visitor(&self) -> Option<Visitor> {
         let headers = &self.head.headers;
-        let tokens = &self.site.tokens;
+        let tokens = &self.site.credentials.borrow().tokens;
         match &self.listener.user_header {
-            Some(header) => Visitor::of_proxy(headers, header),
+            Some(header) => {
+                Visitor::of_proxy(headers, header, self.listener.groups_header.as_ref())
+            }
             None => {
                 Visitor::of_bearer(headers, tokens).or_else(|| self.cookie.visitor(headers, tokens))
             }
@@ -237,10 +246,8 @@ impl<'a> Visit<'a> {
 
     fn log_in(&self, fields: &Params, next: Option<&str>) -> HttpReply {
         let field = |name| fields.get(name).unwrap_or_default();
-        match self
-            .cookie
-            .log_in(&self.site.tokens, field("token"), field("name"))
-        {
+        let tokens = &self.site.credentials.borrow().tokens;
+        match self.cookie.log_in(tokens, field("token"), field("name")) {
             Ok(cookie) => redirect(next, Some(cookie)),
             Err(problem) => login_form(Some(&problem)),
         }

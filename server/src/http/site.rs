@@ -1,11 +1,12 @@
 //! What all connections share.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, watch};
 
+use super::credentials::Credentials;
 use super::origin::PublicUrl;
-use super::tokens::AccessTokens;
 use crate::metrics::WorkerMetrics;
 use crate::tracker::Tracker;
 
@@ -15,7 +16,8 @@ pub(super) const MOST_STREAMS: usize = 128;
 pub(crate) struct Site {
     pub(super) tracker: Arc<Tracker>,
     pub(super) metrics: WorkerMetrics,
-    pub(super) tokens: AccessTokens,
+    pub(super) credentials: RefCell<Credentials>,
+    reloads: watch::Sender<()>,
     pub(super) url: PublicUrl,
     pub(super) streams: Arc<Semaphore>,
     /// Closed when the server stops.
@@ -26,7 +28,7 @@ impl Site {
     pub(crate) fn new(
         tracker: Arc<Tracker>,
         metrics: WorkerMetrics,
-        tokens: AccessTokens,
+        credentials: Credentials,
         url: PublicUrl,
         running: watch::Receiver<()>,
     ) -> Self {
@@ -34,11 +36,28 @@ impl Site {
         Self {
             tracker,
             metrics,
-            tokens,
+            credentials: RefCell::new(credentials),
+            reloads: watch::Sender::new(()),
             url,
             streams,
             running,
         }
+    }
+
+    /// Reads tokens, roles and certificate again. Every request logs in by itself, so only the
+    /// event streams must end.
+    pub(crate) fn reload(&self) {
+        let lines = self.credentials.borrow_mut().reload(self.tracker.runner());
+        self.reloads.send_replace(());
+        for line in lines {
+            self.tracker.log(&line);
+        }
+    }
+
+    /// Completes at the next reload.
+    pub(super) fn reloaded(&self) -> impl Future<Output = ()> + use<> {
+        let mut reloads = self.reloads.subscribe();
+        async move { reloads.changed().await.unwrap_or_default() }
     }
 
     /// Completes when the server stops.

@@ -95,6 +95,10 @@ impl AccessTokens {
         self.shared.as_ref()
     }
 
+    pub(super) fn are_named(&self) -> bool {
+        self.tokens.iter().all(|token| token.name.is_some())
+    }
+
     pub(super) fn find(&self, offered: &str) -> Option<&AccessToken> {
         let hash = blake3::hash(offered.as_bytes());
         self.tokens.iter().find(|token| token.hash == hash)

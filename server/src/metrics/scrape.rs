@@ -15,6 +15,10 @@ pub(crate) fn render(tracker: &Tracker, worker: &WorkerMetrics) -> String {
     );
     out.sample(&[("version", env!("CARGO_PKG_VERSION"))], 1);
     runs::write(&mut out, tracker);
+    // The other series count the work on all clusters.
+    if !tracker.caller().sees_all() {
+        return out.finish();
+    }
     worker.write(&mut out);
     if let Some(member) = &tracker.drivers.member {
         out.counter(

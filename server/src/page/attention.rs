@@ -8,6 +8,7 @@ use super::glance::StateLabel;
 use super::text;
 use super::times::ClusterTime;
 use super::widgets;
+use crate::access::RunRights;
 use crate::tracker::{TrackedRun, Tracker};
 
 /// A longer text is read and answered on the run's own page.
@@ -17,7 +18,7 @@ const EVIDENCE_LINES: usize = 4;
 const EVIDENCE_WIDTH: usize = 400;
 const COMMANDS: usize = 2;
 
-pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Markup {
+pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
     let id = run.state().run;
     let time = ClusterTime::of(run);
     let state = StateLabel::of(run);
@@ -25,7 +26,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun, may_steer: bool) -> Mark
         run,
         time: &time,
         from_tonight: true,
-        may_steer,
+        rights: RunRights::of(tracker, run),
         refused: None,
     };
     let view = &run.watched.view;

@@ -6,11 +6,14 @@ use maud::{Markup, html};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
+use windlass_runner::Failure;
+use windlass_runner::approval::{ApprovalSubject, FirstApproval, holds_start};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
 use super::times::ClusterTime;
+use crate::access::{Role, RunRights};
 use crate::call::Params;
 use crate::steer::state_digest;
 use crate::tracker::TrackedRun;
@@ -26,8 +29,8 @@ pub(super) struct RunForms<'a> {
     pub(super) time: &'a ClusterTime,
     /// Whether to return to the first screen afterwards.
     pub(super) from_tonight: bool,
-    /// `false` for a read-only login, which gets no forms.
-    pub(super) may_steer: bool,
+    /// No form is shown that these would refuse.
+    pub(super) rights: RunRights<'a>,
     pub(super) refused: Option<&'a RefusedForm<'a>>,
 }
 
@@ -52,6 +55,13 @@ const UNPAUSE: ControlSpec = ControlSpec {
     label: "Unpause",
     effect: "New steps can start again.",
     submit: "Unpause run",
+    needs_text: false,
+};
+const APPROVE_PLAN: ControlSpec = ControlSpec {
+    action: "unpause",
+    label: "Approve the plan",
+    effect: "The run begins, and may disrupt clusters before its first gate. Read its plan first.",
+    submit: "Approve",
     needs_text: false,
 };
 const RESUME: ControlSpec = ControlSpec {
@@ -111,6 +121,8 @@ impl RunForms<'_> {
         let hints = &self.run.watched.hints;
         let name = quote(&gate.name);
         let command = format!("windlass approve {run:#} {name} --digest {digest} --reason '…'");
+        let subject = ApprovalSubject::gate(self.run.state(), &gate.name);
+        let approval = self.rights.approve(subject.as_ref());
         html! {
             form.gate id={ "gate-" (run) "-" (key) } method="post" autocomplete="off"
                 action={ "/runs/" (run) "/approve" } data-guard="gate" data-digest=(digest) {
@@ -122,8 +134,40 @@ impl RunForms<'_> {
                 (stale_notice("This gate has changed or was answered since it was shown."))
                 input type="hidden" name="gate" value=(gate.name);
                 (self.hidden_fields(Some(&digest)))
-                @if self.may_steer { (answer(run, typed)) }
-                code.command { (text::verbatim(&hints.complete(&command))) }
+                (self.tally(subject.as_ref()))
+                (denial(&approval))
+                @if self.rights.require(Role::Approver).is_ok() {
+                    (answer(run, typed, approval.is_ok()))
+                }
+                @if !self.rights.rule.applies() {
+                    code.command { (text::verbatim(&hints.complete(&command))) }
+                }
+            }
+        }
+    }
+
+    /// How far a question that takes two approvals has come.
+    fn tally(&self, subject: Option<&ApprovalSubject>) -> Markup {
+        let tally = FirstApproval::tally(&self.run.watched.first_approvals, subject);
+        html! {
+            @if subject.is_some() && self.rights.rule.two_approvers {
+                p.tally { "Approvals: " (text::shown(tally.as_deref().unwrap_or("0 of 2"))) }
+            }
+        }
+    }
+
+    /// The control that lifts the pause, or why there is none.
+    fn unpause(&self) -> Markup {
+        let state = self.run.state();
+        let subject = ApprovalSubject::pause(state);
+        let allowed = self.rights.unpause();
+        let is_new = state.paused.as_ref().is_some_and(holds_start);
+        html! {
+            (self.tally(subject.as_ref()))
+            @if allowed.is_ok() {
+                (self.control(if is_new { &APPROVE_PLAN } else { &UNPAUSE }, None))
+            } @else if subject.is_some() {
+                (denial(&allowed))
             }
         }
     }
@@ -141,29 +185,39 @@ impl RunForms<'_> {
             let effect = format!("Step {} ({}): {effect}.", step.command, step.summary);
             Some((step.command, effect))
         });
+        let operating = self.rights.require(Role::Operator);
         html! {
-            @if state.paused.is_some() { (self.control(&UNPAUSE, None)) }
-            @for retry in retries { (self.control(&RETRY, Some(retry))) }
-            @if state.parked.is_some() { (self.control(&RESUME, None)) }
+            @if state.paused.is_some() { (self.unpause()) }
+            @if operating.is_ok() {
+                @for retry in retries { (self.control(&RETRY, Some(retry))) }
+                @if state.parked.is_some() { (self.control(&RESUME, None)) }
+            } @else if !(self.from_tonight && ApprovalSubject::pause(state).is_some()) {
+                (denial(&operating))
+            }
         }
     }
 
     /// Every control of an open run.
     pub(super) fn all(&self, options: &[String]) -> Markup {
         let state = self.run.state();
+        let operates = self.rights.require(Role::Operator).is_ok();
         html! {
             (self.remedies(options))
-            @if state.paused.is_none() { (self.control(&PAUSE, None)) }
-            (self.control(&NOTE, None))
-            @if !state.cancelling { (self.control(&CANCEL, None)) }
+            @if operates && state.paused.is_none() { (self.control(&PAUSE, None)) }
+            @if self.rights.note().is_ok() { (self.control(&NOTE, None)) }
+            @if operates && !state.cancelling { (self.control(&CANCEL, None)) }
         }
     }
 
     /// The controls for one cluster of a fleet.
     pub(super) fn clusters(&self, fleet: &FleetTable) -> Markup {
         html! {
-            (self.cluster_control(&RETRY_CLUSTER, fleet, ClusterAction::Retry))
-            (self.cluster_control(&SKIP_CLUSTER, fleet, ClusterAction::Skip))
+            @if self.rights.require(Role::Operator).is_ok() {
+                (self.cluster_control(&RETRY_CLUSTER, fleet, ClusterAction::Retry))
+            }
+            @if self.rights.approve(None).is_ok() {
+                (self.cluster_control(&SKIP_CLUSTER, fleet, ClusterAction::Skip))
+            }
         }
     }
 
@@ -175,7 +229,7 @@ impl RunForms<'_> {
         action: ClusterAction,
     ) -> Markup {
         let allowed = || fleet.clusters.iter().filter(|row| row.allows(action));
-        if !self.may_steer || allowed().next().is_none() {
+        if allowed().next().is_none() {
             return Markup::default();
         }
         let run = self.id();
@@ -204,9 +258,6 @@ impl RunForms<'_> {
     }
 
     fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Markup {
-        if !self.may_steer {
-            return Markup::default();
-        }
         let run = self.id();
         let is_note = spec.action == NOTE.action;
         let is_final = spec.action == CANCEL.action;
@@ -231,7 +282,8 @@ impl RunForms<'_> {
                         input type="hidden" name="step" value=(number);
                     }
                     (self.hidden_fields(digest.as_deref()))
-                    @if self.run.fleet.is_some() && spec.action.ends_with(PAUSE.action) {
+                    @if self.run.fleet.is_some() && spec.action.ends_with(PAUSE.action)
+                        && spec.label != APPROVE_PLAN.label {
                         label.check {
                             input type="checkbox" name="children" value="true";
                             span { "Also the runs of its clusters" }
@@ -256,11 +308,18 @@ impl RunForms<'_> {
     }
 }
 
-fn answer(run: RunId, typed: Option<&str>) -> Markup {
+/// Says why a form is missing.
+fn denial(allowed: &Result<(), Failure>) -> Markup {
+    html! {
+        @if let Err(refusal) = allowed { p.muted.denied { (text::shown(&refusal.message)) "." } }
+    }
+}
+
+fn answer(run: RunId, typed: Option<&str>, may_approve: bool) -> Markup {
     html! {
         div.answer {
             (text_field("Reason", "reason", typed, false))
-            button.primary { "Approve" }
+            @if may_approve { button.primary { "Approve" } }
             details.control.danger {
                 summary { "Reject" }
                 div.panel {

@@ -99,7 +99,7 @@ fn top_bar(call: &HttpCall, waiting: usize) -> Markup {
             span #pulse hidden { "Live" }
             button #help.quiet type="button" popovertarget="keys" hidden { "Keys" }
             form method="post" action="/logout" {
-                span.user { (text::verbatim(&call.user)) }
+                span.user { (text::verbatim(&call.caller.name)) }
                 button.quiet { "Log out" }
             }
         }

@@ -43,11 +43,11 @@ pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
 
 fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
     let of_run = |run: &str, tab: RunTab| {
-        let current = tracker.run(resolve(tracker, run)?)?;
+        let current = tracker.run(tracker.resolve(run)?)?;
         run::content(tracker, &current, tab, call, None)
     };
     let mut content = match call.segments().as_slice() {
-        [] => tonight::content(tracker, call.may_steer),
+        [] => tonight::content(tracker),
         ["runs"] => runs::content(tracker, &call.query)?,
         ["runs", run] => of_run(run, RunTab::Now)?,
         ["runs", run, tab] => of_run(run, RunTab::named(tab).ok_or_else(no_such_page)?)?,
@@ -69,14 +69,14 @@ async fn submit(
     run: &str,
     action: &str,
 ) -> Result<HttpReply, Failure> {
-    let run = resolve(tracker, run)?;
+    let run = tracker.resolve(run)?;
     let form = Params::parse(&call.body);
     let reason = form.get("reason");
     let steering = Steering::from_form(action, &form)
         .and_then(|steering| steering.check_reason(reason).map(|()| steering));
     let is_complete = steering.is_ok();
     let seen = form.get("digest");
-    let sent = async { steer::send(tracker, run, &call.user, reason, seen, steering?).await };
+    let sent = async { steer::send(tracker, run, reason, seen, steering?).await };
     let done = match form.get("gate").filter(|gate| is_plain_name(gate)) {
         Some(gate) => format!("done={action}&gate={gate}"),
         None => format!("done={action}"),
@@ -120,12 +120,6 @@ fn refusal(
     Ok(content)
 }
 
-/// Accepts what the command line accepts: a whole id, or a unique part of one.
-fn resolve(tracker: &Tracker, run: &str) -> Result<RunId, Failure> {
-    run.parse()
-        .or_else(|_| tracker.runner().view()?.resolve(run))
-}
-
 /// Whether a name needs no encoding in an address, and can't smuggle a sentence into the page.
 fn is_plain_name(name: &str) -> bool {
     name.bytes()
@@ -146,6 +140,7 @@ fn no_such_page() -> Failure {
 fn status_of(failure: &Failure) -> StatusCode {
     match failure.kind {
         FailureClass::Usage => StatusCode::BAD_REQUEST,
+        FailureClass::Forbidden => StatusCode::FORBIDDEN,
         FailureClass::NotFound => StatusCode::NOT_FOUND,
         FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
         FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,

@@ -15,6 +15,7 @@ use super::text;
 use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
 use super::{logbook, now, plan, raw, timeline};
+use crate::access::RunRights;
 use crate::call::HttpCall;
 use crate::tracker::{TrackedRun, Tracker};
 
@@ -61,7 +62,7 @@ pub(super) fn content(
         run,
         time: &time,
         from_tonight: false,
-        may_steer: call.may_steer,
+        rights: RunRights::of(tracker, run),
         refused,
     };
     let query = &call.query;

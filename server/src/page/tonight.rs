@@ -26,7 +26,7 @@ const ENDED: usize = 5;
 const TEXT_WIDTH: usize = 300;
 const EVENT_WIDTH: usize = 160;
 
-pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
+pub(super) fn content(tracker: &Tracker) -> PageContent {
     let mut open = tracker.open();
     open.sort_by(|a, b| a.cluster.cmp(&b.cluster));
     let mut ended = tracker.ended();
@@ -42,7 +42,7 @@ pub(super) fn content(tracker: &Tracker, may_steer: bool) -> PageContent {
         div #columns.columns {
             div #primary {
                 section #needs aria-label="Needs a person" {
-                    @for run in cards { (attention::card(tracker, run, may_steer)) }
+                    @for run in cards { (attention::card(tracker, run)) }
                     @if waiting.len() > CARDS {
                         p.more { a href="/runs?state=needs-person" {
                             "and " (waiting.len() - CARDS) " more that need a person"

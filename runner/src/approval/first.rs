@@ -1,0 +1,112 @@
+//! The first of two approvals. It is a signal that no workflow awaits, so it opens nothing.
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::control::Action;
+use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Timestamp};
+
+use crate::failure::{Failure, FailureClass};
+
+const SIGNAL: &str = "first-approval";
+
+/// One question. A gate that opens again is another step, and a step's text never changes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ApprovalSubject {
+    Gate { name: String, step: CommandId },
+    Pause { since: Timestamp },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FirstApproval {
+    /// The signal's sender.
+    #[serde(skip)]
+    pub by: String,
+    pub subject: ApprovalSubject,
+    /// The digest of the gate's text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl ApprovalSubject {
+    /// The open question that an action approves, if it does.
+    pub fn of(run: &OpenRun, action: &Action) -> Option<Self> {
+        if let Action::Approve { gate, .. } = action {
+            return Self::gate(run, gate);
+        }
+        Self::pause(run).filter(|_| matches!(action, Action::Unpause))
+    }
+
+    /// `None` unless the gate is open.
+    pub fn gate(run: &OpenRun, name: &str) -> Option<Self> {
+        let is_it =
+            |open: &OpenCommand| matches!(open, OpenCommand::Gate { gate, .. } if gate == name);
+        let (step, _) = run.open.iter().find(|(_, open)| is_it(open))?;
+        Some(Self::Gate {
+            name: name.to_owned(),
+            step: *step,
+        })
+    }
+
+    /// `None` unless the run has a pause that only an approver lifts.
+    pub fn pause(run: &OpenRun) -> Option<Self> {
+        let pause = run.paused.as_ref().filter(|it| super::needs_approver(it))?;
+        Some(Self::Pause { since: pause.since })
+    }
+
+    pub fn is_open(&self, run: &OpenRun) -> bool {
+        let current = match self {
+            Self::Gate { name, .. } => Self::gate(run, name),
+            Self::Pause { .. } => Self::pause(run),
+        };
+        current.as_ref() == Some(self)
+    }
+}
+
+impl FirstApproval {
+    pub fn of(event: &Event) -> Option<Self> {
+        let Event::SignalReceived {
+            signal,
+            payload,
+            by,
+        } = event
+        else {
+            return None;
+        };
+        Some(Self {
+            by: by.clone(),
+            ..(signal == SIGNAL).then(|| payload.to().ok())??
+        })
+    }
+
+    /// Keeps those whose question is still open in `run`, the state after the event.
+    pub fn collect(found: &mut Vec<Self>, event: &Event, run: &OpenRun) {
+        found.extend(Self::of(event));
+        found.retain(|first| first.subject.is_open(run));
+    }
+
+    /// `1 of 2: ana`, if someone has approved.
+    pub fn tally(all: &[Self], subject: Option<&ApprovalSubject>) -> Option<String> {
+        let first = all.iter().find(|first| Some(&first.subject) == subject)?;
+        Some(format!("1 of 2: {}", first.by))
+    }
+
+    pub fn action(&self) -> Result<Action, Failure> {
+        let payload = Json::of(self).map_err(|error| {
+            let message = format!("the approval can't be recorded: {error}");
+            Failure::new(FailureClass::Failed, message, "retry")
+        })?;
+        Ok(Action::Signal {
+            signal: SIGNAL.to_owned(),
+            payload,
+        })
+    }
+}
+
+/// One person is `ana` by token, `Ana@example.com` by proxy and `ana@bastion` in a shell. To take
+/// two people for one only ever refuses an approval.
+pub fn is_same_person(one: &str, other: &str) -> bool {
+    let person = |name: &str| name.split('@').next().unwrap_or(name).to_lowercase();
+    person(one) == person(other)
+}

@@ -1,0 +1,117 @@
+//! The rules, and where a journal keeps them.
+
+use std::fs;
+use std::io::{self, Write as _};
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::OpenRun;
+use windlass_engine::journal::private;
+
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::rollout::NamePattern;
+use crate::runner::Runner;
+
+/// A file in the journal's directory, or a value in etcd.
+const KEY: &str = "approval-rules.json";
+
+/// For each rule, the patterns of its clusters' names.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ApprovalRules {
+    pub not_starter: Vec<String>,
+    pub two_approvers: Vec<String>,
+}
+
+/// What the rules ask of one run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ApprovalRule {
+    pub not_starter: bool,
+    pub two_approvers: bool,
+}
+
+impl ApprovalRules {
+    pub fn is_empty(&self) -> bool {
+        self.not_starter.is_empty() && self.two_approvers.is_empty()
+    }
+
+    /// A rule for one of a fleet's clusters holds for the fleet.
+    pub fn on(&self, clusters: &[String]) -> ApprovalRule {
+        let covers = |patterns: &[String]| {
+            let mut patterns = patterns.iter().cloned().map(NamePattern);
+            patterns.any(|pattern| clusters.iter().any(|name| pattern.matches(name)))
+        };
+        ApprovalRule {
+            not_starter: covers(&self.not_starter),
+            two_approvers: covers(&self.two_approvers),
+        }
+    }
+}
+
+impl ApprovalRule {
+    pub fn applies(self) -> bool {
+        self.not_starter || self.two_approvers
+    }
+
+    /// Whether it asks for all that the other does.
+    pub fn includes(self, other: Self) -> bool {
+        self.not_starter >= other.not_starter && self.two_approvers >= other.two_approvers
+    }
+}
+
+impl Runner {
+    /// The names that roles and rules are matched against: a run's cluster, or all of a fleet's.
+    pub fn cluster_names(&self, run: &OpenRun) -> Vec<String> {
+        match fleet_input(run) {
+            Some(input) => input.members().map(|(_, one)| one.name.clone()).collect(),
+            None => vec![self.cluster_label(run.cluster.as_deref())],
+        }
+    }
+
+    /// What a server last recorded. A journal that does not exist has none.
+    pub fn approval_rules(&self) -> Result<ApprovalRules, Failure> {
+        let text = match self.etcd() {
+            Ok(Some(store)) => store.value(KEY)?.map(|value| value.text),
+            Ok(None) => {
+                let path = self.unchecked_dir()?.join(KEY);
+                match fs::read_to_string(&path) {
+                    Ok(text) => Some(text),
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+                    Err(error) => return Err(Failure::io("reading", &path, &error)),
+                }
+            }
+            Err(failure) if failure.kind == FailureClass::NotFound => None,
+            Err(failure) => return Err(failure),
+        };
+        let rules = text.map(|text| serde_json::from_str(&text)).transpose();
+        Ok(rules.map_err(|error| unusable(&error))?.unwrap_or_default())
+    }
+
+    /// Replaces the rules of a journal that exists.
+    pub fn record_approval_rules(&self, rules: &ApprovalRules) -> Result<(), Failure> {
+        if self.approval_rules().is_ok_and(|known| known == *rules) {
+            return Ok(());
+        }
+        let text = serde_json::to_string(rules).map_err(|error| unusable(&error))?;
+        if let Some(store) = self.etcd()? {
+            return Ok(store.put_value(KEY, &text)?);
+        }
+        let path = self.unchecked_dir()?.join(KEY);
+        let draft = path.with_extension("new");
+        let write = || {
+            let mut file = private::create(&draft)?;
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(&draft, &path)
+        };
+        write().map_err(|error| Failure::io("writing", &path, &error))
+    }
+}
+
+fn unusable(error: &serde_json::Error) -> Failure {
+    Failure::new(
+        FailureClass::Failed,
+        format!("the journal's {KEY} is not valid: {error}"),
+        "start `windlass serve` with its --roles-file, which records the rules again",
+    )
+}

@@ -1,0 +1,103 @@
+//! What a caller may do with one run. The page asks before it shows a form, and so does the request.
+
+use windlass_runner::approval::{ApprovalRule, ApprovalSubject, FirstApproval, is_same_person};
+use windlass_runner::{Failure, FailureClass};
+
+use super::caller::Role;
+use crate::tracker::{TrackedRun, Tracker};
+
+pub(crate) struct RunRights<'a> {
+    tracker: &'a Tracker,
+    run: &'a TrackedRun,
+    clusters: Vec<String>,
+    pub(crate) rule: ApprovalRule,
+}
+
+impl<'a> RunRights<'a> {
+    /// Those of the caller that the tracker is limited to.
+    pub(crate) fn of(tracker: &'a Tracker, run: &'a TrackedRun) -> Self {
+        let clusters = tracker.runner().cluster_names(run.state());
+        Self {
+            tracker,
+            run,
+            rule: tracker.caller().rules.on(&clusters),
+            clusters,
+        }
+    }
+
+    pub(crate) fn require(&self, role: Role) -> Result<(), Failure> {
+        self.tracker.caller().require(role, &self.clusters)
+    }
+
+    pub(crate) fn note(&self) -> Result<(), Failure> {
+        self.require(Role::Approver)
+            .or_else(|_| self.require(Role::Operator))
+    }
+
+    pub(crate) fn unpause(&self) -> Result<(), Failure> {
+        match ApprovalSubject::pause(self.run.state()) {
+            Some(subject) => self.approve(Some(&subject)),
+            None => self.require(Role::Operator),
+        }
+    }
+
+    /// Without a subject it is a decision of one approver, such as to skip a cluster.
+    pub(crate) fn approve(&self, subject: Option<&ApprovalSubject>) -> Result<(), Failure> {
+        self.require(Role::Approver)?;
+        let name = &self.tracker.caller().name;
+        let refuse = |message| {
+            let next = "ask another approver";
+            Err(Failure::new(FailureClass::Forbidden, message, next))
+        };
+        if self.is_barred(name)? {
+            return refuse(format!(
+                "{name} started this run, so someone else must approve"
+            ));
+        }
+        let given = &self.run.watched.first_approvals;
+        let is_own = |first: &FirstApproval| {
+            Some(&first.subject) == subject && is_same_person(&first.by, name)
+        };
+        if let Some(subject) = subject
+            && given.iter().any(is_own)
+            && !self.completes(subject, given)?
+        {
+            return refuse(format!(
+                "{name} has approved already; the second approval must be someone else's"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether the caller's approval is enough, together with those given.
+    pub(crate) fn completes(
+        &self,
+        subject: &ApprovalSubject,
+        given: &[FirstApproval],
+    ) -> Result<bool, Failure> {
+        let name = &self.tracker.caller().name;
+        for first in given.iter().filter(|first| first.subject == *subject) {
+            if !is_same_person(&first.by, name) && !self.is_barred(&first.by)? {
+                return Ok(true);
+            }
+        }
+        Ok(!self.rule.two_approvers)
+    }
+
+    /// Another server of the journal may have been given stricter rules than this one.
+    pub(crate) fn check_rules_are_current(&self) -> Result<(), Failure> {
+        let recorded = self.tracker.runner().approval_rules()?;
+        if self.rule.includes(recorded.on(&self.clusters)) {
+            return Ok(());
+        }
+        Err(Failure::new(
+            FailureClass::Forbidden,
+            "the journal has a rule about approvals that this server was not given",
+            "use another server, or give this one the same --roles-file",
+        ))
+    }
+
+    fn is_barred(&self, name: &str) -> Result<bool, Failure> {
+        Ok(self.rule.not_starter && is_same_person(&self.tracker.starter(self.run)?, name))
+    }
+}

@@ -1,0 +1,69 @@
+//! Sends a caller's request. Where two must approve, the first approval is only recorded.
+
+use windlass_engine::control::{Action, Refusal};
+use windlass_engine::secrets::scrub;
+use windlass_engine::{OpenRun, RunId};
+use windlass_runner::approval::{ApprovalSubject, FirstApproval};
+use windlass_runner::{Failure, user_request};
+
+use super::to_worker;
+use crate::access::RunRights;
+use crate::tracker::{TrackedRun, Tracker};
+
+pub(super) async fn submit(
+    tracker: &Tracker,
+    run: &TrackedRun,
+    reason: Option<&str>,
+    action: Action,
+) -> Result<Result<(), Refusal>, Failure> {
+    let state = run.state();
+    let name = &tracker.caller().name;
+    let send = |action| {
+        let mut request = user_request(state.run, reason.map(str::to_owned), action);
+        request.by.clone_from(name);
+        to_worker(tracker, request)
+    };
+    let Some(subject) = ApprovalSubject::of(state, &action) else {
+        return send(action).await;
+    };
+    let rights = RunRights::of(tracker, run);
+    rights.approve(Some(&subject))?;
+    rights.check_rules_are_current()?;
+    if rights.completes(&subject, &run.watched.first_approvals)? {
+        return send(action).await;
+    }
+    let first = FirstApproval {
+        by: name.clone(),
+        subject,
+        seen: if let Action::Approve { seen, .. } = &action {
+            seen.clone()
+        } else {
+            None
+        },
+        reason: reason.map(|reason| scrub(reason).into_owned()),
+    };
+    if let Err(refusal) = send(first.action()?).await? {
+        return Ok(Err(refusal));
+    }
+    // Two people may each have been first, also on two servers. The later one finds both.
+    if !rights.completes(&first.subject, &recorded(tracker, state.run)?)? {
+        return Ok(Ok(()));
+    }
+    Ok(match send(action).await? {
+        Err(Refusal::GateNotOpen { .. } | Refusal::NotPaused { .. }) => Ok(()),
+        answer => answer,
+    })
+}
+
+/// From the journal, since the tracker may lag behind another server.
+fn recorded(tracker: &Tracker, run: RunId) -> Result<Vec<FirstApproval>, Failure> {
+    let records = tracker.records(run)?;
+    let mut found = Vec::new();
+    if let Some(mut state) = records.first().and_then(OpenRun::begin) {
+        for record in &records[1..] {
+            state.apply(record);
+            FirstApproval::collect(&mut found, &record.event, &state);
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,80 @@
+//! Limits a tracker to the runs that one caller may see.
+
+use std::sync::Arc;
+
+use windlass_engine::{Event, OpenRun, RunId};
+use windlass_runner::report::parent::fleet_of;
+use windlass_runner::{Failure, FailureClass, no_such_run};
+
+use super::{TrackedRun, Tracker};
+use crate::access::Caller;
+
+impl Tracker {
+    /// The same runs, without those on other clusters. They appear not to exist.
+    pub(crate) fn seen_by(&self, caller: Arc<Caller>) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            caller,
+        }
+    }
+
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// A fleet shows all its clusters, so it takes a role on each.
+    pub(crate) fn shows(&self, run: &OpenRun) -> bool {
+        let names = || self.runner.cluster_names(run);
+        self.caller.sees_all() || names().iter().all(|name| self.caller.sees(name))
+    }
+
+    pub(crate) fn shows_run(&self, run: RunId) -> bool {
+        if self.caller.sees_all() {
+            return true;
+        }
+        let open = self.lock().open.get(&run).map(|it| it.tracked.clone());
+        match open {
+            Some(open) => self.shows(open.state()),
+            None => self
+                .runner
+                .first_state(run)
+                .is_some_and(|it| self.shows(&it)),
+        }
+    }
+
+    pub(super) fn refuse_hidden(&self, run: RunId) -> Result<(), Failure> {
+        let shown = self.shows_run(run).then_some(());
+        shown.ok_or_else(|| no_such_run(&format!("{run:#}")))
+    }
+
+    /// Accepts what the command line accepts. No refusal names a run that is hidden.
+    pub(crate) fn resolve(&self, text: &str) -> Result<RunId, Failure> {
+        let found = text.parse().or_else(|_| self.runner.view()?.resolve(text));
+        match found {
+            _ if self.caller.sees_all() => found,
+            Ok(run) if self.shows_run(run) => Ok(run),
+            Err(failure) if failure.kind == FailureClass::Unavailable => Err(failure),
+            Ok(_) | Err(_) => Err(no_such_run(text)),
+        }
+    }
+
+    /// Who started a run, or its fleet. The caller need not see that fleet.
+    pub(crate) fn starter(&self, run: &TrackedRun) -> Result<String, Failure> {
+        let by = &run.watched.view.by;
+        let Some(fleet) = fleet_of(by) else {
+            return Ok(by.clone());
+        };
+        if let Some(open) = self.lock().open.get(&fleet) {
+            return Ok(open.tracked.watched.view.by.clone());
+        }
+        let first = self.runner.view()?.records_of(fleet).next().transpose()?;
+        match first.map(|first| first.event) {
+            Some(Event::RunStarted { by, .. }) => Ok(by),
+            _ => Err(Failure::new(
+                FailureClass::Forbidden,
+                format!("the starter is unknown, because fleet {fleet:#} is not in this journal"),
+                "import the fleet's run, or cancel this one and start it again",
+            )),
+        }
+    }
+}

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::core::Status;
-use kube::core::params::GetParams;
+use kube::core::params::{GetParams, Patch, PatchParams};
 use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
@@ -274,10 +274,32 @@ impl ApiTransport {
                 lease::NAME,
             )
         };
+        let patch_lease = |patch| self.patch_lease(client.clone(), patch);
         fence
-            .admit(call, self.clock.as_ref(), &self.time, read_lease)
+            .admit(
+                call,
+                self.clock.as_ref(),
+                &self.time,
+                read_lease,
+                patch_lease,
+            )
             .await
             .map(Some)
+    }
+
+    async fn patch_lease(&self, client: Client, patch: serde_json::Value) -> Result<(), CallError> {
+        let namespace = Some(lease::NAMESPACE);
+        let call = call_on::<Lease>("patch", namespace, Some(lease::NAME));
+        let params = PatchParams {
+            field_manager: Some(crate::FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let path = <Lease as kube::Resource>::url_path(&(), namespace);
+        let request = kube::core::Request::new(path)
+            .patch(lease::NAME, &params, &Patch::Merge(patch))
+            .map_err(|error| unreadable(&call, &error))?;
+        let answer = self.exchange_unfenced(Some(client), call, request).await;
+        answer.map(drop)
     }
 
     /// Records a call's outcome, and converts a transient 403 into a not-ready error.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use windlass_engine::control::{Action, Request};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Request};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Clock as _, Event, NewEvent, SystemClock};
 
@@ -203,6 +203,10 @@ fn is_effect(new: &NewEvent, request: &Request) -> bool {
         | (Action::MarkDone { .. }, Event::StepMarkedDone { by, .. })
         | (Action::SetTimeout { .. }, Event::TimeoutChanged { by, .. })
         | (Action::Note { .. }, Event::NoteAdded { by, .. }) => by,
+        (
+            Action::Signal { signal, .. },
+            Event::RunUnpaused { .. } | Event::RunPaused { .. } | Event::RunCancelled { .. },
+        ) if signal == RECOVERY_SIGNAL => &request.by,
         _ => return false,
     };
     new.run == request.run && *author == request.by

@@ -112,6 +112,7 @@ mod tests {
             term,
             owner,
             adopted: std::collections::BTreeMap::default(),
+            positions: std::collections::BTreeMap::default(),
         }
     }
 

@@ -3,19 +3,21 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use windlass_engine::{Clock, Timestamp};
 
-use super::record::{LeaseRecord, Lost};
+use super::positions::RunPositions;
+use super::record::{self, LeaseRecord, Lost};
 use super::{LEAVES_WITHIN, SETTLES_WITHIN};
 use crate::error::{ApiCall, CallError, CallFailure};
 use crate::ids::ClusterId;
 use crate::server_time::ServerTime;
 use crate::views::Lease;
 
-/// Maximum lease checks per write; only repeated suspends would need more.
-const MAX_POLLS: u32 = 3;
+/// Maximum lease checks per write. A suspend takes another, and so does a conflict over positions.
+const MAX_POLLS: u32 = 6;
 
 /// Guards all writes after the lease is acquired.
 pub(crate) struct Fence {
@@ -25,6 +27,7 @@ pub(crate) struct Fence {
     lost: watch::Sender<Option<Lost>>,
     /// When the last unanswered write was sent.
     unsettled: Mutex<Option<Instant>>,
+    pub(super) positions: RunPositions,
     /// The permits that exist. An aborted task keeps its own for a moment.
     in_flight: AtomicUsize,
 }
@@ -37,6 +40,7 @@ impl Fence {
             epoch,
             lost: watch::Sender::new(None),
             unsettled: Mutex::new(None),
+            positions: RunPositions::default(),
             in_flight: AtomicUsize::new(0),
         })
     }
@@ -54,8 +58,11 @@ impl Fence {
         if let Some(lost) = &*self.lost.borrow() {
             return Err(lost.clone());
         }
-        let ours = current
-            .is_some_and(|current| current.holder == self.holder && current.epoch == self.epoch);
+        let ours = current.is_some_and(|current| {
+            current.holder == self.holder
+                && current.epoch == self.epoch
+                && self.positions.agree_with(current)
+        });
         if ours {
             return Ok(());
         }
@@ -71,13 +78,19 @@ impl Fence {
     }
 
     /// Admits a write, which must be sent immediately. Fails closed: an unsent write has no effect.
-    pub(crate) async fn admit<F: Future<Output = Result<Option<Lease>, CallError>>>(
+    /// The lease gets the positions that it lacks first.
+    pub(crate) async fn admit<R, W>(
         self: &Arc<Self>,
         call: &ApiCall,
         clock: &dyn Clock,
         time: &ServerTime,
-        read_lease: impl Fn() -> F,
-    ) -> Result<WritePermit, CallError> {
+        read_lease: impl Fn() -> R,
+        patch_lease: impl Fn(Value) -> W,
+    ) -> Result<WritePermit, CallError>
+    where
+        R: Future<Output = Result<Option<Lease>, CallError>>,
+        W: Future<Output = Result<(), CallError>>,
+    {
         let refused = |failure| CallError {
             call: call.clone().into(),
             failure,
@@ -97,6 +110,19 @@ impl Fence {
             };
             self.check(current.as_ref(), time.at(clock.now()))
                 .map_err(|lost| refused(CallFailure::Fenced(lost.to_string())))?;
+            let mut parts = json!({});
+            if let Some(current) = current.filter(|it| self.positions.add_to(&mut parts, it)) {
+                match patch_lease(record::guarded(parts, &current.version)).await {
+                    Ok(()) => {}
+                    Err(error) if error.is_precondition() => continue,
+                    Err(error) if error.is_unauthorized() => return Err(error),
+                    Err(error) => {
+                        return Err(refused(CallFailure::NotSent(format!(
+                            "can't record the run's position on the cluster's lease: {error}"
+                        ))));
+                    }
+                }
+            }
             if began.is_recent(clock) {
                 self.in_flight.fetch_add(1, Ordering::SeqCst);
                 return Ok(WritePermit {

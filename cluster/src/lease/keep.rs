@@ -11,6 +11,7 @@ use windlass_engine::RunId;
 
 use super::fence::Fence;
 use super::holder::LeaseReservation;
+use super::positions::RunPositions;
 use super::record::{self, Adopter, LeaseRecord, Lost};
 use super::{POLL_INTERVAL, RENEW_EVERY, TERM};
 use crate::client::Cluster;
@@ -51,6 +52,7 @@ impl LeaseGuard {
         current: LeaseRecord,
         reservation: LeaseReservation,
     ) -> Self {
+        fence.positions.agree_with(&current);
         let (report, trouble) = watch::channel(None);
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone(), report)).abort_handle();
         Self {
@@ -67,6 +69,11 @@ impl LeaseGuard {
     /// The acquisition count. Writes from older epochs are rejected.
     pub fn epoch(&self) -> u64 {
         self.fence.epoch()
+    }
+
+    /// How far the cluster's runs have come.
+    pub fn positions(&self) -> RunPositions {
+        self.fence.positions.clone()
     }
 
     /// The other journal that adopted a run, if any. The run continues there regardless of the
@@ -116,18 +123,17 @@ impl LeaseGuard {
 
     pub(crate) async fn release_own(&self) -> Result<ReleaseOutcome, CallError> {
         self.keeper.abort();
-        if self.fence.is_unsettled() {
+        let now = self.cluster.time();
+        let (parts, outcome) = if !self.fence.is_unsettled() {
+            (record::released(now), ReleaseOutcome::Released)
+        } else if self.fence.positions.is_behind() {
+            (record::renewed(now), ReleaseOutcome::LeftToExpire)
+        } else {
             return Ok(ReleaseOutcome::LeftToExpire);
-        }
+        };
         for _ in 0..MAX_TRIES {
-            match write(
-                &self.cluster,
-                &self.fence,
-                record::released(self.cluster.time()),
-            )
-            .await
-            {
-                Ok(()) => return Ok(ReleaseOutcome::Released),
+            match write(&self.cluster, &self.fence, parts.clone()).await {
+                Ok(()) => return Ok(outcome),
                 Err(LeaseWriteError::Lost(lost)) => return Ok(ReleaseOutcome::Lost(lost)),
                 // Raced with the last renewal.
                 Err(LeaseWriteError::Call(error)) if error.is_precondition() => {}
@@ -151,7 +157,11 @@ async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>, trouble: watch::Sender<O
     let mut failing_since = None;
     let mut was_unauthorized = false;
     loop {
-        tokio::time::sleep(cluster.scaled(pause)).await;
+        tokio::select! {
+            biased;
+            () = fence.positions.urgent.notified() => {}
+            () = tokio::time::sleep(cluster.scaled(pause)) => {}
+        }
         let asked = Instant::now();
         pause = match write(&cluster, &fence, record::renewed(cluster.time())).await {
             Ok(()) => {
@@ -192,11 +202,14 @@ impl From<CallError> for LeaseWriteError {
 }
 
 /// Updates the lease if it is ours and unchanged since the read.
-async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), LeaseWriteError> {
+async fn write(cluster: &Cluster, fence: &Fence, mut parts: Value) -> Result<(), LeaseWriteError> {
     let current = super::take::read(cluster).await?;
     fence
         .check(current.as_ref(), cluster.time())
         .map_err(LeaseWriteError::Lost)?;
+    if let Some(current) = &current {
+        fence.positions.add_to(&mut parts, current);
+    }
     super::take::swap(cluster, current.as_ref(), parts).await?;
     Ok(())
 }

@@ -10,11 +10,13 @@ mod decide;
 pub(crate) mod fence;
 mod holder;
 mod keep;
+mod positions;
 mod record;
 mod take;
 
 pub use holder::{Claim, HeldLeases, Holder};
 pub use keep::{LeaseGuard, ReleaseOutcome};
+pub use positions::{RunPositions, read_positions, write_position};
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};
 pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_available, take};

@@ -8,6 +8,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use windlass_engine::{RunId, Timestamp};
 
+use super::positions::POSITION;
 use super::{Claim, Holder, LONGEST_TERM, NAME, TERM};
 use crate::ids::ClusterId;
 use crate::views::{Lease, View as _};
@@ -38,6 +39,7 @@ pub struct LeaseRecord {
     pub term: Duration,
     pub owner: LeaseOwner,
     pub(super) adopted: BTreeMap<RunId, Adopter>,
+    pub(super) positions: BTreeMap<RunId, String>,
 }
 
 /// The current or last holder of a lease.
@@ -102,19 +104,20 @@ impl LeaseRecord {
         let term = u64::try_from(spec.lease_duration_seconds)
             .ok()
             .filter(|seconds| *seconds > 0);
+        let annotations = || lease.metadata.annotations.iter().flatten();
+        let position = |(key, value): (&String, &String)| {
+            Some((key.strip_prefix(POSITION)?.parse().ok()?, value.clone()))
+        };
         Self {
             version: lease.meta_version().to_owned(),
             holder: spec.holder_identity.clone(),
             epoch: u64::try_from(spec.lease_transitions).unwrap_or(0),
             term: term.map_or(TERM, Duration::from_secs).min(LONGEST_TERM),
             owner,
-            adopted: lease
-                .metadata
-                .annotations
-                .iter()
-                .flatten()
+            adopted: annotations()
                 .filter_map(|(key, value)| mark(key, value))
                 .collect(),
+            positions: annotations().filter_map(position).collect(),
         }
     }
 }
@@ -278,7 +281,7 @@ pub(super) fn renewed(now: Timestamp) -> Value {
     json!({"metadata": {}, "spec": {"renewTime": micro_time(now)}})
 }
 
-/// The release patch; keeps the epoch and adoptions.
+/// The release patch; keeps the epoch, adoptions and positions.
 pub(super) fn released(now: Timestamp) -> Value {
     json!({"metadata": {}, "spec": {"holderIdentity": "", "renewTime": micro_time(now)}})
 }

@@ -1,7 +1,7 @@
 //! From a request to the events that record it: one pure function.
 
 use crate::control::overrides::{self, Attribution, OverriddenStep};
-use crate::control::{Action, Refusal, Request};
+use crate::control::{Action, Refusal, Request, recovery};
 use crate::event::Event;
 use crate::ids::CommandId;
 use crate::state::{OpenCommand, OpenRun};
@@ -41,7 +41,10 @@ pub fn decide(
     if state.ended.is_some() {
         return Err(Refusal::RunEnded { run });
     }
-    Ok(vec![event_for(state, request, grounds)?])
+    let event = recovery::decide(state, request);
+    Ok(vec![
+        event.unwrap_or_else(|| event_for(state, request, grounds))?,
+    ])
 }
 
 /// The event that records a request to an open run.

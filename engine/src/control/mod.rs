@@ -4,11 +4,13 @@
 mod decide;
 mod offline;
 mod overrides;
+mod recovery;
 mod refusal;
 mod request;
 
 pub use decide::{DecisionContext, decide, text_digest};
 pub use offline::{record_offline, record_offline_with};
+pub use recovery::{RECOVERY_SIGNAL, RESTORE_CHECK, Recovery};
 pub use refusal::Refusal;
 pub use request::{Action, Request};
 

@@ -101,6 +101,11 @@ impl Scanner {
         self.limit = Some(end);
     }
 
+    /// Frees the buffer, for a reader that will wait. What was unread is read again.
+    pub(crate) fn rest(&mut self) {
+        (self.buffer, self.unread, self.current) = (Vec::new(), 0..0, None);
+    }
+
     /// Checks the hash chain too.
     pub(crate) fn checking_chain(mut self) -> Self {
         self.chain = true;

@@ -9,6 +9,9 @@ use super::log::Durable;
 use super::scan::Scanner;
 use super::segment::Position;
 use crate::event::Record;
+use crate::ids::RunId;
+
+type Decoded = Result<Option<Record>, JournalError>;
 
 /// The durable records of an open journal, oldest first.
 pub struct LogTail {
@@ -43,15 +46,31 @@ impl LogTail {
 
     /// The next durable records, limited to `most` and about `bytes`. Does file I/O.
     pub fn next_batch(&mut self, max: usize, bytes: usize) -> Result<Vec<Record>, JournalError> {
+        self.pick_batch(max, bytes, |_, _, decode| decode())
+    }
+
+    /// The same, of the records that `pick` returns. It gets each one's run and sequence number, and
+    /// a function that decodes it.
+    pub(crate) fn pick_batch(
+        &mut self,
+        max: usize,
+        bytes: usize,
+        mut pick: impl FnMut(RunId, u64, &dyn Fn() -> Decoded) -> Decoded,
+    ) -> Result<Vec<Record>, JournalError> {
         self.scan.extend(self.durable.borrow_and_update().end);
         let mut records = Vec::new();
         let mut size = 0;
-        while records.len() < max && size < bytes && self.scan.advance()? {
-            size += self.scan.frame().len();
-            if let Some(record) = self.scan.record()? {
-                self.read_to = record.global;
+        while records.len() < max && size < bytes {
+            self.scan.advance()?;
+            let Some(header) = self.scan.header() else {
+                self.scan.rest();
+                break;
+            };
+            if let Some(record) = pick(header.run, header.seq, &|| self.scan.record())? {
+                size += self.scan.frame().len();
                 records.push(record);
             }
+            self.read_to = header.global;
         }
         Ok(records)
     }

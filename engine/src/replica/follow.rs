@@ -1,24 +1,19 @@
 //! Replicates every durable record, in order, while the journal is open.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::selection::{SelectedTail, Selection};
 use super::watch::StatePublisher;
 use super::{ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaWatch};
-use crate::event::{Event, Record};
+use crate::event::Record;
 use crate::ids::RunId;
 use crate::journal::{Durable, JournalError, LogTail};
 use crate::time::Clock;
-
-/// Records per replica commit: about one busy second's worth.
-const BATCH_RECORDS: usize = 1_024;
-
-/// Approximate bytes per commit; a single record may be larger.
-const BATCH_BYTES: usize = 1 << 20;
 
 /// The initial backoff after an error.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -30,23 +25,12 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// duplicate writes.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
-/// Which runs a replica keeps.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Selection {
-    /// Every run in the journal.
-    All,
-    /// Runs bound to this cluster or to none: the ones its worker drives.
-    OfCluster(String),
-}
-
 /// Copies records to a replica.
 pub struct Follower {
-    tail: Option<LogTail>,
+    tail: Option<SelectedTail>,
     durable: watch::Receiver<Durable>,
     target: Box<dyn ReplicaTarget>,
     required: bool,
-    selection: Selection,
-    unwanted: HashSet<RunId>,
     clock: Arc<dyn Clock>,
     publisher: StatePublisher,
     failures: u32,
@@ -64,11 +48,9 @@ impl Follower {
     ) -> Self {
         Self {
             durable: tail.durable(),
-            tail: Some(tail),
+            tail: Some(SelectedTail::new(tail, selection)),
             target,
             required: false,
-            selection,
-            unwanted: HashSet::new(),
             clock,
             publisher: StatePublisher::new(ReplicaState {
                 held_to: known.held_to,
@@ -84,6 +66,15 @@ impl Follower {
     #[must_use]
     pub fn required(mut self, required: bool) -> Self {
         self.required = required;
+        self
+    }
+
+    /// Leaves out the runs of this workflow, unless the replica has them already.
+    #[must_use]
+    pub fn without_workflow(mut self, workflow: &'static str) -> Self {
+        if let Some(tail) = &mut self.tail {
+            tail.left_out = Some(workflow);
+        }
         self
     }
 
@@ -131,16 +122,18 @@ impl Follower {
         let ended = self.verify(&held).await?;
         let held = self.without(ended, held).await?;
         self.publisher.attached(&held);
-        self.rewind();
+        self.rewind(&held);
         let mut must_vouch = self.required;
         loop {
+            let before = self.read_to();
             let records = self.read().await?;
-            let read_to = self.tail.as_ref().map_or(0, LogTail::read_to);
-            if records.is_empty() && std::mem::take(&mut must_vouch) {
+            let read_to = self.read_to();
+            if read_to == before && std::mem::take(&mut must_vouch) {
                 warn_if_slow(&self.publisher, &self.clock, self.target.vouch()).await?;
                 continue;
             }
-            if records.is_empty() {
+            if read_to == before {
+                self.target.rest();
                 if !self.await_more().await && self.at_end() {
                     return Ok(());
                 }
@@ -216,7 +209,7 @@ impl Follower {
                 "it is empty but held {had} runs before: is it mounted, or was it deleted?"
             )));
         }
-        self.rewind();
+        self.rewind(held);
         let mut ours = ReplicaContents::default();
         let mut open = BTreeSet::new();
         let mut ended = BTreeSet::new();
@@ -230,8 +223,6 @@ impl Follower {
                 if record.event.ends_run() {
                     ended.insert(record.run);
                 }
-                // Called only to learn which runs are excluded.
-                self.wants(record);
                 if record.seq <= held.last_seq(record.run) {
                     ours.absorb(record).map_err(ReplicaError::refused)?;
                     check_common_prefix(record, &ours, held)?;
@@ -244,7 +235,7 @@ impl Follower {
                 "run {run:#} has ended there, but is still open in this journal"
             )));
         }
-        ended.retain(|run| !self.unwanted.contains(run));
+        ended.retain(|run| self.wants(*run));
         let ahead = held
             .runs
             .iter()
@@ -259,16 +250,20 @@ impl Follower {
         })
     }
 
-    fn rewind(&mut self) {
+    fn rewind(&mut self, held: &ReplicaContents) {
         if let Some(tail) = &mut self.tail {
-            tail.rewind();
+            tail.rewind(held);
         }
+    }
+
+    fn read_to(&self) -> u64 {
+        self.tail.as_ref().map_or(0, |tail| tail.log.read_to())
     }
 
     fn at_end(&self) -> bool {
         self.tail
             .as_ref()
-            .is_none_or(|tail| tail.read_to() >= self.durable.borrow().global)
+            .is_none_or(|tail| tail.log.read_to() >= self.durable.borrow().global)
     }
 
     /// The next durable records, read off the event loop.
@@ -279,7 +274,7 @@ impl Follower {
             ));
         };
         let read = tokio::task::spawn_blocking(move || {
-            let records = tail.next_batch(BATCH_RECORDS, BATCH_BYTES);
+            let records = tail.next_batch();
             (tail, records)
         });
         let (tail, records) = read.await.map_err(ReplicaError::refused)?;
@@ -290,30 +285,17 @@ impl Follower {
     }
 
     /// The selected records that the replica lacks.
-    fn missing(&mut self, records: Vec<Record>, held: &ReplicaContents) -> Vec<Record> {
-        let mut missing = records;
-        missing.retain(|record| {
-            self.wants(record)
+    fn missing(&self, mut records: Vec<Record>, held: &ReplicaContents) -> Vec<Record> {
+        records.retain(|record| {
+            self.wants(record.run)
                 && !held.let_go.contains(&record.run)
                 && record.seq > held.last_seq(record.run)
         });
-        missing
+        records
     }
 
-    /// Whether a record belongs in the replica. A run's first event names its cluster.
-    fn wants(&mut self, record: &Record) -> bool {
-        if let (
-            Event::RunStarted {
-                cluster: Some(bound),
-                ..
-            },
-            Selection::OfCluster(ours),
-        ) = (&record.event, &self.selection)
-            && bound != ours
-        {
-            self.unwanted.insert(record.run);
-        }
-        !self.unwanted.contains(&record.run)
+    fn wants(&self, run: RunId) -> bool {
+        self.tail.as_ref().is_some_and(|tail| tail.wants(run))
     }
 }
 

@@ -6,13 +6,15 @@ mod contents;
 mod directory;
 mod follow;
 mod read;
+mod selection;
 mod watch;
 
 pub use chunk::{Chunk, ChunkDigest, ChunkError, Growth, events, grow};
 pub use contents::{ReplicaContents, ReplicatedRun};
 pub use directory::Directory;
-pub use follow::{Follower, Selection};
+pub use follow::Follower;
 pub use read::{Adoptable, ReplicaCopy, adoptable, read_directory};
+pub use selection::Selection;
 pub use watch::{Barrier, BarrierCondition, ReplicaState, ReplicaWatch};
 
 use std::collections::BTreeSet;
@@ -63,6 +65,9 @@ pub trait ReplicaTarget: Send + 'static {
 
     /// Makes the records durable there, in the order given. After an error it is opened again.
     fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>>;
+
+    /// There is nothing more to put for now. A target may free its caches.
+    fn rest(&mut self) {}
 }
 
 /// Why a replica does not accept records.

@@ -1,5 +1,6 @@
 //! The journal's replica, in a directory or in the cluster itself.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use windlass_engine::journal::LogTail;
 use windlass_engine::replica::{
     Barrier, BarrierCondition, Follower, ReplicaState, ReplicaWatch, Selection,
 };
+use windlass_workflows::fleet::FLEET;
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::options::{IN_CLUSTER, ReplicaOptions};
@@ -141,12 +143,20 @@ impl AttachedReplica {
         let clock = setup.clock.clone();
         let target = setup.open(&saved.target);
         let (keep_following, finish) = watch::channel(());
-        let follower = Follower::new(tail, target, selection, &saved.state, clock.clone())
+        let mut follower = Follower::new(tail, target, selection, &saved.state, clock.clone())
             .required(saved.required)
             .finishing(finish);
+        if saved.cluster.is_some() {
+            // A fleet's run describes all its clusters, and none of them drives it.
+            follower = follower.without_workflow(FLEET);
+        }
         let recorder = StateRecorder {
             dir: setup.dir.to_owned(),
-            saved,
+            // Each save reads those again, and a copy for each cluster adds up.
+            saved: SavedReplica {
+                elsewhere: BTreeMap::new(),
+                ..saved
+            },
             watch: follower.watch(),
             file: file.clone(),
         };

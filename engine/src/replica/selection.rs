@@ -1,0 +1,94 @@
+//! Which records a replica keeps.
+
+use std::collections::{BTreeSet, HashSet};
+
+use super::ReplicaContents;
+use crate::event::{Event, Record};
+use crate::ids::RunId;
+use crate::journal::{JournalError, LogTail};
+
+/// Records per replica commit: about one busy second's worth.
+const BATCH_RECORDS: usize = 1_024;
+
+/// Approximate bytes per commit; a single record may be larger.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// Which runs a replica keeps.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Selection {
+    /// Every run in the journal.
+    All,
+    /// Runs bound to this cluster or to none: the ones its worker drives.
+    OfCluster(String),
+}
+
+/// Reads the runs that a replica keeps or has, and skips the others without decoding them. A
+/// journal may have a replica for each of hundreds of clusters.
+pub(super) struct SelectedTail {
+    pub(super) log: LogTail,
+    selection: Selection,
+    pub(super) left_out: Option<&'static str>,
+    /// The runs that the replica had, or had let go, when it was opened.
+    held: BTreeSet<RunId>,
+    wanted: HashSet<RunId>,
+}
+
+impl SelectedTail {
+    pub(super) fn new(log: LogTail, selection: Selection) -> Self {
+        Self {
+            log,
+            selection,
+            left_out: None,
+            held: BTreeSet::new(),
+            wanted: HashSet::new(),
+        }
+    }
+
+    pub(super) fn rewind(&mut self, held: &ReplicaContents) {
+        self.log.rewind();
+        self.held = held.runs.keys().chain(&held.let_go).copied().collect();
+    }
+
+    /// Whether a run belongs in the replica, once its first record was read.
+    pub(super) fn wants(&self, run: RunId) -> bool {
+        self.wanted.contains(&run)
+    }
+
+    /// Empty only at the end of the log.
+    pub(super) fn next_batch(&mut self) -> Result<Vec<Record>, JournalError> {
+        let Self {
+            log,
+            selection,
+            left_out,
+            held,
+            wanted,
+        } = self;
+        log.pick_batch(BATCH_RECORDS, BATCH_BYTES, |run, seq, decode| {
+            let is_held = held.contains(&run);
+            if seq > 1 && !is_held && !wanted.contains(&run) {
+                return Ok(None);
+            }
+            let record = decode()?;
+            // A copy that stopped half-way would look like the run's latest state.
+            let left_out = left_out.filter(|_| !is_held);
+            if seq == 1 && record.iter().any(|it| selection.takes(it, left_out)) {
+                wanted.insert(run);
+            }
+            Ok(record.filter(|_| is_held || wanted.contains(&run)))
+        })
+    }
+}
+
+impl Selection {
+    fn takes(&self, first: &Record, left_out: Option<&str>) -> bool {
+        let Event::RunStarted {
+            cluster, workflow, ..
+        } = &first.event
+        else {
+            return true;
+        };
+        let is_foreign =
+            matches!((self, cluster), (Self::OfCluster(ours), Some(bound)) if ours != bound);
+        !is_foreign && left_out != Some(workflow)
+    }
+}

@@ -13,8 +13,9 @@ use super::super::segment::Position;
 use crate::codec;
 use crate::ids::RunId;
 
-/// sled's default of 1 GiB is more than a journal is worth.
-const CACHE_BYTES: u64 = 64 << 20;
+/// A run is read once when its worker starts or wakes, so a larger cache would only hold what was
+/// written.
+const CACHE_BYTES: u64 = 1 << 20;
 
 const HEAD_PREFIX: &[u8] = b"head/";
 const CHECKPOINT: &[u8] = b"checkpoint";

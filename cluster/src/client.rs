@@ -248,6 +248,15 @@ impl Cluster {
         self.watches().subscribe(false)
     }
 
+    /// Says whether only the lease needs this cluster for a long time. Unused watches then stop at
+    /// once, and no connection stays open between two renewals.
+    pub fn set_resting(&self, is_resting: bool) {
+        self.transport.set_resting(is_resting);
+        if let Some(cache) = self.cache.get() {
+            cache.reconsider();
+        }
+    }
+
     /// Reads everything that is watched again: connections may have died without a sign.
     pub fn relist(&self) {
         self.watches().relist(&self.transport);

@@ -1,11 +1,12 @@
 //! The transport to one API server: rate-limited calls with timeouts, and the client shared by
 //! watches.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{HeaderMap, Request, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::core::Status;
@@ -60,6 +61,8 @@ pub(crate) struct ApiTransport {
     pub(crate) claim: OnceLock<Claim>,
     /// The connection that this one was opened from; its fence applies too.
     parent: Option<Arc<Self>>,
+    /// See [`Cluster::set_resting`](crate::Cluster::set_resting).
+    is_resting: AtomicBool,
 }
 
 /// The server no longer accepts the login.
@@ -94,6 +97,7 @@ impl ApiTransport {
             us: OnceLock::new(),
             claim: OnceLock::new(),
             parent: None,
+            is_resting: AtomicBool::new(false),
         }
     }
 
@@ -114,6 +118,14 @@ impl ApiTransport {
 
     pub(crate) fn is_in_memory(&self) -> bool {
         self.address.starts_with(IN_MEMORY)
+    }
+
+    pub(crate) fn is_resting(&self) -> bool {
+        self.is_resting.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_resting(&self, is_resting: bool) {
+        self.is_resting.store(is_resting, Ordering::SeqCst);
     }
 
     /// The current client, for watches. The receiver signals replacements.
@@ -355,8 +367,13 @@ impl ApiTransport {
     pub(crate) async fn send_once(
         &self,
         client: Client,
-        request: Request<Vec<u8>>,
+        mut request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallFailure> {
+        // A renewal of the lease is a read and a write, and they share one connection.
+        if self.is_resting() && request.method() != Method::GET {
+            let close = HeaderValue::from_static("close");
+            request.headers_mut().insert(header::CONNECTION, close);
+        }
         let answer = tokio::time::timeout(CALL_LIMIT, send_request(client, request)).await;
         let (status, headers, body) = answer.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))?;
         if let Some(date) = headers

@@ -112,6 +112,11 @@ impl WatchCache {
         }
     }
 
+    /// Lets lingering watches see that the cluster is resting.
+    pub(crate) fn reconsider(&self) {
+        self.demand.send_modify(|_| {});
+    }
+
     /// Leaves the snapshot incomplete until every watch has listed again.
     pub(crate) fn relist(&self, transport: &ApiTransport) {
         self.board.send_modify(|snapshot| {
@@ -144,17 +149,17 @@ async fn watch_on_demand(
             board.clone(),
             demand.clone(),
         ));
-        await_disuse(&mut demand).await;
+        await_disuse(&transport, &mut demand).await;
         tasks.shutdown().await;
         // The next subscriber must not decide by an old snapshot.
         board.send_replace(Snapshot::default());
     }
 }
 
-/// Returns once the watches have had no subscriber for [`LINGER`].
-async fn await_disuse(demand: &mut watch::Receiver<Demand>) {
+/// Returns once the watches have had no subscriber for [`LINGER`], or have none at rest.
+async fn await_disuse(transport: &ApiTransport, demand: &mut watch::Receiver<Demand>) {
     while demand.wait_for(|demand| demand.all == 0).await.is_ok() {
-        if timeout(LINGER, demand.changed()).await.is_err() {
+        if transport.is_resting() || timeout(LINGER, demand.changed()).await.is_err() {
             return;
         }
     }

@@ -58,9 +58,9 @@ pub use state::{
 pub use time::{Clock, SystemClock, Timestamp, TokioClock};
 pub use view::RunStatus;
 pub use worker::{
-    AttemptHook, AttemptInfo, Before, GroupEvent, HandleRelay, Metric, Progress, RelayedCall,
-    Until, Update, Worker, WorkerError, WorkerGone, WorkerGroup, WorkerHandle, WorkerOptions,
-    WorkerReport,
+    AttemptHook, AttemptInfo, Before, GroupEvent, HandleRelay, Hibernation, Metric, Progress,
+    RelayedCall, Until, Update, Worker, WorkerError, WorkerGone, WorkerGroup, WorkerHandle,
+    WorkerOptions, WorkerReport,
 };
 pub use workflow::{Registry, RegistryError};
 pub use workflow_error::{WorkflowError, WorkflowResult};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use windlass_cluster::Cluster;
 use windlass_engine::journal::{JournalId, LockOwner};
-use windlass_engine::{Clock, OpenRun, Registry, RunId};
+use windlass_engine::{Clock, Hibernation, OpenRun, Registry, RunId};
 
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::FleetDrive;
@@ -154,6 +154,20 @@ impl ClusterClaim {
             unit.release().await;
         }
         lost.as_ref().map(ownership::lease_lost)
+    }
+}
+
+/// Lets a cluster's connection rest with its worker.
+pub(crate) struct ClusterHibernation(pub(crate) Arc<Cluster>);
+
+impl Hibernation for ClusterHibernation {
+    fn rest(&self) {
+        self.0.set_resting(true);
+    }
+
+    fn wake(&self) -> Registry {
+        self.0.set_resting(false);
+        windlass_workflows::register(Registry::new(), &self.0)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use http::header::{self, HeaderValue, USER_AGENT};
 use http::{Request, Response, Uri};
+use hyper::body::Incoming;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use kube::client::Body;
 use kube::config::{AuthInfo, AuthProviderConfig};
@@ -16,10 +17,10 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use secrecy::{ExposeSecret as _, SecretString};
-use tower::BoxError;
+use tower::{BoxError, Service as _};
 
 use crate::connect::error::{ConnectError, LoginError, root_cause};
-use crate::connect::http_client::{self, ServerRoute};
+use crate::connect::http_client::{self, HttpClient, ServerRoute};
 use crate::connect::kubeconfig::{
     ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content,
 };
@@ -181,23 +182,24 @@ impl ApiAccess {
 }
 
 async fn authorized(
-    client: Client,
+    mut client: HttpClient,
     login: Arc<TokenSource>,
     mut request: Request<Body>,
-) -> Result<Response<Body>, BoxError> {
+) -> Result<Response<Incoming>, BoxError> {
     tracing::debug!(method = %request.method(), uri = %request.uri(), "requesting");
     if let Some(token) = login.token().await? {
         let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose_secret()))?;
         value.set_sensitive(true);
         request.headers_mut().insert(header::AUTHORIZATION, value);
     }
+    std::future::poll_fn(|cx| client.poll_ready(cx)).await?;
     client
-        .send(request)
+        .call(request)
         .await
-        .map_err(|error| match LoginError::behind(&error) {
+        .map_err(|error| match LoginError::behind(&*error) {
             // Errors get logged downstream, so one that quotes a program's output must stop here.
             Some(login) => login.into(),
-            None => error.into(),
+            None => error,
         })
 }
 

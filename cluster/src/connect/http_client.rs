@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Uri;
+use http::{Request, Response, Uri};
+use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_timeout::TimeoutConnector;
@@ -12,14 +13,15 @@ use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connection, HttpConnector};
 use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioExecutor;
+use kube::Config;
 use kube::client::{Body, ConfigExt as _};
-use kube::{Client, Config};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{ClientConfig, WebPkiServerVerifier, verify_server_name};
+use rustls::client::{ClientConfig, Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt as _};
 
 /// Connect timeout; a running server accepts immediately.
@@ -27,6 +29,11 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Keepalive interval: firewalls silently drop idle connections.
 const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// Enough for the server and its proxy. The default takes 15 KiB for each cluster.
+const TLS_SESSIONS: usize = 24;
+
+pub(super) type HttpClient = BoxCloneSyncService<Request<Body>, Response<Incoming>, BoxError>;
 
 /// Connection settings beyond the client config.
 pub(super) struct ServerRoute {
@@ -36,7 +43,7 @@ pub(super) struct ServerRoute {
 }
 
 /// A client for this server, without tokens.
-pub(super) fn client(config: &Config, route: ServerRoute) -> Result<Client, BoxError> {
+pub(super) fn client(config: &Config, route: ServerRoute) -> Result<HttpClient, BoxError> {
     let ServerRoute { proxy, identity } = route;
     let tls = tls(config, identity)?;
     let mut http = HttpConnector::new();
@@ -80,7 +87,7 @@ fn tunnel<C>(proxy: &Intercept, connector: C) -> Tunnel<C> {
     }
 }
 
-fn over<C>(connector: C, tls: Arc<ClientConfig>, config: &Config) -> Result<Client, BoxError>
+fn over<C>(connector: C, tls: Arc<ClientConfig>, config: &Config) -> Result<HttpClient, BoxError>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
     C::Response: Connection + Read + Write + Send + Unpin + 'static,
@@ -104,11 +111,12 @@ where
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
         .service(http.map_err(BoxError::from));
-    Ok(Client::new(service, config.default_namespace.clone()))
+    Ok(HttpClient::new(service))
 }
 
 fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConfig>, BoxError> {
     let mut tls = config.rustls_client_config()?;
+    tls.resumption = Resumption::in_memory_sessions(TLS_SESSIONS);
     if let (Some(roots), false) = (&config.root_cert, config.accept_invalid_certs) {
         tls.dangerous()
             .set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));

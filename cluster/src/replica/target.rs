@@ -43,6 +43,8 @@ struct CachedSecrets {
     last: BTreeMap<RunId, StoredInSecret<Chunk>>,
     places: BTreeMap<RunId, Vec<SecretLocation>>,
     leftovers: Vec<SecretLocation>,
+    /// Whether the chunks in `last` lack their text.
+    is_trimmed: bool,
 }
 
 impl ClusterReplica {
@@ -93,8 +95,23 @@ impl ClusterReplica {
             last,
             places,
             leftovers: found.leftovers,
+            is_trimmed: false,
         });
         Ok(held)
+    }
+
+    /// Reads the text of the last chunks again.
+    async fn refill(&self, open: &mut CachedSecrets) -> Result<(), ReplicaError> {
+        let found = secrets(&self.cluster, Some(&self.journal)).await?;
+        let mut found = ReplicaSecrets::of(&self.journal, &found)?.runs;
+        for (run, last) in &mut open.last {
+            let stored = found.get_mut(run).and_then(Vec::pop);
+            *last = stored
+                .filter(|stored| stored.place == last.place)
+                .ok_or_else(|| ReplicaError::trouble("it was changed by someone else"))?;
+        }
+        open.is_trimmed = false;
+        Ok(())
     }
 
     async fn store(
@@ -102,6 +119,9 @@ impl ClusterReplica {
         open: &mut CachedSecrets,
         records: Vec<Record>,
     ) -> Result<(), ReplicaError> {
+        if open.is_trimmed {
+            self.refill(open).await?;
+        }
         self.clear(open).await?;
         let mut by_run: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
         for record in records
@@ -282,6 +302,17 @@ impl ReplicaTarget for ClusterReplica {
             Ok(())
         }
         .boxed()
+    }
+
+    fn rest(&mut self) {
+        if let Some(open) = &mut self.open
+            && self.cluster.transport.is_resting()
+        {
+            open.is_trimmed = true;
+            for last in open.last.values_mut() {
+                last.what.text = Vec::new();
+            }
+        }
     }
 }
 

@@ -378,7 +378,7 @@ impl Worker {
         let kept = self.runs.keys().flat_map(|run| self.keepers(*run));
         let kept: Vec<_> = kept.collect();
         let runs = self.runs.values_mut();
-        let lifted: Vec<_> = runs.flat_map(super::ActiveRun::dismiss_keepers).collect();
+        let lifted: Vec<_> = runs.flat_map(|driven| driven.dismiss_keepers()).collect();
         if outcome.is_ok() {
             outcome = self.finish_attempts().await;
         }

@@ -56,6 +56,7 @@ impl Worker {
             self.flush()?;
         }
         while !self.stopping && !self.reached_its_end() {
+            self.hibernate_if_idle();
             self.wait().await?;
             self.flush()?;
             self.answer_callers();
@@ -85,6 +86,7 @@ impl Worker {
             }
         }
         while let Some((run, command, due)) = self.deadlines.pop_due(self.now) {
+            self.wake()?;
             self.on_due(run, command, due);
         }
         Ok(())
@@ -103,6 +105,7 @@ impl Worker {
     }
 
     fn on_message(&mut self, message: Message) -> Result<(), WorkerError> {
+        self.wake_for(&message)?;
         match message {
             Message::AttemptEnded {
                 run,
@@ -505,10 +508,11 @@ impl Worker {
         };
         // A queued message may start or advance a run.
         let quiet = self.mailbox.is_empty() && !(self.awaits_first_run && self.runs.is_empty());
+        let mut runs = self.runs.values().map(Box::as_ref);
         match self.options.until {
             Until::Stopped => false,
-            Until::Ended => quiet && self.runs.values().all(ended),
-            Until::Settled => quiet && self.runs.values().all(settled),
+            Until::Ended => quiet && runs.all(ended),
+            Until::Settled => quiet && runs.all(settled),
         }
     }
 }

@@ -393,7 +393,7 @@ impl WorkerGroup {
 /// Returns the request if the worker is stopping, and so has not recorded it.
 fn forward(
     worker: WorkerHandle,
-    request: Request,
+    request: Box<Request>,
     reply: RequestReply,
 ) -> impl Future<Output = Option<(WorkerHandle, Message)>> {
     let (relay, answer) = oneshot::channel();

@@ -236,7 +236,7 @@ impl Worker {
     }
 
     pub(super) fn on_progress_request(&mut self, reply: oneshot::Sender<Vec<Progress>>) {
-        let of_run = |(run, driven): (&RunId, &ActiveRun)| -> Vec<Progress> {
+        let of_run = |(run, driven): (&RunId, &Box<ActiveRun>)| -> Vec<Progress> {
             let progress = driven.progress.iter();
             progress
                 .map(|(command, reported)| {

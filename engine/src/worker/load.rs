@@ -95,7 +95,7 @@ impl Worker {
 
     /// Passes a run's history to its replay. A long one is read and decoded concurrently on its own
     /// thread.
-    fn with_history<T>(
+    pub(super) fn with_history<T>(
         &mut self,
         head: RunHead,
         replay: impl FnOnce(Lookahead) -> T,

@@ -11,6 +11,7 @@ mod deadlines;
 mod event_loop;
 mod family;
 mod group;
+mod hibernation;
 mod hook;
 mod intake;
 mod keep;
@@ -31,6 +32,7 @@ use std::sync::Arc;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 pub use group::{GroupEvent, WorkerGroup};
+pub use hibernation::Hibernation;
 pub use hook::{AttemptHook, AttemptInfo, Before};
 pub use metrics::Metric;
 pub(crate) use metrics::MetricsHook;
@@ -94,6 +96,7 @@ impl WorkerHandle {
     /// Sends a request to a run; returns once it is on disk. Spawn [`Worker::run`] first.
     pub async fn send(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
+        let request = Box::new(request);
         self.mailbox
             .send(Message::Request { request, reply })
             .map_err(|_| WorkerGone)?;
@@ -158,7 +161,8 @@ pub struct Worker {
     mailbox: mpsc::UnboundedReceiver<Message>,
     sender: mpsc::UnboundedSender<Message>,
     updates: Updates,
-    runs: BTreeMap<RunId, ActiveRun>,
+    /// Boxed, because a map sets room for eleven aside, and most workers have one run.
+    runs: BTreeMap<RunId, Box<ActiveRun>>,
     /// Runs of other clusters, left alone.
     foreign: Vec<RunId>,
     deadlines: Deadlines,
@@ -172,6 +176,7 @@ pub struct Worker {
     /// Whether to keep running until it has a run or gets a start request.
     awaits_first_run: bool,
     keeps_watch: bool,
+    sleeper: Option<hibernation::Sleeper>,
     outages: Option<outage::Outages>,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
@@ -213,6 +218,7 @@ impl Worker {
             now,
             stopping: false,
             keeps_watch: false,
+            sleeper: None,
             outages: None,
             ended: VecDeque::new(),
             lineages: Lineages::default(),
@@ -262,8 +268,8 @@ struct ActiveRun {
 }
 
 impl ActiveRun {
-    fn new(machine: Option<ReplayMachine>, bare: Option<OpenRun>, origin: Origin) -> Self {
-        Self {
+    fn new(machine: Option<ReplayMachine>, bare: Option<OpenRun>, origin: Origin) -> Box<Self> {
+        Box::new(Self {
             machine,
             bare,
             origin,
@@ -272,7 +278,7 @@ impl ActiveRun {
             keepers: BTreeMap::new(),
             observer_memory: Arc::default(),
             was_driven: false,
-        }
+        })
     }
 
     fn policy(&self, command: CommandId) -> Policy {
@@ -348,7 +354,8 @@ enum Message {
         payload: Json,
     },
     Request {
-        request: Request,
+        /// Boxed, because a mailbox sets room for 32 messages aside.
+        request: Box<Request>,
         reply: oneshot::Sender<Result<(), Refusal>>,
     },
     AskProgress {

@@ -48,7 +48,7 @@ impl HandleRelay {
     pub async fn next(&mut self) -> Option<RelayedCall> {
         loop {
             return Some(match self.mailbox.recv().await? {
-                Message::Request { request, reply } => RelayedCall::Send(Box::new(request), reply),
+                Message::Request { request, reply } => RelayedCall::Send(request, reply),
                 Message::Offer(run) => RelayedCall::Offer(run),
                 Message::AskProgress { reply } => RelayedCall::Progress(reply),
                 Message::AskUndriven { reply } => RelayedCall::Undriven(reply),

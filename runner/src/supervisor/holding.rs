@@ -5,7 +5,7 @@ use windlass_activities::API_LOST;
 use windlass_engine::{OpenRun, Until, Worker, WorkerHandle, WorkerOptions};
 
 use super::{ClusterNews, ClusterPhase, Supervisor, SupervisorSetup};
-use crate::claim::ClusterClaim;
+use crate::claim::{ClusterClaim, ClusterHibernation};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_key;
 use crate::identity::{BUILD, hostname};
@@ -63,6 +63,8 @@ impl Supervisor {
             ..WorkerOptions::default()
         };
         let is_server = *until == Until::Stopped;
+        // A worker with a single cluster has little to save, and a rehearsal would lose time.
+        let hibernates = claim.ownership.is_some() && (is_server || self.drives_fleet());
         let registry = claim.registry();
         let worker = self.group.spawn(cluster, &runs, |journal| {
             let mut worker = Worker::new(journal, registry, claim.clock.clone(), options);
@@ -71,6 +73,9 @@ impl Supervisor {
             }
             if is_server {
                 worker = worker.keeping_watch();
+            }
+            if hibernates {
+                worker = worker.hibernating(ClusterHibernation(claim.cluster.clone()));
             }
             match metrics.clone() {
                 Some(sink) => worker.with_metrics(move |metric| sink(metric)),

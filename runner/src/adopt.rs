@@ -20,9 +20,11 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::{current_user, hostname};
 use crate::journal::{ImportMarker, matches_id, short_ids};
+use crate::labels;
 use crate::ownership::{self, Ownership};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::runner::{Runner, RunnerFuture};
+use crate::select::is_named;
 use crate::session::Session;
 
 #[derive(Clone, Debug)]
@@ -299,7 +301,9 @@ fn select_runs(
         return Ok(found);
     };
     let available = short_ids(&found.iter().map(|found| found.run).collect::<Vec<_>>());
-    found.retain(|found| matches_id(found.run, text));
+    let has_name =
+        |found: &Adoptable| labels::begin(&found.records).is_some_and(|run| is_named(&run, text));
+    found.retain(|found| matches_id(found.run, text) || has_name(found));
     match found.len() {
         1 => Ok(found),
         0 => {

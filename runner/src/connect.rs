@@ -68,8 +68,8 @@ impl Runner {
             Err(_) => {
                 self.report(RunnerEvent::RunOnOtherCluster {
                     run,
-                    bound_to,
-                    connected_to: cluster.id().as_str(),
+                    bound_to: &self.cluster_label(Some(bound_to)),
+                    connected_to: &self.cluster_label(Some(cluster.id().as_str())),
                 });
                 Ok(false)
             }

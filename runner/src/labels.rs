@@ -3,13 +3,14 @@
 //! Labels are part of the history. So they are the same on every machine, and go along with an
 //! export or a replica.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize, Serializer};
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
-use windlass_engine::{Json, LABELS_FIELD, OpenRun};
+use windlass_engine::{Json, LABELS_FIELD, OpenRun, Record};
 use windlass_workflows::FLEET;
 
 use crate::access::ClusterEndpoint;
@@ -28,6 +29,12 @@ const REASON: &str = "reason";
 
 /// Labels are part of the summary that etcd rewrites at each step.
 const LONGEST: usize = 200;
+
+const NAME_WIDTH: usize = 63;
+const ID_WIDTH: usize = 9;
+
+/// Only approvals in advance and a worker's first steps can come before a run's labels.
+const LABELLED_WITHIN: usize = 100;
 
 /// Carries the reason of a run that gets no plan.
 pub(crate) const REASON_SIGNAL: &str = "reason";
@@ -117,9 +124,11 @@ pub fn name(run: &OpenRun) -> Option<String> {
     cluster(run).map(str::to_owned)
 }
 
-/// The name, or else the cluster's id.
-pub fn name_or_id(run: &OpenRun) -> Option<String> {
-    name(run).or_else(|| run.cluster.clone())
+/// For a table: the name, or else the start of the cluster's id.
+pub fn cell(run: &OpenRun) -> String {
+    let id = || Some(one_line(run.cluster.as_deref()?, ID_WIDTH));
+    let name = name(run).map(|name| one_line(&name, NAME_WIDTH));
+    name.or_else(id).unwrap_or_else(|| "-".to_owned())
 }
 
 /// `cluster east` or `fleet spring`.
@@ -145,6 +154,32 @@ pub fn version(run: &OpenRun) -> Option<&str> {
 /// The release that the run updates the cluster to.
 pub fn target(run: &OpenRun) -> Option<&str> {
     label(run, TARGET)
+}
+
+/// A run as it started, with the labels that followed at once.
+pub fn begin<R: Borrow<Record>>(records: impl IntoIterator<Item = R>) -> Option<OpenRun> {
+    let mut records = records.into_iter();
+    let mut first = OpenRun::begin(records.next()?.borrow())?;
+    let mut later = first.clone();
+    // A fleet has its name in its input, and may never get a label.
+    let within = if first.workflow == FLEET {
+        0
+    } else {
+        LABELLED_WITHIN
+    };
+    for record in records.take(within) {
+        later.apply(record.borrow());
+        if !later.labels.is_empty() {
+            first.labels = later.labels;
+            break;
+        }
+    }
+    Some(first)
+}
+
+/// The name of the cluster that a history records.
+pub fn cluster_in(records: &[Record]) -> Option<String> {
+    begin(records)?.labels.remove(CLUSTER)
 }
 
 /// Whether a run's cluster was rebuilt as that of a later run: a new id, with the same name and

@@ -104,7 +104,7 @@ pub use replica::{
 pub use request::{Delivery, user_request};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
-pub use select::{is_named, or_by_name, run_named};
+pub use select::{hosted_name, is_named, or_by_name, run_named};
 pub use session::Session;
 pub use shared::{JournalMember, UnitClaim};
 pub use start::{StartOptions, Started, Starter};

@@ -31,15 +31,16 @@ impl Runner {
         known.map_or_else(|| cluster.to_owned(), |known| known.label())
     }
 
-    /// A run as it started; `None` if that can't be read.
+    /// A run as it started, with its cluster's name; `None` if that can't be read.
     pub fn first_state(&self, run: RunId) -> Option<OpenRun> {
-        OpenRun::begin(&self.view().ok()?.records_of(run).next()?.ok()?)
+        let mut state = labels::begin(self.view().ok()?.records_of(run).map_while(Result::ok))?;
+        self.add_names([&mut state]);
+        Some(state)
     }
 
     /// `cluster east, run 8a91c0de`, or only the run if its cluster has no known name.
     pub fn run_title(&self, run: RunId) -> String {
-        let read = self.view().and_then(|journal| journal.run(run));
-        let title = read.ok().and_then(|read| labels::title(&read.view.state));
+        let title = self.first_state(run).as_ref().and_then(labels::title);
         title.map_or_else(
             || format!("run {run:#}"),
             |title| format!("{title}, run {run:#}"),

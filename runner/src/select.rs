@@ -23,10 +23,11 @@ pub fn is_named(run: &OpenRun, name: &str) -> bool {
     let is_hosted = |hosted: String| hosted == name || hosted.rsplit('/').next() == Some(name);
     labels::name(run).as_deref() == Some(name)
         || run.cluster.as_deref() == Some(name)
-        || hosted(run).is_some_and(is_hosted)
+        || hosted_name(run).is_some_and(is_hosted)
 }
 
-fn hosted(run: &OpenRun) -> Option<String> {
+/// The hosted cluster that a run works on, as `NAMESPACE/NAME`.
+pub fn hosted_name(run: &OpenRun) -> Option<String> {
     // Spares a list the parsing of every other input.
     let input = run.workflow.starts_with("hosted-").then_some(&run.input)?;
     hosted_cluster(input).map(String::from)
@@ -71,7 +72,7 @@ pub fn run_named<R: Borrow<OpenRun>>(name: &str, runs: &[R]) -> Result<Option<Ru
     // A management cluster's name covers all of its hosted clusters.
     let owner = |run: &OpenRun| {
         let is_own = labels::cluster(run) == Some(name) || run.cluster.as_deref() == Some(name);
-        (run.cluster.clone(), hosted(run).filter(|_| !is_own))
+        (run.cluster.clone(), hosted_name(run).filter(|_| !is_own))
     };
     let mut first_of_each: Vec<&OpenRun> = Vec::new();
     for &run in &named {

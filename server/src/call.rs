@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Response, StatusCode};
+use windlass_runner::Failure;
 
 use crate::access::Caller;
 
@@ -33,6 +34,30 @@ pub(crate) struct Params(Vec<(String, String)>);
 impl Params {
     pub(crate) fn parse(encoded: &[u8]) -> Self {
         Self(form_urlencoded::parse(encoded).into_owned().collect())
+    }
+
+    /// A misspelt name, or a cluster from an unset variable, must not pass as no filter.
+    pub(crate) fn allow_only(&self, known: &[&str]) -> Result<(), Failure> {
+        let next = match known {
+            [] => "this route takes no parameters".to_owned(),
+            _ => format!("its parameters are: {}", known.join(", ")),
+        };
+        for (position, (name, value)) in self.0.iter().enumerate() {
+            let problem = if !known.contains(&name.as_str()) {
+                format!("there is no parameter {name}")
+            } else if self.0[..position]
+                .iter()
+                .any(|(earlier, _)| earlier == name)
+            {
+                format!("the parameter {name} is given twice")
+            } else if name == "cluster" && value.trim().is_empty() {
+                format!("the parameter {name} is empty")
+            } else {
+                continue;
+            };
+            return Err(Failure::usage(problem, next));
+        }
+        Ok(())
     }
 
     /// The first value of a name; an empty field counts as absent.

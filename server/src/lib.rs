@@ -6,6 +6,7 @@
 mod access;
 mod api;
 mod call;
+mod clusters;
 mod drivers;
 mod http;
 mod metrics;

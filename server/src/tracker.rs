@@ -381,7 +381,8 @@ impl Tracker {
     }
 
     fn begin(&self, first: &Record) -> Option<TrackedRun> {
-        let view = RunView::begin(first)?;
+        let mut view = RunView::begin(first)?;
+        self.runner.add_names([&mut view.state]);
         let hints = self.runner.hints(&view.state);
         Some(TrackedRun {
             cluster: self.runner.run_label(&view.state),

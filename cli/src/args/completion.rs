@@ -1,6 +1,7 @@
-//! Shell completion for commands, options, runs, gates, steps and contexts. Read-only; never
-//! contacts a cluster.
+//! Shell completion for commands, options, runs, names, gates, steps and contexts. Read-only;
+//! never contacts a cluster.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,9 +10,13 @@ use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
 use windlass_cluster::Connection;
+use windlass_cluster::shell::quote;
 use windlass_engine::OpenRun;
 use windlass_etcd::EtcdOptions;
-use windlass_runner::{JournalLocation, JournalView, LATEST, Runner, local_time};
+use windlass_runner::report::format::one_line;
+use windlass_runner::{
+    JournalLocation, JournalView, LATEST, Runner, hosted_name, labels, local_time,
+};
 
 use crate::args::global::journal_location;
 use crate::args::help;
@@ -21,6 +26,8 @@ const VARIABLE: &str = "WINDLASS_COMPLETE";
 
 /// The shell hangs while it waits.
 const ETCD_LIMIT: Duration = Duration::from_secs(2);
+
+const NAME_WIDTH: usize = 40;
 
 /// Commands that accept any run; the others need an open one.
 const ABOUT_ANY_RUN: [&str; 4] = ["status", "history", "explain", "export"];
@@ -132,18 +139,26 @@ fn runs(started: &OsStr, any: bool) -> Vec<CompletionCandidate> {
     let Some(journal) = journal(&typed()) else {
         return Vec::new();
     };
-    let mut runs = journal.runs().runs;
+    let mut runs = journal.named_runs().runs;
     runs.retain(|run| any || run.ended.is_none());
     let latest =
         (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
     let about = |run: &OpenRun| format!("{}, {}", run.workflow, local_time::moment(run.started_at));
-    fitting(
-        started,
-        runs.iter()
-            .rev()
-            .map(|run| (format!("{:#}", run.run), about(run)))
-            .chain(latest),
-    )
+    let ids = runs.iter().rev().map(|run| {
+        let name = labels::name(run).map(|name| format!("{}: ", one_line(&name, NAME_WIDTH)));
+        (
+            format!("{:#}", run.run),
+            name.unwrap_or_default() + &about(run),
+        )
+    });
+    let mut names = BTreeMap::new();
+    for run in &runs {
+        let own = labels::name(run).into_iter().chain(hosted_name(run));
+        names.extend(own.map(|name| (name, about(run))));
+    }
+    // Not every shell quotes what it inserts.
+    names.retain(|name, _| quote(name) == *name);
+    fitting(started, ids.chain(names).chain(latest))
 }
 
 /// The open gates of the run that was typed; of all runs if none was.

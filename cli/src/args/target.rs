@@ -28,6 +28,12 @@ impl RequestTarget {
                 run: journal.only_open()?,
                 part: Some(word.to_owned()),
             }),
+            Ok(run) if journal.resolve_id(word).is_err() && is_gate(journal, word) => {
+                Err(Failure::usage(
+                    format!("{word} is the name of run {run:#}, and also of an open gate"),
+                    "name both the run and the gate",
+                ))
+            }
             found => Ok(Self {
                 run: found?,
                 part: None,
@@ -41,6 +47,15 @@ impl RequestTarget {
         first: &str,
         second: Option<&str>,
     ) -> Result<(RunId, String), Failure> {
+        // Alone, a cluster's name is a part of the only open run, as in a fleet.
+        if second.is_none()
+            && journal
+                .resolve_id(first)
+                .is_err_and(|failure| failure.kind == FailureClass::NotFound)
+            && let Ok(run) = journal.only_open()
+        {
+            return Ok((run, first.to_owned()));
+        }
         let Self { run, part } = Self::of(journal, Some(first), second)?;
         let step = part.ok_or_else(|| {
             Failure::usage(
@@ -50,4 +65,9 @@ impl RequestTarget {
         })?;
         Ok((run, step))
     }
+}
+
+fn is_gate(journal: &JournalView, word: &str) -> bool {
+    let only = journal.only_open().and_then(|run| journal.run(run));
+    only.is_ok_and(|only| only.view.open_gates().any(|gate| gate.name == word))
 }

@@ -21,7 +21,7 @@ pub(crate) struct Args {
     /// The mirror: the directory that was given to --mirror, or `cluster`
     #[arg(long, value_name = "PLACE")]
     from: String,
-    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
     run: Option<String>,
     /// Take over the cluster even if another worker is running; needs --reason
     #[arg(long, requires = "reason")]

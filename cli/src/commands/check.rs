@@ -15,7 +15,7 @@ use crate::render::check::{ReplayCheck, table};
 /// Run it with the new version before an upgrade. Ends with code 3 if a run could not continue.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
     run: Option<String>,
 }
 
@@ -27,14 +27,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .map(|run| journal.resolve(run))
         .transpose()?;
     let registry = offline_registry();
-    let read = journal.runs();
+    let read = journal.named_runs();
     let wanted = |run: &OpenRun| only.map_or(run.ended.is_none(), |only| only == run.run);
     let mut verdicts = Vec::new();
     for run in read.runs.iter().filter(|run| wanted(run)) {
         // Records after corruption cannot be checked; the corruption is reported at the end.
         let mut history: Vec<Record> = journal.records_of(run.run).map_while(Result::ok).collect();
         history.retain(|record| !windlass_runner::is_imposed_end(&record.event));
-        verdicts.extend(ReplayCheck::of(history, &registry));
+        verdicts.extend(ReplayCheck::of(run, history, &registry));
     }
     match app.ui.format {
         Format::Table if verdicts.is_empty() => {}

@@ -1,7 +1,7 @@
 //! `windlass explain`
 
-use windlass_runner::LATEST;
 use windlass_runner::report::explain::explain;
+use windlass_runner::{LATEST, labels};
 
 use crate::app::App;
 use crate::commands::status::StatusSources;
@@ -11,7 +11,7 @@ use crate::output::ui::Format;
 /// Explain why a run is stuck, and what you can do about it.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique prefix or suffix of it, or `latest`
+    /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`
     #[arg(default_value = LATEST)]
     run: String,
 }
@@ -23,14 +23,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .ui
         .out_width()
         .filter(|_| app.ui.format == Format::Table);
-    let answer = explain(&found.details(), width);
+    let details = found.details();
+    let state = &details.view.state;
+    let answer = explain(&details, width);
     match app.ui.format {
         Format::Table => {
-            let page = answer.text(width);
+            let title = labels::title(state).map(|title| format!("{title}, run {run:#}\n"));
+            let page = title.unwrap_or_default() + &answer.text(width);
             app.ui.data(&page)?;
             app.ui.repeat_headline(&page, &answer.headline)?;
         }
-        Format::Json | Format::Yaml => app.ui.value(&answer.object())?,
+        Format::Json | Format::Yaml => app.ui.value(&answer.object(state))?,
     }
     found.done()
 }

@@ -25,7 +25,7 @@ use crate::output::ui::Ui;
 /// replaced by placeholders, the same value by the same placeholder.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it
+    /// The run: its id, a part of it, or its cluster's or fleet's name
     run: String,
     /// The file to write [default: stdout]
     file: Option<PathBuf>,

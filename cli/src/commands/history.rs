@@ -17,7 +17,7 @@ use windlass_runner::report::history::Flattener;
 use windlass_runner::report::logbook::{LogEntry, Logbook};
 use windlass_runner::report::requests::{self, RecordedRequest, requests_in};
 use windlass_runner::report::step_lines::step_lines;
-use windlass_runner::{Delivery, Failure, LATEST, no_such_run};
+use windlass_runner::{Delivery, Failure, LATEST, labels, no_such_run};
 
 use crate::app::App;
 use crate::args::since;
@@ -31,7 +31,7 @@ use crate::steer;
 #[command(group = ArgGroup::new("view").conflicts_with_all(["follow", "lines", "since", "all"]))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
-    /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that
+    /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`; or a file that
     /// `windlass export` has written
     #[arg(default_value = LATEST)]
     run: String,
@@ -74,11 +74,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .map(|text| since::parse(text, app.clock().now()))
         .transpose();
     let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
-    let printer = |hints| Printer::new(&app.ui, args, since, hints);
-    let file = Path::new(&args.run);
-    if file.is_file() {
-        let mut printer = printer(Hints::default());
-        for record in read_file(app, file)? {
+    let printer = |hints, cluster| Printer::new(&app.ui, args, since, hints, cluster);
+    if let Some(records) = exported(app, &args.run).await? {
+        let mut printer = printer(Hints::default(), labels::cluster_in(&records));
+        for record in records {
             printer.print(&app.ui, record)?;
         }
         printer.catch_up(&app.ui)?;
@@ -86,7 +85,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
     let journal = app.runs().await?;
     let run = journal.resolve(&args.run)?;
-    let mut printer = printer(app.hints(run));
+    let first = app.runner.first_state(run);
+    let cluster = first.as_ref().and_then(labels::cluster).map(str::to_owned);
+    let mut printer = printer(app.hints(run), cluster);
     let mut records = journal.records_of(run);
     let mut ended = None;
     let mut news = WorkerWatch::default();
@@ -170,8 +171,8 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
 
 /// The records of a run in the journal, or of an exported one.
 async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
-    if Path::new(name).is_file() {
-        return read_file(app, Path::new(name));
+    if let Some(records) = exported(app, name).await? {
+        return Ok(records);
     }
     let journal = app.runs().await?;
     let mut records = Vec::new();
@@ -188,6 +189,22 @@ async fn read_run(app: &App, name: &str) -> Result<Vec<Record>, Failure> {
         return Err(no_such_run(name));
     }
     Ok(records)
+}
+
+/// `None` unless `name` is an export. A kubeconfig may well have the name of its cluster.
+async fn exported(app: &App, name: &str) -> Result<Option<Vec<Record>>, Failure> {
+    let file = Path::new(name);
+    match file.is_file().then(|| read_file(app, file)).transpose() {
+        Err(_)
+            if app
+                .runs()
+                .await
+                .is_ok_and(|runs| runs.resolve(name).is_ok()) =>
+        {
+            Ok(None)
+        }
+        read => read,
+    }
 }
 
 fn read_file(app: &App, file: &Path) -> Result<Vec<Record>, Failure> {
@@ -281,13 +298,19 @@ enum RenderedRecord {
 }
 
 impl Printer {
-    fn new(ui: &Ui, args: &Args, since: Option<Timestamp>, hints: Hints) -> Self {
+    fn new(
+        ui: &Ui,
+        args: &Args,
+        since: Option<Timestamp>,
+        hints: Hints,
+        cluster: Option<String>,
+    ) -> Self {
         let form = match ui.format {
             Format::Table => {
                 let logbook = Logbook::new(ui.text_style()).detailed(args.all);
-                Form::Logbook(Box::new(logbook.with_hints(hints)))
+                Form::Logbook(Box::new(logbook.with_hints(hints).on_cluster(cluster)))
             }
-            Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
+            Format::Json | Format::Yaml => Form::Objects(Flattener::on_cluster(cluster)),
         };
         let is_by_step = ui.format == Format::Table && !args.all && !args.follow;
         Self {

@@ -34,7 +34,7 @@ enum JournalAction {
         from: PathBuf,
         /// The journal of the other kind; created if missing
         to: PathBuf,
-        /// The runs: ids, or unique prefixes or suffixes of them [default: all]
+        /// The runs: ids, parts of them, or names of clusters or fleets [default: all]
         #[arg(value_name = "RUN")]
         runs: Vec<String>,
     },

@@ -20,7 +20,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         // A mistyped prefix must not pass for a clean slate.
         None => app.runner.etcd().map(|_| (Vec::new(), None))?,
         Some(journal) => {
-            let mut read = journal.runs();
+            let mut read = journal.named_runs();
             if read
                 .runs
                 .iter()

@@ -113,7 +113,7 @@ struct RunList {
 
 impl RunList {
     async fn read(app: &App, args: &Args, journal: &JournalView) -> Result<Self, Failure> {
-        let mut read = journal.runs();
+        let mut read = journal.named_runs();
         read.runs.retain(|run| !args.open || run.ended.is_none());
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();

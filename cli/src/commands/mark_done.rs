@@ -15,7 +15,7 @@ use crate::steer;
     override_usage = "windlass mark-done [OPTIONS] [RUN] <STEP> --evidence <TEXT> --reason <TEXT>"
 )]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    /// The run: its id, a part of it, or its cluster's or fleet's name; optional if one is open
     #[arg(value_name = "RUN")]
     run: String,
     /// The step: its number as `windlass status` shows it, or its activity if only one such step is

@@ -12,7 +12,7 @@ use crate::steer;
 #[derive(clap::Args)]
 #[command(override_usage = "windlass note [OPTIONS] [RUN] <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    /// The run: its id, a part of it, or its cluster's or fleet's name; optional if one is open
     #[arg(value_name = "RUN")]
     run: String,
     /// The note

@@ -9,7 +9,7 @@ use crate::steer;
 /// Pause a run: running steps finish, no new steps or attempts start.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
     run: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]

@@ -14,7 +14,7 @@ use crate::steer;
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
     run: Option<String>,
     /// The gate's name, as `windlass status` shows it [default: the only open gate, after a
     /// confirmation]

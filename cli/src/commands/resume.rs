@@ -17,7 +17,7 @@ use crate::{elsewhere, steer};
 /// A parked run continues only if it is named, a paused one only after `windlass unpause`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
     run: Option<String>,
     /// Pre-approve every gate in the plan
     #[arg(long)]

@@ -21,7 +21,7 @@ use crate::output::ui::Format;
 /// changes.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique prefix or suffix of it, or `latest`
+    /// The run: its id, a part of it, its cluster's or fleet's name, or `latest`
     #[arg(default_value = LATEST)]
     run: String,
     /// Watch the run live until Ctrl-C, while a worker drives it

@@ -9,7 +9,7 @@ use crate::steer;
 /// Let a paused run continue. Timers that are overdue fire now.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    /// The run: its id, a part of it, or its cluster's or fleet's name [default: the only open run]
     run: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]

@@ -6,6 +6,7 @@ use console::Style;
 use windlass_activities::condition::Severity;
 use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
+use windlass_runner::labels;
 use windlass_runner::report::cause::{self, Situation, TimeRemaining, rough};
 use windlass_runner::report::format;
 use windlass_runner::report::hints::Hints;
@@ -115,7 +116,7 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
     lines
 }
 
-/// `eus-update to 4.18  run 3f2a91cc  cluster 5a2c0f6e`; the cluster as space allows.
+/// `east  eus-update to 4.18  run 3f2a91cc`. A cluster without a name follows as space allows.
 fn title(run: &OpenRun, room: usize) -> String {
     let input = run.input.to_value();
     let release = input["target"]
@@ -129,6 +130,10 @@ fn title(run: &OpenRun, room: usize) -> String {
         windlass_runner::report::list::subject(run),
         run.run
     );
+    if let Some(name) = labels::name(run) {
+        // It comes first, so that a narrow terminal keeps it.
+        return format!("{}  {title}", format::one_line(&name, room / 2));
+    }
     let cluster = run.cluster.as_deref().unwrap_or_default();
     let short = cluster.split('-').next().unwrap_or_default();
     let mut whole = [cluster, short]

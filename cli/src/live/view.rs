@@ -10,6 +10,7 @@ use tokio::time::{MissedTickBehavior, timeout};
 use windlass_engine::remote::WorkerEvent;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
+use windlass_runner::labels;
 use windlass_runner::report::cause::TimeRemaining;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::Logbook;
@@ -328,10 +329,17 @@ impl<'a> LiveView<'a> {
         let fresh = match self.boards.get_mut(&record.run) {
             Some(board) => board.apply(record),
             None => match RunView::begin(record) {
-                Some(view) => {
+                Some(mut view) => {
+                    let first = self
+                        .runner
+                        .and_then(|runner| runner.first_state(record.run));
+                    view.state.labels = first.map(|first| first.labels).unwrap_or_default();
+                    let cluster = labels::cluster(&view.state).map(str::to_owned);
                     let hints = self.runner.map(|runner| runner.hints(&view.state));
                     let hints = hints.unwrap_or_default();
-                    let logbook = Logbook::plain().with_hints(hints.clone());
+                    let logbook = Logbook::plain()
+                        .with_hints(hints.clone())
+                        .on_cluster(cluster);
                     self.logbooks.insert(record.run, logbook);
                     self.boards
                         .insert(record.run, WatchedRun::with_hints(view, hints));

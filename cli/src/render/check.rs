@@ -4,6 +4,7 @@ use serde::Serialize;
 use windlass_engine::{
     DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with,
 };
+use windlass_runner::labels;
 use windlass_runner::report::columns::columns;
 use windlass_runner::report::printable::visible;
 
@@ -11,6 +12,11 @@ use windlass_runner::report::printable::visible;
 #[derive(Serialize)]
 pub(crate) struct ReplayCheck {
     pub(crate) run: RunId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_name: Option<String>,
+    /// What the table calls its cluster or fleet.
+    #[serde(skip)]
+    label: String,
     workflow: String,
     /// The workflow's revision when the run was created.
     revision: u32,
@@ -35,7 +41,7 @@ enum ReplayVerdict {
 
 impl ReplayCheck {
     /// Replays a history as strictly as possible; `None` if the records are not a history.
-    pub(crate) fn of(history: Vec<Record>, registry: &Registry) -> Option<Self> {
+    pub(crate) fn of(run: &OpenRun, history: Vec<Record>, registry: &Registry) -> Option<Self> {
         let state = OpenRun::fold(&history)?;
         let build = history.iter().rev().find_map(built_by)?.to_owned();
         let events = history.len();
@@ -52,6 +58,8 @@ impl ReplayCheck {
         };
         Some(Self {
             run: state.run,
+            cluster_name: labels::cluster(run).map(str::to_owned),
+            label: labels::cell(run),
             revision: state.revision,
             revision_here: registry.revision(&state.workflow),
             workflow: state.workflow,
@@ -104,10 +112,10 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
 /// One line per run, followed by its park message.
 pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     let header = [
-        "RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT",
+        "RUN", "CLUSTER", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT",
     ]
     .map(str::to_owned);
-    let rows: Vec<[String; 7]> = std::iter::once(header)
+    let rows: Vec<[String; 8]> = std::iter::once(header)
         .chain(verdicts.iter().map(cells))
         .collect();
     let messages = verdicts
@@ -117,13 +125,14 @@ pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     columns(&rows, width) + &messages.collect::<String>()
 }
 
-fn cells(verdict: &ReplayCheck) -> [String; 7] {
+fn cells(verdict: &ReplayCheck) -> [String; 8] {
     let judgement = match verdict.verdict {
         ReplayVerdict::Replays => "can continue",
         ReplayVerdict::WouldPark => "would park",
     };
     [
         format!("{:#}", verdict.run),
+        verdict.label.clone(),
         verdict.workflow.clone(),
         verdict.revision.to_string(),
         verdict

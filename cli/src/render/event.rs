@@ -4,6 +4,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
 use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, RunId, Timestamp};
+use windlass_runner::labels;
 use windlass_runner::report::format;
 use windlass_runner::report::list::{ago, step};
 use windlass_runner::{RunnerEvent, local_time};
@@ -177,7 +178,8 @@ fn recovery(note: &RecoveryNote) -> Option<String> {
 }
 
 fn open_run(run: &OpenRun, title: &str) -> String {
-    let cluster = run.cluster.as_deref().unwrap_or("unknown");
+    let cluster = labels::cluster(run).or(run.cluster.as_deref());
+    let cluster = cluster.unwrap_or("unknown");
     format!(
         "{title} is open on cluster {cluster}; to continue it: windlass resume {:#}",
         run.run

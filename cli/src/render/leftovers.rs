@@ -3,10 +3,10 @@
 use serde::Serialize;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
-use windlass_runner::local_time;
 use windlass_runner::report::change;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
+use windlass_runner::{labels, local_time};
 
 /// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]
@@ -15,6 +15,8 @@ pub(crate) struct Leftover {
     workflow: String,
     state: RunStatus,
     cluster: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_name: Option<String>,
     /// The id of the journal that has the run, unless it is ours.
     #[serde(skip_serializing_if = "Option::is_none")]
     other_journal: Option<String>,
@@ -39,6 +41,7 @@ impl Leftover {
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
+            cluster_name: labels::cluster(run).map(str::to_owned),
             other_journal: None,
             key: key.clone(),
             text: held.text.clone(),
@@ -82,9 +85,8 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
     let mut last = None;
     for leftover in leftovers {
         if last != Some(leftover.run) {
-            let cluster = leftover
-                .cluster
-                .as_ref()
+            let cluster = (leftover.cluster_name.as_ref())
+                .or(leftover.cluster.as_ref())
                 .map(|id| format!(", cluster {id}"))
                 .unwrap_or_default();
             text.push_str(if last.is_none() { "" } else { "\n" });

@@ -25,6 +25,7 @@ use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::is_fleet_child;
+use crate::labels;
 use crate::runner::Runner;
 use crate::select::or_by_name;
 
@@ -270,6 +271,19 @@ impl JournalView {
             .last()
     }
 
+    /// `708192a3 (east)` for each of the runs.
+    fn with_names(&self, runs: &[RunId]) -> Vec<String> {
+        let all = self.named_runs().runs;
+        let named = |(run, id): (&RunId, String)| {
+            let name = all
+                .iter()
+                .find(|one| one.run == *run)
+                .and_then(labels::name);
+            name.map_or_else(|| id.clone(), |name| format!("{id} ({name})"))
+        };
+        runs.iter().zip(short_ids(runs)).map(named).collect()
+    }
+
     /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
         let readable = self.heads_in_scope();
@@ -291,7 +305,7 @@ impl JournalView {
                     "{} runs are open{}: {}",
                     several.len(),
                     self.on_context(),
-                    short_ids(several).join(", ")
+                    self.with_names(several).join(", ")
                 );
                 Err(Failure::usage(
                     message,

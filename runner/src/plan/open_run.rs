@@ -76,7 +76,9 @@ impl Runner {
             self.view_if_present()?;
         }
         let cluster = self.connect(access).await.inspect_err(|_| {
-            for run in &open_runs(self) {
+            let mut open = open_runs(self);
+            self.add_names(&mut open);
+            for run in &open {
                 self.report(RunnerEvent::OpenRunUnreachable {
                     run,
                     title: &title(run),

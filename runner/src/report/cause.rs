@@ -6,7 +6,7 @@ use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport}
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
-use windlass_engine::{Activity as _, ActivityError, Progress, Timestamp};
+use windlass_engine::{Activity as _, ActivityError, Progress, RunEnd, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
@@ -195,6 +195,15 @@ impl<'a> Situation<'a> {
             ),
             (None, None) => elapsed,
         }
+    }
+
+    /// `12 of the 28 planned`. The history has more steps, such as repeated checks.
+    pub fn place_in_plan(&self) -> Option<String> {
+        let all = Some(self.planned.len()).filter(|all| *all > 0)?;
+        Some(match self.view.state.ended {
+            Some(RunEnd::Completed(_)) => format!("all {all} planned"),
+            Some(_) | None => format!("{} of the {all} planned", all - self.ahead().len()),
+        })
     }
 
     /// The planned steps after the last one started.

@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
-use windlass_engine::{Activity as _, RunEnd, Timestamp};
+use windlass_engine::{Activity as _, OpenRun, RunEnd, Timestamp};
 
+use crate::labels;
 use crate::local_time;
 use crate::report::cause::rough;
 use crate::report::format::PushLine as _;
@@ -26,9 +27,16 @@ pub struct Explanation {
 
 impl Explanation {
     /// The JSON form; a public contract.
-    pub fn object(&self) -> Value {
+    pub fn object(&self, run: &OpenRun) -> Value {
         let evidence: Vec<&str> = self.evidence.iter().flat_map(|item| item.lines()).collect();
-        json!({"why": self.headline, "evidence": evidence, "options": self.options})
+        json!({
+            "run": run.run,
+            "cluster": run.cluster,
+            "cluster_name": labels::cluster(run),
+            "why": self.headline,
+            "evidence": evidence,
+            "options": self.options,
+        })
     }
 
     /// The answer as text; no line is wider than a terminal.

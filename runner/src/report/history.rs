@@ -11,9 +11,18 @@ use crate::report::format;
 #[derive(Default)]
 pub struct Flattener {
     open: BTreeMap<u32, (String, &'static str)>,
+    cluster_name: Option<String>,
 }
 
 impl Flattener {
+    /// Adds the cluster's name to the first event.
+    pub fn on_cluster(name: Option<String>) -> Self {
+        Self {
+            cluster_name: name,
+            ..Self::default()
+        }
+    }
+
     /// `{seq, at, type, …}` with the event's own fields beside them.
     pub fn object(&mut self, record: &Record) -> Value {
         let mut object = Map::new();
@@ -33,6 +42,9 @@ impl Flattener {
         if matches!(record.event, Event::ActivityScheduled { .. }) {
             // Scheduling implies the first attempt.
             object.insert("attempt".to_owned(), json!(1));
+        }
+        if let (Event::RunStarted { .. }, Some(name)) = (&record.event, &self.cluster_name) {
+            object.insert("cluster_name".to_owned(), json!(name));
         }
         Value::Object(object)
     }

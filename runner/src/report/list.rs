@@ -9,7 +9,7 @@ use windlass_workflows::hosted::hosted_cluster;
 
 use crate::report::columns::columns;
 use crate::report::format;
-use crate::{JournalWorkers, is_interrupted, local_time, short_ids};
+use crate::{JournalWorkers, is_interrupted, labels, local_time, short_ids};
 
 /// The JSON form of a run; a public contract.
 #[derive(Serialize)]
@@ -19,7 +19,13 @@ pub struct ListedRun {
     state: RunStatus,
     cluster: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fleet_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     hosted_cluster: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
     started_at: String,
     step: Option<String>,
 }
@@ -31,6 +37,9 @@ impl ListedRun {
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
+            cluster_name: labels::cluster(run).map(str::to_owned),
+            fleet_name: labels::name(run).filter(|_| run.cluster.is_none()),
+            reason: labels::reason(run).map(str::to_owned),
             hosted_cluster: hosted_cluster(&run.input).map(String::from),
             started_at: format::rfc3339(run.started_at),
             step: step(run),
@@ -123,6 +132,7 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
     let header = [
         "RUN".to_owned(),
+        "CLUSTER".to_owned(),
         "WORKFLOW".to_owned(),
         "STATE".to_owned(),
         started,
@@ -140,13 +150,14 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
         );
         [
             name,
+            labels::cell(run),
             subject(run),
             state(run, workers.of(run)).to_owned(),
             started,
             step,
         ]
     };
-    let rows: Vec<[String; 5]> = std::iter::once(header)
+    let rows: Vec<[String; 6]> = std::iter::once(header)
         .chain(runs.iter().zip(short_ids(&ids)).map(row))
         .collect();
     columns(&rows, width)

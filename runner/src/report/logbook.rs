@@ -23,6 +23,7 @@ use crate::report::format;
 use crate::report::hints::Hints;
 use crate::report::interference::{sentence, undone_in};
 use crate::report::observation;
+use crate::report::parent::fleet_of;
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
 use crate::report::wrap::wrap;
@@ -41,6 +42,7 @@ pub struct Logbook {
     /// Whether the run is new and no worker has picked it up yet.
     fresh: bool,
     hints: Hints,
+    cluster_name: Option<String>,
 }
 
 struct Styles {
@@ -117,6 +119,7 @@ impl Logbook {
             detailed: false,
             fresh: true,
             hints: Hints::default(),
+            cluster_name: None,
         }
     }
 
@@ -129,6 +132,13 @@ impl Logbook {
     #[must_use]
     pub fn with_hints(self, hints: Hints) -> Self {
         Self { hints, ..self }
+    }
+
+    /// The first event has only the cluster's id.
+    #[must_use]
+    pub fn on_cluster(mut self, name: Option<String>) -> Self {
+        self.cluster_name = name;
+        self
     }
 
     /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden
@@ -215,7 +225,7 @@ impl Logbook {
                 input,
                 ..
             } => {
-                let cluster = on_cluster(cluster.as_deref());
+                let cluster = on_cluster(self.cluster_name.as_deref().or(cluster.as_deref()));
                 let accepted = accepted_checks(input);
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
                 (
@@ -662,10 +672,11 @@ fn effect_label(class: Effect, approval: Option<&str>) -> String {
 fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
     match plan_in(&record.event) {
         Some(plan) => format!(
-            "{by} approved plan {} ({}){}",
+            "{by} approved plan {} ({}){}{}",
             plan.digest,
             format::count(plan.steps.len(), "step"),
-            because(start_reason(&record.event).as_ref())
+            because(start_reason(&record.event).as_ref()),
+            because(fleet_of(by).and_then(|_| reason_in(payload)).as_ref())
         ),
         None if signal == REASON_SIGNAL => format!(
             "{by} gave the reason{}",

@@ -74,6 +74,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
                 .situation()
                 .steps()
                 .into_iter()
+                .filter(|step| !goes_well(details, step))
                 .flat_map(|step| of_step(details, step)),
         );
     }
@@ -89,6 +90,18 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         ));
     }
     options
+}
+
+/// A step that runs as planned needs no override.
+fn goes_well(details: &RunDetails<'_>, step: &StepView) -> bool {
+    let situation = details.situation();
+    step.state == StepState::Running
+        && step.error.is_none()
+        && details.worker.is_some()
+        && details.obstacle.is_none()
+        && situation.cause().is_none()
+        && situation.overdue(step).is_none()
+        && situation.doubt(step).is_none()
 }
 
 /// The command that continues the run from its current state.

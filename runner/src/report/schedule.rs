@@ -7,7 +7,7 @@ use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::windows::{Calendar, FindWindow, MissedWindow, Placement};
 use windlass_engine::view::{RunView, StepKind, StepState};
 use windlass_engine::{Activity, Effect, OpenCommand, Timestamp};
-use windlass_workflows::WINDOW_SIGNAL;
+use windlass_workflows::{WINDOW_SIGNAL, paused_pool};
 
 use crate::local_time;
 use crate::report::calendar;
@@ -32,11 +32,7 @@ pub struct RunSchedule {
 
 impl RunSchedule {
     pub fn of(view: &RunView) -> Self {
-        let input = view.state.input.to_value();
-        let places = ["/terms/windows", "/windows", "/migration/windows"];
-        let calendar = places
-            .iter()
-            .find_map(|place| serde_json::from_value(input.pointer(place)?.clone()).ok());
+        let calendar = calendar_in(&view.state.input.to_value());
         let ended = view.state.ended.is_some();
         let open = view.state.open.values();
         let waits = open
@@ -57,7 +53,9 @@ impl RunSchedule {
             calendar,
             awaited,
             missed,
-            deadlines: deadlines.map(|(_, found)| found).unwrap_or_default(),
+            deadlines: deadlines
+                .map(|read| still_due(view, read))
+                .unwrap_or_default(),
             is_ending: ended || view.state.cancelling,
         }
     }
@@ -227,6 +225,13 @@ impl RunSchedule {
     }
 }
 
+/// The maintenance windows of a run's input.
+pub fn calendar_in(input: &Value) -> Option<Calendar> {
+    let places = ["/terms/windows", "/windows", "/migration/windows"];
+    let read = |place| serde_json::from_value(input.pointer(place)?.clone()).ok();
+    places.into_iter().find_map(read)
+}
+
 /// For a run that has not chosen a window: the start of the next one, or the end of the open one.
 fn before_next_window(calendar: &Calendar, now: Timestamp) -> Option<String> {
     let window = calendar.windows_from(now).next()?;
@@ -240,6 +245,22 @@ fn before_next_window(calendar: &Calendar, now: Timestamp) -> Option<String> {
             calendar.local_text(window.ends)
         )
     })
+}
+
+/// Leaves out the deadlines of pools that the run has unpaused since it read them.
+fn still_due(view: &RunView, (asked, mut found): (ReadDeadlines, Vec<Deadline>)) -> Vec<Deadline> {
+    for paused in asked.paused {
+        let pool = paused.pool.as_str();
+        if !view
+            .state
+            .held
+            .keys()
+            .any(|key| paused_pool(key) == Some(pool))
+        {
+            found.retain(|deadline| !deadline.what.starts_with(&format!("pool {pool} ")));
+        }
+    }
+    found
 }
 
 fn last_miss(view: &RunView) -> Option<MissedWindow> {

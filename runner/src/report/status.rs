@@ -8,6 +8,7 @@ use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
 use windlass_workflows::hosted::UNFINISHED;
 
+use crate::labels;
 use crate::local_time;
 use crate::report::cause::{Situation, TimeRemaining, rough};
 use crate::report::format::{self, PushLine as _};
@@ -124,6 +125,7 @@ impl RunDetails<'_> {
                 ),
             ),
         ];
+        rows.extend(labels::reason(state).map(|reason| ("reason", reason.to_owned())));
         if let Some(ended) = self.view.ended_at {
             rows.push((
                 "ended",
@@ -176,7 +178,11 @@ impl RunDetails<'_> {
                 let text = format!("{}: {}, {}", fleet.name, fleet.workflow, fleet.summary());
                 ("fleet", text)
             }
-            (None, cluster) => ("cluster", cluster.as_deref().unwrap_or("none").to_owned()),
+            (None, cluster) => {
+                let id = cluster.as_deref().unwrap_or("none");
+                let named = labels::cluster(&self.view.state).map(|name| format!("{name} ({id})"));
+                ("cluster", named.unwrap_or_else(|| id.to_owned()))
+            }
         }
     }
 
@@ -192,7 +198,10 @@ impl RunDetails<'_> {
             TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
             TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
         };
-        format!("{done} done, {open} in progress{time_remaining}")
+        match self.situation().place_in_plan() {
+            Some(place) => format!("{place}{time_remaining}"),
+            None => format!("{done} done, {open} in progress{time_remaining}"),
+        }
     }
 
     fn describe_state(&self, status: RunStatus) -> String {

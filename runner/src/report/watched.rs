@@ -6,6 +6,7 @@ use windlass_engine::{Progress, Record, Timestamp};
 use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::approval::FirstApproval;
+use crate::labels;
 use crate::plan_in;
 use crate::report::cause::Situation;
 use crate::report::hints::Hints;
@@ -96,8 +97,10 @@ impl WatchedRun {
     /// lasts.
     pub fn needs_person(&self, now: Timestamp) -> Option<String> {
         let state = &self.view.state;
-        self.at(now)
-            .needs_person()
-            .map(|why| format!("{} {:#}: {why}", state.workflow, state.run))
+        let why = self.at(now).needs_person()?;
+        let name = labels::name(state)
+            .map(|name| name + " ")
+            .unwrap_or_default();
+        Some(format!("{name}{} {:#}: {why}", state.workflow, state.run))
     }
 }

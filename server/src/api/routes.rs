@@ -12,10 +12,13 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::list::Item;
 use windlass_runner::report::plan;
-use windlass_runner::{Failure, FailureClass, ReplicaStatus, no_such_run, plan_in};
+use windlass_runner::{
+    Failure, FailureClass, ReplicaStatus, is_named, labels, no_such_run, plan_in,
+};
 
 use super::error::HttpError;
 use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
+use crate::clusters;
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
@@ -45,6 +48,17 @@ pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
 
 async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
     let segments = call.segments();
+    match segments.as_slice() {
+        ["api", "v1", "runs"] => call.query.allow_only(&["open", "cluster"])?,
+        ["api", "v1", "runs", _, "history"] => call.query.allow_only(&["after"])?,
+        _ => call.query.allow_only(&[])?,
+    }
+    if segments == ["api", "v1", "clusters"] {
+        return match call.method {
+            Method::GET => json(&clusters::objects(tracker)),
+            _ => Ok(only("GET")),
+        };
+    }
     let ["api", "v1", "runs", rest @ ..] = segments.as_slice() else {
         return Err(no_route(call));
     };
@@ -73,12 +87,14 @@ async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
 fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     let only_open = parameter(query, "open", "true or false")?.unwrap_or(false);
     let open = tracker.open();
-    let ended = if only_open {
+    let mut ended = if only_open {
         Vec::new()
     } else {
         tracker.ended()
     };
+    tracker.runner().add_names(&mut ended);
     let mut runs: Vec<_> = open.iter().map(|run| run.state()).chain(&ended).collect();
+    runs.retain(|run| query.get("cluster").is_none_or(|name| is_named(run, name)));
     runs.sort_by_key(|run| (run.started_at, run.run));
     let items = runs
         .iter()
@@ -102,7 +118,7 @@ fn explanation(tracker: &Tracker, run: RunId) -> ApiResult {
     let replica = ReplicaStatus::read(&tracker.runner().view()?, run.state().cluster.as_deref())?;
     let mut details = tracker.details(&run);
     details.replica = replica.as_ref();
-    json(&explain(&details, None).object())
+    json(&explain(&details, None).object(run.state()))
 }
 
 fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
@@ -111,7 +127,10 @@ fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
     if records.is_empty() {
         return Err(no_such_run(&format!("{run:#}")).into());
     }
-    let mut flattener = Flattener::default();
+    let mut first = labels::begin(&records);
+    tracker.runner().add_names(&mut first);
+    let cluster = first.as_ref().and_then(labels::cluster);
+    let mut flattener = Flattener::on_cluster(cluster.map(str::to_owned));
     let mut lines = String::new();
     for record in &records {
         // Skipped records are still needed to label later ones.

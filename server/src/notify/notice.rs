@@ -5,6 +5,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, Timestamp};
+use windlass_runner::labels;
 use windlass_runner::report::printable::visible;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::report::{format, logbook, result};
@@ -73,6 +74,12 @@ pub(super) struct Notice {
     pub(super) run: String,
     pub(super) workflow: String,
     pub(super) cluster: String,
+    /// The name of the cluster or fleet; empty if it has none.
+    #[serde(default)]
+    pub(super) cluster_name: String,
+    /// Why the run was started.
+    #[serde(default)]
+    pub(super) reason: String,
     /// The gate that waits for approval.
     pub(super) gate: String,
     /// A one-line summary.
@@ -89,6 +96,8 @@ impl Notice {
             run: state.run.to_string(),
             workflow: state.workflow.clone(),
             cluster: state.cluster.clone().unwrap_or_default(),
+            cluster_name: safe_line(&labels::name(state).unwrap_or_default()),
+            reason: safe_line(labels::reason(state).unwrap_or_default()),
             gate: String::new(),
             text: safe_line(&watched.hints.complete(text)),
             next: watched.hints.complete(next),
@@ -106,6 +115,8 @@ impl Notice {
             ("RUN", self.short_run()),
             ("WORKFLOW", &self.workflow),
             ("CLUSTER", &self.cluster),
+            ("CLUSTER_NAME", &self.cluster_name),
+            ("REASON", &self.reason),
             ("GATE", &self.gate),
             ("TEXT", &self.text),
             ("NEXT", &self.next),

@@ -125,10 +125,11 @@ fn chat_text(message: &Notification) -> String {
     let notice = &message.notice;
     let (_, title) = type_and_title(notice.event);
     let subject = format!(
-        "{} {} {}",
+        "{} {} {} {}",
         notice.cluster,
         notice.workflow,
-        notice.short_run()
+        notice.short_run(),
+        notice.reason
     );
     let lines = [&message.explanation, &notice.text, &notice.next];
     let lines: Vec<_> = lines

@@ -130,7 +130,7 @@ impl RunForms<'_> {
                     "Gate " b { (text::shown(&gate.name)) }
                     @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
                 }
-                blockquote { (text::verbatim(&hints.complete(&gate.text))) }
+                blockquote { (text::with_links(&hints.complete(&gate.text))) }
                 (stale_notice("This gate has changed or was answered since it was shown."))
                 input type="hidden" name="gate" value=(gate.name);
                 (self.hidden_fields(Some(&digest)))

@@ -1,19 +1,25 @@
 //! A run as one HTML file, for a change ticket or a post-mortem.
 
+use http::header::CONTENT_DISPOSITION;
+use http::{HeaderValue, StatusCode};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use windlass_engine::Record;
 use windlass_engine::view::RunView;
+use windlass_engine::{Record, RunId};
 use windlass_runner::report::format;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::requests::{requests_in, table};
 use windlass_runner::report::watched::WatchedRun;
+use windlass_runner::{Failure, labels, no_such_run};
 
 use super::assets::STYLE;
 use super::glance::StateLabel;
+use super::layout::HTML;
 use super::report::report;
 use super::text;
 use super::times::ClusterTime;
 use super::{logbook, timeline, widgets};
+use crate::call::{HttpReply, reply};
+use crate::tracker::Tracker;
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
@@ -28,7 +34,13 @@ pub fn html_export(cluster: &str, records: &[Record]) -> Option<String> {
     }
     let state = &run.view.state;
     let time = ClusterTime::at(state.last_at);
-    let title = text::shown(&format!("{} {:#}", subject(state), state.run));
+    let name = (state.cluster.as_deref() != Some(cluster)).then(|| format!("{cluster}: "));
+    let title = text::shown(&format!(
+        "{}{} {:#}",
+        name.unwrap_or_default(),
+        subject(state),
+        state.run
+    ));
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -63,6 +75,26 @@ pub fn html_export(cluster: &str, records: &[Record]) -> Option<String> {
         }
     };
     Some(document.into_string())
+}
+
+/// The same as a file to save.
+pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failure> {
+    let records = tracker.records(run)?;
+    let missing = || no_such_run(&format!("{run:#}"));
+    let name = tracker
+        .runner()
+        .run_label(&labels::begin(&records).ok_or_else(missing)?);
+    let mut answer = reply(
+        StatusCode::OK,
+        HTML,
+        html_export(&name, &records).ok_or_else(missing)?,
+    );
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
+    let header = HeaderValue::try_from(format!("attachment; filename=\"{name}-{run:#}.html\""));
+    answer
+        .headers_mut()
+        .insert(CONTENT_DISPOSITION, header.expect("the name is plain"));
+    Ok(answer)
 }
 
 fn requests(records: &[Record]) -> Markup {

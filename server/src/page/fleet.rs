@@ -47,7 +47,7 @@ fn line(row: &FleetRow) -> Markup {
     }
 }
 
-const fn colour(state: FleetRowState) -> &'static str {
+pub(super) const fn colour(state: FleetRowState) -> &'static str {
     match state {
         FleetRowState::Pending | FleetRowState::Paused | FleetRowState::Skipped => "grey",
         FleetRowState::Starting | FleetRowState::Running => "blue",

@@ -137,8 +137,16 @@ impl<'a> Forecast<'a> {
     fn work_left_in(&self, step: &StepView) -> Duration {
         let mut started = self.run.planned[..self.next].iter();
         let planned = started.rfind(|planned| matches_planned(planned, &step.summary));
-        Duration::from_secs(planned.map_or(0, work_seconds))
-            .saturating_sub(self.now.since(step.started_at))
+        let whole = Duration::from_secs(planned.map_or(0, work_seconds));
+        let by_clock = whole.saturating_sub(self.now.since(step.started_at));
+        // While a rollout is held up, its nodes say what is left.
+        let situation = self.run.at(self.now);
+        let is_late = situation.cause().is_some() || situation.overdue(step).is_some();
+        let by_nodes = situation.rollouts().into_iter().filter_map(|pool| {
+            let left = u32::try_from(pool.total.saturating_sub(pool.updated)).ok()?;
+            (whole * left).checked_div(u32::try_from(pool.total).ok()?)
+        });
+        by_nodes.filter(|_| is_late).fold(by_clock, Duration::max)
     }
 }
 

@@ -72,7 +72,7 @@ impl Render for StateLabel {
 }
 
 /// Whether the run waits for approval, is parked or stuck, or can't be driven.
-pub(super) fn needs_person(run: &TrackedRun) -> bool {
+pub(crate) fn needs_person(run: &TrackedRun) -> bool {
     let is_blocked = run.obstacle().is_some() && run.state().paused.is_none();
     is_blocked || run.watched.at(run.now()).needs_person().is_some()
 }

@@ -11,7 +11,7 @@ use super::text;
 use crate::call::{HttpCall, HttpReply, reply};
 use crate::tracker::Tracker;
 
-const HTML: &str = "text/html; charset=utf-8";
+pub(super) const HTML: &str = "text/html; charset=utf-8";
 
 const KEYS: [(&str, &str); 6] = [
     ("/", "Search"),
@@ -94,6 +94,7 @@ fn top_bar(call: &HttpCall, waiting: usize) -> Markup {
                     "Tonight"
                     @if waiting > 0 { " " span.badge title="Runs that need a person" { (waiting) } }
                 }
+                a href="/clusters" aria-current=[current(&["clusters"])] { "Clusters" }
                 a href="/runs" aria-current=[current(&["runs"])] { "Runs" }
             }
             span #pulse hidden { "Live" }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use windlass_engine::Effect::Observe;
 use windlass_engine::{Event, Record};
 use windlass_runner::Failure;
+use windlass_runner::labels;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::step_lines::{StepLine, step_lines};
@@ -69,7 +70,10 @@ pub(super) fn whole(records: &[Record]) -> Markup {
     let line = |StepLine {
                     record, tone, text, ..
                 }| LogbookLine { record, tone, text };
-    let steps = step_lines(&mut Logbook::plain(), records);
+    let steps = step_lines(
+        &mut Logbook::plain().on_cluster(labels::cluster_in(records)),
+        records,
+    );
     list(&steps.into_iter().map(line).collect::<Vec<_>>(), false)
 }
 
@@ -85,7 +89,7 @@ pub(super) fn colour(tone: Tone) -> &'static str {
 }
 
 fn describe(records: &[Record]) -> Vec<LogbookLine<'_>> {
-    let mut logbook = Logbook::plain();
+    let mut logbook = Logbook::plain().on_cluster(labels::cluster_in(records));
     let line = |record| {
         let (tone, text) = logbook.describe(record)?;
         Some(LogbookLine { record, tone, text })

@@ -2,6 +2,7 @@
 
 mod assets;
 mod attention;
+mod clusters;
 mod controls;
 mod export;
 mod fleet;
@@ -24,5 +25,6 @@ mod tonight;
 mod widgets;
 
 pub use export::html_export;
+pub(crate) use glance::needs_person;
 pub(crate) use layout::login;
 pub(crate) use routes::respond;

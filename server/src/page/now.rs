@@ -104,7 +104,11 @@ fn outcome(run: &TrackedRun) -> Markup {
     html! {
         p.muted {
             @if let Some(result) = result { (text::shown(&result)) " · " }
-            (run.watched.view.steps_done()) " steps in "
+            @match run.watched.at(state.last_at).place_in_plan() {
+                Some(place) => { (place) }
+                None => { (run.watched.view.steps_done()) }
+            }
+            " steps in "
             (rough(state.last_at.since(state.started_at)))
         }
         @for line in follow_up(state).iter().take(LISTED) {
@@ -134,8 +138,12 @@ fn next_steps(run: &TrackedRun, expected: &[ExpectedStep<'_>]) -> Markup {
             }
             @if let Some(last) = expected.last() {
                 p.more {
-                    "If it goes on as planned from now, the run ends at "
-                    (moment(last.at.plus(last.takes))) ". "
+                    @if run.watched.at(run.now()).trouble().is_some() {
+                        "These times hold only if the run gets going now. "
+                    } @else {
+                        "If it goes on as planned from now, the run ends at "
+                        (moment(last.at.plus(last.takes))) ". "
+                    }
                     a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
                 }
             }
@@ -191,7 +199,7 @@ fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Mark
             dl.facts {
                 dt { "Run" } dd { code { (state.run) } }
                 @if let Some(cluster) = &state.cluster {
-                    dt { "Cluster" } dd { code { (text::shown(cluster)) } }
+                    dt { "Cluster id" } dd { code { (text::shown(cluster)) } }
                 }
                 dt { "Workflow" }
                 dd { "revision " (state.revision) ", windlass " (text::shown(&details.view.build)) }

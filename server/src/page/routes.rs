@@ -10,7 +10,7 @@ use super::controls::RefusedForm;
 use super::layout::{self, PageContent};
 use super::run::{self, RunTab};
 use super::text;
-use super::{assets, runs, tonight};
+use super::{assets, clusters, export, runs, tonight};
 use crate::call::{HttpCall, HttpReply, Params, reply};
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
@@ -48,8 +48,10 @@ fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
     };
     let mut content = match call.segments().as_slice() {
         [] => tonight::content(tracker),
+        ["clusters"] => clusters::content(tracker, &call.query)?,
         ["runs"] => runs::content(tracker, &call.query)?,
         ["runs", run] => of_run(run, RunTab::Now)?,
+        ["runs", run, "export"] => return export::download(tracker, tracker.resolve(run)?),
         ["runs", run, tab] => of_run(run, RunTab::named(tab).ok_or_else(no_such_page)?)?,
         _ => return Err(no_such_page()),
     };

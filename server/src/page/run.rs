@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use windlass_runner::Failure;
+use windlass_runner::labels;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::list::subject;
@@ -117,13 +118,16 @@ fn heading(forms: &RunForms<'_>, options: &[String], fleet: Option<&FleetTable>)
                         Some(id) => { a href={ "/runs/" (id) } { (format!("fleet {id:#}")) } }
                         None => { (text::line(by, NAME_WIDTH)) }
                     }
+                    @if let Some(reason) = labels::reason(state) { " · " (text::line(reason, NAME_WIDTH)) }
                 }
             }
-            @if state.ended.is_none() {
-                div #controls.controls {
+            div #controls.controls {
+                @if state.ended.is_none() {
                     @if let Some(fleet) = fleet { (forms.clusters(fleet)) }
                     (forms.all(options))
                 }
+                a #export.button href={ "/runs/" (state.run) "/export" } download
+                    title="The report, timeline and logbook as one file" { "Export" }
             }
         }
     }

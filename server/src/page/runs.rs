@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use windlass_engine::{OpenRun, RunStatus};
-use windlass_runner::Failure;
 use windlass_runner::report::format::{self, parse_duration};
 use windlass_runner::report::list;
+use windlass_runner::{Failure, is_named, labels};
 
 use super::glance::needs_person;
 use super::layout::PageContent;
@@ -59,7 +59,7 @@ pub(super) fn content(tracker: &Tracker, query: &Params) -> Result<PageContent, 
     });
     let ended = ended.iter().map(|state| RunEntry {
         state,
-        cluster: tracker.runner().cluster_label(state.cluster.as_deref()),
+        cluster: tracker.runner().run_label(state),
         tracked: None,
     });
     let mut runs: Vec<RunEntry<'_>> = open.chain(ended).collect();
@@ -136,16 +136,19 @@ impl<'a> RunsQuery<'a> {
         let has_words = |words: &String| {
             let step = list::step(state).unwrap_or_default();
             let all = format!(
-                "{} {} {} {step}",
+                "{} {} {} {} {step}",
                 state.run,
                 run.cluster,
+                labels::reason(state).unwrap_or_default(),
                 list::subject(state)
             );
             let all = all.to_lowercase();
             words.split_whitespace().all(|word| all.contains(word))
         };
         self.state.is_none_or(|wanted| run.is_in(wanted))
-            && self.cluster.is_none_or(|cluster| cluster == run.cluster)
+            && self
+                .cluster
+                .is_none_or(|cluster| cluster == run.cluster || is_named(state, cluster))
             && self.workflow.is_none_or(|name| name == state.workflow)
             && self.since.is_none_or(is_recent)
             && self.words.as_ref().is_none_or(has_words)

@@ -1,5 +1,6 @@
 //! Prepares recorded text for a reader. It is redacted already, and maud escapes its markup.
 
+use maud::{Markup, html};
 use windlass_runner::local_time;
 use windlass_runner::report::printable::{LONGEST, visible};
 
@@ -25,6 +26,44 @@ pub(super) fn verbatim(text: &str) -> String {
         pieces.map(|piece| visible(&piece)).collect::<String>()
     };
     text.lines().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// [`verbatim`], with each web address as a link that shows where it leads.
+pub(super) fn with_links(text: &str) -> Markup {
+    let text = verbatim(text);
+    html! {
+        @for word in text.split_inclusive([' ', '\n']) {
+            @match address_in(word) {
+                Some((before, address, after)) => {
+                    (before)
+                    a href=(address) target="_blank" rel="noopener noreferrer" { (address) }
+                    (after)
+                }
+                None => { (word) }
+            }
+        }
+    }
+}
+
+/// Splits off the punctuation around an address. One that could be misread stays text.
+fn address_in(word: &str) -> Option<(&str, &str, &str)> {
+    let rest = word.trim_start_matches(['(', '<', '"', '\'', '`']);
+    let address = rest.trim_end_matches(|c| " \n.,;:!?)>\"'`".contains(c));
+    let place = (address.strip_prefix("https://")).or_else(|| address.strip_prefix("http://"))?;
+    let host = place.split(['/', '?', '#']).next()?;
+    let has_only = |text: &str, marks: &str| {
+        text.chars()
+            .all(|c| c.is_ascii_alphanumeric() || marks.contains(c))
+    };
+    let is_plain =
+        !host.is_empty() && has_only(host, ".-:") && has_only(place, "-._~:/?#@!$&()*+,;=%");
+    is_plain.then(|| {
+        (
+            &word[..word.len() - rest.len()],
+            address,
+            &rest[address.len()..],
+        )
+    })
 }
 
 pub(super) fn shorten(text: &str, limit: usize) -> String {

@@ -153,7 +153,7 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ma
             h2 { "Still to revert" }
             @if runs.is_empty() { p.muted { "No temporary changes are in place." } }
             @for state in runs.iter().take(RUNS_WITH_CHANGES) {
-                @let cluster = tracker.runner().cluster_label(state.cluster.as_deref());
+                @let cluster = tracker.runner().run_label(state);
                 div.held id={ "held-" (state.run) } {
                     p {
                         a href={ "/runs/" (state.run) } { (text::line(&cluster, NAME_WIDTH)) } " "

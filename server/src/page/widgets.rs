@@ -10,7 +10,7 @@ use windlass_runner::report::explain::explain;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::list::subject;
 use windlass_runner::report::{change, format, rollout};
-use windlass_runner::{Failure, local_time};
+use windlass_runner::{Failure, labels, local_time};
 use windlass_workflows::hosted::UNFINISHED;
 
 use super::forecast::{Forecast, WindowOutlook};
@@ -25,6 +25,9 @@ pub(super) const NAME_WIDTH: usize = 80;
 
 /// What fits on one line of a wide screen.
 const LINE_WIDTH: usize = 140;
+
+/// Enough for a ticket's number and title.
+const REASON_WIDTH: usize = 40;
 
 /// A shorter countdown is highlighted.
 const NEAR: Duration = Duration::from_secs(30 * 60);
@@ -78,6 +81,7 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
             (identity(&cluster, state))
             (StateLabel::of_status(RunStatus::of(state)))
             p {
+                @if let Some(reason) = labels::reason(state) { (text::line(reason, REASON_WIDTH)) " · " }
                 (moment(state.last_at)) ", after " (rough(state.last_at.since(state.started_at)))
                 @if !state.held.is_empty() {
                     "; " (format::count(state.held.len(), "change")) " not reverted"

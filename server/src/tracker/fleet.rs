@@ -1,6 +1,7 @@
 //! A fleet among the tracked runs.
 
 use windlass_engine::Record;
+use windlass_runner::labels;
 use windlass_runner::report::fleet::FleetTable;
 
 use super::{TrackedRun, Tracker};
@@ -21,6 +22,10 @@ impl TrackedRun {
             && let Some(fleet) = &mut self.fleet
         {
             fleet.apply(record);
+        }
+        // The name comes with the plan, just after the start.
+        if let Some(name) = labels::cluster(self.state()).filter(|name| *name != self.cluster) {
+            self.cluster = name.to_owned();
         }
     }
 }

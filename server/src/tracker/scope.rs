@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use windlass_engine::{Event, OpenRun, RunId};
 use windlass_runner::report::parent::fleet_of;
-use windlass_runner::{Failure, FailureClass, no_such_run};
+use windlass_runner::{Failure, FailureClass, no_such_run, or_by_name};
 
 use super::{TrackedRun, Tracker};
 use crate::access::Caller;
@@ -49,7 +49,18 @@ impl Tracker {
 
     /// Accepts what the command line accepts. No refusal names a run that is hidden.
     pub(crate) fn resolve(&self, text: &str) -> Result<RunId, Failure> {
-        let found = text.parse().or_else(|_| self.runner.view()?.resolve(text));
+        or_by_name(text, self.resolve_id(text), || {
+            let mut runs = self.ended();
+            runs.extend(self.open().iter().map(|run| run.state().clone()));
+            self.runner.add_names(&mut runs);
+            Ok(runs)
+        })
+    }
+
+    fn resolve_id(&self, text: &str) -> Result<RunId, Failure> {
+        let found = text
+            .parse()
+            .or_else(|_| self.runner.view()?.resolve_id(text));
         match found {
             _ if self.caller.sees_all() => found,
             Ok(run) if self.shows_run(run) => Ok(run),

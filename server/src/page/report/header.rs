@@ -4,11 +4,15 @@ use maud::{Markup, html};
 use windlass_engine::view::{Decision, RunView};
 use windlass_engine::{Record, RunEnd};
 use windlass_runner::report::cluster_history::ClusterHistory;
+use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::bound_to;
+use windlass_runner::report::parent::fleet_of;
 use windlass_runner::report::result::{alerts, follow_up, interference, result};
-use windlass_runner::{plan_in, start_reason};
+use windlass_runner::{labels, plan_in, start_reason};
+use windlass_workflows::fleet::{FLEET, FleetHistory};
 
+use crate::page::fleet::colour;
 use crate::page::text;
 use crate::page::times::moment;
 
@@ -25,16 +29,21 @@ pub(super) fn facts(
     });
     let from = history.hops.first().and_then(|hop| hop.from.as_deref());
     let reached = history.hops.iter().map(|hop| hop.version.as_str());
+    let from = from.or_else(|| labels::version(state));
     let versions: Vec<&str> = from.into_iter().chain(reached).collect();
-    let reason = records
+    // A label may be shortened, but only it has the reason of a fleet.
+    let own = records
         .iter()
         .find_map(|record| start_reason(&record.event));
+    let labelled = labels::reason(state).filter(|_| own.is_none() || fleet_of(&view.by).is_some());
+    let reason = labelled.map(str::to_owned).or(own);
     html! {
         section { dl.card.facts {
             @if let Some(id) = &state.cluster {
                 dt { "Cluster" }
                 dd { @if cluster != id { (text::shown(cluster)) " " } code { (text::shown(id)) } }
             }
+            @if state.workflow == FLEET { dt { "Fleet" } dd { (text::shown(cluster)) } }
             @if !versions.is_empty() {
                 dt { "Versions" } dd { (text::shown(&versions.join(" → "))) }
             }
@@ -50,6 +59,38 @@ pub(super) fn facts(
             @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }
             dt { "Run" } dd { code { (state.run) } }
         } }
+    }
+}
+
+/// A fleet's clusters, as far as its own history knows them.
+pub(super) fn clusters(view: &RunView, records: &[Record]) -> Markup {
+    let Some(mut history) = records.first().and_then(FleetHistory::begin) else {
+        return Markup::default();
+    };
+    for record in &records[1..] {
+        history.apply(record);
+    }
+    let table = FleetTable::of(&view.state, &history, |_| None, view.state.last_at);
+    html! {
+        section {
+            h2 { "Clusters" }
+            div.card.fleet { table {
+                thead { tr {
+                    @for name in ["Wave", "Cluster", "State", "Run", "Reason"] { th scope="col" { (name) } }
+                } }
+                tbody {
+                    @for row in &table.clusters {
+                        tr {
+                            td { (text::shown(&row.wave)) }
+                            th scope="row" { (text::shown(&row.cluster)) }
+                            td { span class={ "state " (colour(row.state)) } { (row.state.as_str()) } }
+                            td { @if let Some(run) = row.run { code { (format!("{run:#}")) } } }
+                            td.reason { (text::shown(&row.reason)) }
+                        }
+                    }
+                }
+            } }
+        }
     }
 }
 

@@ -24,6 +24,7 @@ pub(in crate::page) fn report(
     };
     html! {
         (header::facts(cluster, view, &history, records))
+        (header::clusters(view, records))
         (header::decisions(view, records))
         @if !history.is_empty() { (sections.draw()) }
     }

@@ -1,0 +1,278 @@
+//! Every cluster that the journal knows, from its runs alone. No cluster is asked.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use windlass_activities::windows::{Calendar, Window};
+use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp};
+use windlass_runner::report::explain::explain;
+use windlass_runner::report::fleet::{FleetRow, FleetRowState};
+use windlass_runner::report::format::rfc3339;
+use windlass_runner::report::list::Item;
+use windlass_runner::report::result::result;
+use windlass_runner::report::schedule::{RunSchedule, calendar_in};
+use windlass_runner::{hosted_name, labels};
+use windlass_workflows::fleet::FleetInput;
+use windlass_workflows::hosted::hosted_cluster;
+
+use crate::page::needs_person;
+use crate::tracker::{TrackedRun, Tracker};
+
+/// A cluster's id, and the hosted cluster on it.
+type ClusterKey = (String, Option<String>);
+type KnownClusters = BTreeMap<ClusterKey, KnownCluster>;
+
+/// The input of a fleet is large, so only this many ended ones are read.
+const FLEETS: usize = 10;
+
+/// How many of a cluster's ended runs are read. The latest may say nothing of its version.
+const RUNS: usize = 4;
+
+#[derive(Default)]
+pub(crate) struct KnownCluster {
+    pub(crate) id: String,
+    /// For a hosted cluster, that of its management cluster.
+    name: Option<String>,
+    pub(crate) hosted: Option<String>,
+    /// The release that a run last found it at or brought it to, and when.
+    pub(crate) version: Option<(String, Timestamp)>,
+    /// The release of an update that has not completed since.
+    pub(crate) target: Option<String>,
+    pub(crate) open: Option<Arc<TrackedRun>>,
+    /// Its last run that has ended.
+    pub(crate) last: Option<OpenRun>,
+    /// An open fleet that includes it, and its place there.
+    pub(crate) fleet: Option<(Arc<TrackedRun>, FleetRow)>,
+    /// The windows of its latest run or fleet.
+    calendar: Option<Calendar>,
+}
+
+/// Sorted by name.
+pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
+    let mut clusters: KnownClusters = BTreeMap::new();
+    let mut ended = tracker.ended();
+    tracker.runner().add_names(&mut ended);
+    for run in latest(ended) {
+        if let Some(cluster) = learn(&mut clusters, &run) {
+            cluster.last = Some(run);
+        } else if let Ok(input) = run.input.to() {
+            add_members(&mut clusters, &run, &input);
+        }
+    }
+    let open = tracker.open();
+    for fleet in &open {
+        add_open_fleet(&mut clusters, tracker, fleet);
+    }
+    for run in open {
+        if let Some(cluster) = learn(&mut clusters, run.state()) {
+            cluster.open = Some(run);
+        }
+    }
+    let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
+    clusters.sort_by(|a, b| a.title().cmp(b.title()));
+    let namesakes = clusters.chunk_by(|a, b| a.title() == b.title());
+    let is_gone = namesakes.flat_map(|all| {
+        all.iter()
+            .map(|one| all.iter().any(|new| one.is_rebuilt_as(new)))
+    });
+    let is_gone: Vec<bool> = is_gone.collect();
+    let kept = clusters
+        .into_iter()
+        .zip(is_gone)
+        .filter(|(_, is_gone)| !is_gone);
+    kept.map(|(cluster, _)| cluster).collect()
+}
+
+/// The runs that matter, oldest first.
+fn latest(mut runs: Vec<OpenRun>) -> Vec<OpenRun> {
+    runs.sort_by_key(|run| Reverse((run.started_at, run.run)));
+    let mut counts = BTreeMap::<_, usize>::new();
+    runs.retain(|run| {
+        let count = counts
+            .entry((run.cluster.clone(), hosted_name(run)))
+            .or_default();
+        *count += 1;
+        *count <= if run.cluster.is_some() { RUNS } else { FLEETS }
+    });
+    runs.reverse();
+    runs
+}
+
+fn entry(clusters: &mut KnownClusters, key: ClusterKey) -> &mut KnownCluster {
+    clusters
+        .entry(key)
+        .or_insert_with_key(|(id, hosted)| KnownCluster {
+            id: id.clone(),
+            hosted: hosted.clone(),
+            ..KnownCluster::default()
+        })
+}
+
+/// Notes what a run says of its cluster. `None` if it has none.
+fn learn<'a>(clusters: &'a mut KnownClusters, run: &OpenRun) -> Option<&'a mut KnownCluster> {
+    let cluster = entry(clusters, (run.cluster.clone()?, hosted_name(run)));
+    if let Some(name) = labels::cluster(run) {
+        cluster.name = Some(name.to_owned());
+    }
+    cluster.learn_input(&run.input, run.started_at);
+    if let Some(version) = labels::version(run) {
+        cluster.saw(version.to_owned(), run.started_at);
+        cluster.target = labels::target(run).map(str::to_owned);
+    }
+    if let Some(RunEnd::Completed(output)) = &run.ended
+        && run.workflow.ends_with("-update")
+    {
+        // Runs of earlier builds have no labels.
+        let reported = || Some(result(output)?.rsplit_once(" to ")?.1.to_owned());
+        if let Some(version) = cluster.target.take().or_else(reported) {
+            cluster.saw(version, run.last_at);
+        }
+    }
+    Some(cluster)
+}
+
+/// Adds the clusters of a fleet, which may have no run.
+fn add_members(clusters: &mut KnownClusters, fleet: &OpenRun, input: &FleetInput) {
+    for (_, member) in input.members() {
+        let hosted = hosted_cluster(&member.input).map(String::from);
+        let cluster = entry(clusters, (member.id.clone(), hosted));
+        cluster.name = Some(member.name.clone());
+        cluster.learn_input(&member.input, fleet.started_at);
+    }
+}
+
+fn add_open_fleet(clusters: &mut KnownClusters, tracker: &Tracker, fleet: &Arc<TrackedRun>) {
+    let Some((history, table)) = fleet.fleet.as_ref().zip(tracker.fleet_table(fleet)) else {
+        return;
+    };
+    let input = &history.progress.input;
+    add_members(clusters, fleet.state(), input);
+    let members = input
+        .members()
+        .map(|(_, member)| (&member.id, &member.input));
+    let inputs: BTreeMap<_, _> = members.collect();
+    for row in table.clusters {
+        let hosted = inputs
+            .get(&row.cluster_id)
+            .and_then(|input| hosted_cluster(input));
+        let key = (row.cluster_id.clone(), hosted.map(String::from));
+        entry(clusters, key).fleet = Some((fleet.clone(), row));
+    }
+}
+
+impl KnownCluster {
+    /// The input of an update has the release that it starts from.
+    fn learn_input(&mut self, input: &Json, at: Timestamp) {
+        let input = input.to_value();
+        if let Some(version) = input
+            .pointer("/planned/from/version")
+            .and_then(Value::as_str)
+        {
+            self.saw(version.to_owned(), at);
+        }
+        self.calendar = calendar_in(&input);
+    }
+
+    fn saw(&mut self, version: String, at: Timestamp) {
+        if self.version.as_ref().is_none_or(|(_, known)| *known <= at) {
+            self.version = Some((version, at));
+        }
+    }
+
+    fn is_rebuilt_as(&self, new: &Self) -> bool {
+        let newest = new
+            .open
+            .as_ref()
+            .map(|run| run.state())
+            .or(new.last.as_ref());
+        let runs = self.last.as_ref().zip(newest);
+        self.open.is_none() && runs.is_some_and(|(old, new)| labels::is_rebuilt_as(old, new))
+    }
+
+    /// The name of the cluster that its runs are bound to, or else the id.
+    pub(crate) fn name(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.id)
+    }
+
+    pub(crate) fn title(&self) -> &str {
+        self.hosted.as_deref().unwrap_or_else(|| self.name())
+    }
+
+    pub(crate) fn release(&self) -> Option<&str> {
+        self.version.as_ref().map(|(version, _)| version.as_str())
+    }
+
+    /// The run whose clock counts. A simulated cluster has a faster one.
+    pub(crate) fn active(&self) -> Option<&TrackedRun> {
+        let fleet = self.fleet.as_ref().map(|(fleet, _)| &**fleet);
+        self.open.as_deref().or(fleet)
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        let last = self.last.as_ref().map(|run| run.last_at);
+        let idle = || SystemClock.now().max(last.unwrap_or_default());
+        self.active().map_or_else(idle, TrackedRun::now)
+    }
+
+    /// The window that is open, or else the next one.
+    pub(crate) fn next_window(&self) -> Option<(&Calendar, Window)> {
+        let now = self.now();
+        let calendar = self
+            .calendar
+            .as_ref()
+            .filter(|one| !one.has_only_blackouts())?;
+        // The step that waits may not fit into the rest of an open window.
+        let schedule = (self.open.as_ref()).map(|run| RunSchedule::of(&run.watched.view));
+        let chosen = schedule.and_then(|schedule| schedule.next_placement(now));
+        let window = chosen.map(|placement| placement.window);
+        Some((calendar, window.or_else(|| calendar.first_from(now).ok())?))
+    }
+
+    pub(crate) fn needs_person(&self) -> bool {
+        self.open
+            .as_deref()
+            .map_or_else(|| self.need_without_run().is_some(), needs_person)
+    }
+
+    /// What a person has to look at, if anything.
+    pub(crate) fn need(&self, tracker: &Tracker) -> Option<String> {
+        match &self.open {
+            Some(run) => needs_person(run).then(|| explain(&tracker.details(run), None).headline),
+            None => self.need_without_run().map(str::to_owned),
+        }
+    }
+
+    fn need_without_run(&self) -> Option<&str> {
+        let row = self.fleet.as_ref().map(|(_, row)| row);
+        let held_up =
+            row.filter(|row| matches!(row.state, FleetRowState::Waiting | FleetRowState::Failed));
+        let has_left = self.last.as_ref().is_some_and(|run| !run.held.is_empty());
+        let left = has_left.then_some("Its last run left changes to revert by hand.");
+        held_up.map(|row| row.reason.as_str()).or(left)
+    }
+}
+
+/// The JSON form; a public contract.
+pub(crate) fn objects(tracker: &Tracker) -> Vec<Value> {
+    let item = |run: &OpenRun| Item::of(run, tracker.drivers.of(run).as_ref());
+    let object = |cluster: &KnownCluster| {
+        let window = |(_, window): (&Calendar, Window)| json!({"begins": rfc3339(window.begins), "ends": rfc3339(window.ends)});
+        let place = |(fleet, row): &(Arc<TrackedRun>, FleetRow)| json!({"run": fleet.state().run, "name": fleet.cluster, "state": row.state});
+        json!({
+            "cluster": cluster.id,
+            "cluster_name": cluster.name,
+            "hosted_cluster": cluster.hosted,
+            "version": cluster.release(),
+            "version_at": cluster.version.as_ref().map(|(_, at)| rfc3339(*at)),
+            "target": cluster.target,
+            "open_run": cluster.open.as_ref().map(|run| item(run.state())),
+            "last_run": cluster.last.as_ref().map(item),
+            "fleet": cluster.fleet.as_ref().map(place),
+            "needs_person": cluster.need(tracker),
+            "next_window": cluster.next_window().map(window),
+        })
+    };
+    all(tracker).iter().map(object).collect()
+}

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::{EtcdError, EtcdResult};
+use crate::self_test::ServerReport;
 
 /// etcd's default `--max-txn-ops`, for comparisons and for operations.
 pub(crate) const MAX_OPERATIONS: usize = 128;
@@ -30,8 +31,7 @@ pub(crate) trait EtcdApi: Send + Sync {
 
     fn revoke(&self, lease: i64) -> EtcdResult<()>;
 
-    /// A member's version, and the size of its database in bytes.
-    fn status(&self) -> EtcdResult<(String, u64)>;
+    fn status(&self) -> EtcdResult<ServerReport>;
 
     /// How many attempts to write ended without a verdict.
     fn unknown_outcomes(&self) -> u64;

@@ -108,6 +108,15 @@ impl ChainCursor {
         store: &EtcdStore,
         entry: &KvEntry,
     ) -> EtcdResult<Vec<Record>> {
+        self.read(store, entry, true)
+    }
+
+    pub(crate) fn read(
+        &mut self,
+        store: &EtcdStore,
+        entry: &KvEntry,
+        checks_hash: bool,
+    ) -> EtcdResult<Vec<Record>> {
         let key = self.next_key(store.keys());
         if entry.key != key {
             return Err(EtcdError::damaged(&key, "it is missing"));
@@ -116,7 +125,7 @@ impl ChainCursor {
         let joined = self.join_pieces(store, &commit)?;
         let inline = commit.events.as_ref();
         let body = inline.map_or(joined.as_slice(), |events| events.get().as_bytes());
-        if chain(&self.hash, self.run, self.last + 1, body) != commit.hash {
+        if checks_hash && chain(&self.hash, self.run, self.last + 1, body) != commit.hash {
             return Err(EtcdError::damaged(&key, "its hash does not match"));
         }
         let pairs: Vec<(Timestamp, _)> =

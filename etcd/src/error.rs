@@ -61,7 +61,10 @@ pub enum EtcdError {
         known: u32,
     },
     /// A newer windlass wrote an event.
-    #[error("run {run:#} has an event {name:?} that this windlass does not know; upgrade it")]
+    #[error(
+        "run {run:#} has an event {name:?} that this windlass does not know; upgrade it, or give \
+         the run up with `windlass journal set-aside {run:#}`"
+    )]
     UnknownEvent {
         /// The event's run.
         run: RunId,
@@ -71,8 +74,10 @@ pub enum EtcdError {
         name: String,
     },
     /// A key is missing, or has a value that windlass did not write.
-    #[error("the key {key} is damaged: {detail}; `windlass verify` checks all runs")]
+    #[error("the key {key} is damaged: {detail}; {}", advice_on_damage(*run))]
     Damaged {
+        /// The run that the key belongs to, if nothing else is affected.
+        run: Option<RunId>,
         /// The key in etcd.
         key: String,
         /// A description of the damage.
@@ -83,9 +88,27 @@ pub enum EtcdError {
     Rejected(String),
 }
 
+fn advice_on_damage(run: Option<RunId>) -> String {
+    match run {
+        Some(run) => format!("`windlass journal set-aside {run:#}` exports the run and ends it"),
+        None => "`windlass verify` checks all runs".to_owned(),
+    }
+}
+
 impl EtcdError {
+    /// The run that can't be read, if the error concerns no other.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is not of one run")]
+    pub fn damaged_run(&self) -> Option<RunId> {
+        match self {
+            Self::Damaged { run, .. } => *run,
+            Self::UnknownEvent { run, .. } => Some(*run),
+            _ => None,
+        }
+    }
+
     pub(crate) fn damaged(key: &str, detail: impl std::fmt::Display) -> Self {
         Self::Damaged {
+            run: None,
             key: key.to_owned(),
             detail: detail.to_string(),
         }

@@ -37,6 +37,8 @@ struct StoredHead {
 pub(crate) struct HeadEntry {
     pub(crate) run: RunId,
     pub(crate) created: i64,
+    /// Made from the readable events, because the stored one is damaged.
+    pub(crate) is_substitute: bool,
     stored: StoredHead,
     modified: i64,
 }
@@ -47,6 +49,7 @@ impl HeadEntry {
             run,
             created: entry.created,
             modified: entry.modified,
+            is_substitute: false,
             stored: entry.parse()?,
         })
     }
@@ -88,7 +91,7 @@ impl HeadEntry {
 
     /// Refuses a head that is behind what was seen before it was requested.
     pub(crate) fn check_length(&self, seen: Option<(i64, u64)>) -> EtcdResult<()> {
-        match seen {
+        match seen.filter(|_| !self.is_substitute) {
             Some((created, last)) if created == self.created && last > self.last() => {
                 Err(EtcdError::Restored(format!(
                     "run {:#} had {last} events and now has {}",

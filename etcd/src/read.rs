@@ -1,6 +1,6 @@
 //! Reads runs. It needs no claim and changes nothing.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use windlass_engine::journal::RunHead;
@@ -75,39 +75,58 @@ impl EtcdStore {
     /// Passes the records after the position `after` to `each`, in order, until it breaks. The
     /// chain is checked from the run's start.
     pub fn replay(&self, run: RunId, after: u64, each: RecordVisitor<'_>) -> EtcdResult<()> {
-        let Some(head) = self.head_entry(run)?.filter(|head| head.last() > after) else {
-            return Ok(());
-        };
-        self.follow(&mut ChainCursor::start(run), &head, &mut |record| {
+        let mut each = |record: Record| {
             if record.seq <= after {
                 return ControlFlow::Continue(());
             }
             each(record)
-        })
+        };
+        match self.head_entry(run) {
+            Ok(Some(head)) if head.last() > after => {
+                self.follow(&mut ChainCursor::start(run), &head, &mut each)
+            }
+            Err(error) if error.damaged_run().is_some() => {
+                self.replay_readable(run, &mut each).and(Err(error))
+            }
+            found => found.map(drop),
+        }
     }
 
     /// Checks the hash chain of every run.
     pub fn verify(&self) -> EtcdResult<ChainReport> {
         let mut report = ChainReport::default();
-        for entry in self.list(KvRange::under(&self.keys().of(KeyFolder::Head, "")))? {
-            let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) else {
-                continue;
-            };
-            let mut cursor = ChainCursor::start(run);
-            let checked = HeadEntry::parse(run, &entry).and_then(|head| {
-                self.follow(&mut cursor, &head, &mut |_| ControlFlow::Continue(()))
+        let mut runs = BTreeSet::new();
+        // A run that has lost its head still has its input.
+        for folder in [KeyFolder::Head, KeyFolder::Input] {
+            let entries = self.list(KvRange {
+                keys_only: true,
+                ..KvRange::under(&self.keys().of(folder, ""))
+            })?;
+            let keys = entries.iter().map(|entry| &entry.key);
+            runs.extend(keys.filter_map(|key| self.keys().run_in(folder, key)));
+        }
+        for run in runs {
+            let mut events = 0;
+            let read = self.replay(run, 0, &mut |_| {
+                events += 1;
+                ControlFlow::Continue(())
             });
-            match checked {
-                Ok(()) => {}
-                Err(EtcdError::Damaged { key, detail }) => {
-                    report.damage.push((run, format!("{key}: {detail}")));
-                }
+            let damage = match read {
+                Ok(()) if events > 0 => None,
+                Ok(()) => self.damage_of(run)?,
                 // It was removed in the meantime.
                 Err(EtcdError::Rejected(_)) => continue,
+                Err(error) if error.damaged_run().is_some() => Some(error),
                 Err(error) => return Err(error),
-            }
-            report.runs += 1;
-            report.events += cursor.last;
+            };
+            report.runs += u64::from(events > 0 || damage.is_some());
+            report.events += events;
+            report.damage.extend(damage.map(|error| {
+                if let EtcdError::Damaged { key, detail, .. } = error {
+                    return (run, format!("{key}: {detail}"));
+                }
+                (run, error.to_string())
+            }));
         }
         Ok(report)
     }
@@ -121,7 +140,7 @@ impl EtcdStore {
             ..KvRange::under(&self.keys().of(KeyFolder::Head, ""))
         })? {
             if let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) {
-                let head = HeadEntry::parse(run, &entry)?;
+                let head = self.head_or_substitute(run, &entry)?;
                 head.check_length(seen.as_ref().and_then(|seen| seen.get(&run).copied()))?;
                 self.remember_length(run, head.created, head.last());
                 heads.push(head);
@@ -136,7 +155,7 @@ impl EtcdStore {
         let Some(entry) = self.get(&self.keys().of(KeyFolder::Head, run))? else {
             return Ok(None);
         };
-        let head = HeadEntry::parse(run, &entry)?;
+        let head = HeadEntry::parse(run, &entry).map_err(|error| self.blame(run, error))?;
         head.check_length(seen)?;
         self.remember_length(run, head.created, head.last());
         Ok(Some(head))
@@ -145,6 +164,10 @@ impl EtcdStore {
     pub(crate) fn remember_length(&self, run: RunId, created: i64, last: u64) {
         let mut lengths = self.lengths();
         let known = lengths.entry(run).or_default();
+        if known.0 != 0 && created > known.0 {
+            // It was set aside, or imported again.
+            self.damage().remove(&run);
+        }
         *known = (created, last).max(*known);
     }
 
@@ -175,7 +198,7 @@ impl EtcdStore {
                 return Err(EtcdError::Rejected(format!("run {run:#} has been removed")));
             }
         }
-        followed
+        followed.map_err(|error| self.blame(head.run, error))
     }
 
     fn follow_pages(
@@ -216,7 +239,7 @@ impl EtcdStore {
                 state.input = input;
                 Some(state)
             }
-            None => self.fold(head)?,
+            None => self.or_salvaged(head, self.fold(head))?,
         };
         Ok(EtcdRun {
             head: head.position(),

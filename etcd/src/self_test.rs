@@ -5,8 +5,8 @@ use crate::error::{EtcdError, EtcdResult};
 use crate::keys::KeyFolder;
 use crate::store::EtcdStore;
 
-/// Three quarters of etcd's default quota; the actual quota can't be read before 3.6.
-const LARGE_DATABASE_BYTES: u64 = 1_536 << 20;
+/// The actual quota can't be read before 3.6.
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// For each minor version, the first patch that never renews a revoked lease.
 const ADVISED_PATCHES: [(u32, u32); 3] = [(4, 38), (5, 23), (6, 5)];
@@ -16,7 +16,10 @@ const ADVISED_PATCHES: [(u32, u32); 3] = [(4, 38), (5, 23), (6, 5)];
 pub struct ServerReport {
     /// Empty if the user may not ask for it.
     pub version: String,
+    /// 0 if the user may not ask for it.
     pub database_bytes: u64,
+    /// 0 if it is not reported.
+    pub quota_bytes: u64,
 }
 
 impl ServerReport {
@@ -33,12 +36,24 @@ impl ServerReport {
                 self.version
             ));
         }
-        if self.database_bytes >= LARGE_DATABASE_BYTES {
+        let (kind, quota) = match self.quota_bytes {
+            0 => ("default quota", DEFAULT_QUOTA_BYTES),
+            quota => ("quota", quota),
+        };
+        if self.database_bytes >= quota / 4 * 3 {
             warnings.push(format!(
-                "etcd's database has {} MiB and its default quota is 2048 MiB; remove ended runs, \
-                 then run `etcdctl compact` and `etcdctl defrag`",
-                self.database_bytes >> 20
+                "etcd's database has {} MiB and its {kind} is {} MiB; remove ended runs, then run \
+                 `etcdctl compact` and `etcdctl defrag`",
+                self.database_bytes >> 20,
+                quota >> 20
             ));
+        }
+        if self.version.is_empty() {
+            warnings.push(
+                "etcd tells its version and size only to root, so windlass can't warn before it \
+                 is full; upgrade to 3.5.32, 3.6.12 or later, or alert on etcd's own metrics"
+                    .to_owned(),
+            );
         }
         warnings
     }
@@ -59,12 +74,26 @@ impl EtcdStore {
             ));
         }
         revoked?;
+        self.server_report()
+    }
+
+    /// What the member in use says about itself now.
+    pub fn server_report(&self) -> EtcdResult<ServerReport> {
         match self.api().status() {
-            Ok((version, database_bytes)) => Ok(ServerReport {
-                version,
-                database_bytes,
-            }),
             Err(EtcdError::Refused(_)) => Ok(ServerReport::default()),
+            report => report,
+        }
+    }
+
+    /// Whether etcd refuses writes for lack of space. It does so before it compares, so a write
+    /// whose comparison fails finds out and changes nothing.
+    pub fn is_full(&self) -> EtcdResult<bool> {
+        let key = self.keys().of(KeyFolder::SelfTest, "space");
+        let never = KvCondition::Exists(key.clone());
+        match self.transact(vec![never], vec![KvOperation::Put(key, Vec::new())]) {
+            Err(EtcdError::NoSpace) => Ok(true),
+            // A user who may only read can't tell.
+            Ok(_) | Err(EtcdError::Refused(_)) => Ok(false),
             Err(error) => Err(error),
         }
     }

@@ -1,6 +1,6 @@
 //! The connection to a journal, and its identity.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -42,6 +42,8 @@ struct StoreConnection {
     /// For each run seen: the revision that created it, and its last event.
     lengths: Mutex<HashMap<RunId, (i64, u64)>>,
     appends: Mutex<Vec<Instant>>,
+    /// The runs that were found unreadable.
+    damage: Mutex<BTreeMap<RunId, EtcdError>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -68,6 +70,7 @@ impl EtcdStore {
             },
             lengths: Mutex::default(),
             appends: Mutex::default(),
+            damage: Mutex::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -167,6 +170,10 @@ impl EtcdStore {
 
     pub(crate) fn lengths(&self) -> MutexGuard<'_, HashMap<RunId, (i64, u64)>> {
         locked(&self.shared.lengths)
+    }
+
+    pub(crate) fn damage(&self) -> MutexGuard<'_, BTreeMap<RunId, EtcdError>> {
+        locked(&self.shared.damage)
     }
 
     pub(crate) fn appends(&self) -> MutexGuard<'_, Vec<Instant>> {

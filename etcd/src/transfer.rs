@@ -77,7 +77,7 @@ impl EtcdStore {
         Ok(true)
     }
 
-    fn delete_contents(&self, run: RunId) -> Vec<KvOperation> {
+    pub(crate) fn delete_contents(&self, run: RunId) -> Vec<KvOperation> {
         let keys = self.keys();
         [KeyFolder::Commit, KeyFolder::Piece, KeyFolder::Note]
             .map(|folder| KvRange::under(&keys.all_of(folder, run)))

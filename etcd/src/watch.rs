@@ -192,7 +192,7 @@ impl JournalFollower {
         let is_commit = keys.name_in(KeyFolder::Commit, &entry.key).is_some();
         match (keys.run_in(KeyFolder::Head, &entry.key), is_deletion) {
             (Some(run), true) => self.on_removal(run),
-            (Some(run), false) => self.on_head(&HeadEntry::parse(run, &entry)?)?,
+            (Some(run), false) => self.on_head(&self.store.head_or_substitute(run, &entry)?)?,
             (None, true) => self.on_deletion(&entry.key),
             (None, false) if is_commit => self.commit = Some(entry),
             (None, false) => self.on_put(&entry)?,
@@ -226,16 +226,15 @@ impl JournalFollower {
         match self.store.follow(cursor, head, &mut deliver) {
             // It has been removed, which is reported in its turn.
             Err(EtcdError::Rejected(_)) => Ok(()),
-            Err(error @ (EtcdError::Damaged { .. } | EtcdError::UnknownEvent { .. })) => {
-                tracing::warn!("the new events of run {run:#} can't be read: {error}");
-                Ok(())
-            }
+            // It is among the store's damaged runs now.
+            Err(error) if error.damaged_run().is_some() => Ok(()),
             outcome => outcome,
         }
     }
 
     fn on_removal(&mut self, run: RunId) {
         self.store.lengths().remove(&run);
+        self.store.damage().remove(&run);
         if self.runs.remove(&run).is_some() {
             self.emit(JournalChange::Removed(run));
         }

@@ -163,7 +163,7 @@ impl RunAdoption<'_> {
         };
         let clock = &self.access.settings.clock;
         let mut session = Session::open(self.runner, clock, only, &self.options.replica)?;
-        self.runner.remember(&cluster, self.access)?;
+        self.runner.remember(&cluster, self.access, true)?;
         // The lease comes first, so that no write of the old worker can still take effect.
         let reason = self
             .options

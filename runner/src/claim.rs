@@ -41,12 +41,16 @@ impl ClusterClaim {
         if let Some(member) = member
             && let Some(holder) = member.holder_of(id).await
         {
+            if member.is_holder_cut_off(id) {
+                let reached = runner.reach(Some(id), runner.candidates(id)).await;
+                let is_reached = reached.is_ok_and(|it| it.cluster.check_identity(id).is_ok());
+                member.set_reached(id, is_reached);
+            }
             return Ok(Err(holder));
         }
         let first = runner.candidates(id).into_iter().next();
         let reconnect = Reconnect {
             runner,
-            journal: &runner.view()?,
             open,
             settings: &first.ok_or_else(|| no_context(id))?.settings,
         };

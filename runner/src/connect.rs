@@ -25,7 +25,7 @@ impl Runner {
                 .allowing(access.plain_http.clone());
             // Without a journal directory we own nothing on any cluster.
             if let Ok(dir) = self.journal_dir() {
-                if let Some(holder) = ownership::existing_holder(self)? {
+                if let Some(holder) = self.read_unblocked(ownership::existing_holder).await? {
                     cluster.introduce(holder);
                 }
                 cluster.keep_files_in(dir.join(COPIES));

@@ -13,7 +13,7 @@ use crate::access::ClusterEndpoint;
 use crate::failure::Failure;
 
 /// Subdirectory of the journal, with a file for each cluster.
-const DIRECTORY: &str = "contexts";
+pub(crate) const DIRECTORY: &str = "contexts";
 
 /// A reference to a login; it holds no secret. It is a hint: each connection checks the cluster's
 /// id.
@@ -66,7 +66,7 @@ impl KnownContext {
 
     /// The ways to reach a cluster. The recorded login comes first, because the run was checked with
     /// it. `own` is the command's connection: it counts if it leads to the same server, or if nothing
-    /// better is known.
+    /// better is known. Failing both, any of its kubeconfig's contexts with that server counts.
     pub fn candidates(known: Option<&Self>, own: &Connection) -> Vec<Connection> {
         let Some(known) = known else {
             return vec![own.clone()];
@@ -80,18 +80,29 @@ impl KnownContext {
             ..by_name.clone()
         };
         let mut found: Vec<(Connection, Connection)> = Vec::new();
+        let mut has_server = false;
         for connection in [&recorded, own, &by_name] {
             let is_likely =
                 |(_, server): &(_, String)| *server == known.server || *connection == recorded;
-            let Some((pinned, _)) = connection.pinned().filter(is_likely) else {
+            let Some((pinned, server)) = connection.pinned().filter(is_likely) else {
                 continue;
             };
+            has_server |= server == known.server;
             match found.iter_mut().find(|(_, other)| *other == pinned) {
                 // Callers recognize their own connection by its spelling.
                 Some((same, _)) if *same == recorded => *same = connection.clone(),
                 Some(_) => {}
                 None => found.push((connection.clone(), pinned)),
             }
+        }
+        // The recorded name may be unknown here, or lead elsewhere: many are called `admin`.
+        if !has_server {
+            let names = own.contexts_at(|server| without_login(server) == known.server);
+            let others = names.into_iter().map(|name| Connection {
+                context: Some(name),
+                ..own.clone()
+            });
+            found.splice(..0, others.map(|other| (other.clone(), other)));
         }
         if found.is_empty() {
             // The file has moved, for instance into a container.
@@ -131,15 +142,6 @@ impl KnownContext {
     /// `None` also if the file is unreadable: the next `start` or `resume` replaces it.
     pub(crate) fn read(journal: &Path, cluster: &str) -> Option<Self> {
         serde_json::from_slice(&fs::read(path(journal, cluster)).ok()?).ok()
-    }
-
-    pub(crate) fn remember(
-        journal: &Path,
-        cluster: &str,
-        connection: &Connection,
-    ) -> Result<(), Failure> {
-        let known = Self::of(cluster, &ClusterEndpoint::Kubeconfig(connection.clone()));
-        known.map_or(Ok(()), |known| known.save(journal))
     }
 
     pub(crate) fn save(&self, journal: &Path) -> Result<(), Failure> {

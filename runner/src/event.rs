@@ -21,9 +21,9 @@ pub enum RunnerEvent<'a> {
         error: &'a std::io::Error,
     },
     JournalRecovered(&'a RecoveryNote),
-    /// etcd does not answer, so the worker begins nothing new.
+    /// etcd is away or full, so the worker begins nothing new.
     JournalStalled {
-        journal: &'a str,
+        outage: &'a Failure,
         cause: Option<&'a str>,
     },
     JournalAnswers {

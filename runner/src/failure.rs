@@ -78,6 +78,11 @@ impl Failure {
         )
     }
 
+    /// The message and the next command, in one line.
+    pub fn with_next(&self) -> String {
+        format!("{}; {}", self.message, self.next)
+    }
+
     /// A message that ends in its own advice, after the last semicolon.
     pub fn with_advice(kind: FailureClass, message: &str, otherwise: &str) -> Self {
         match message.rsplit_once("; ") {
@@ -170,7 +175,7 @@ impl From<JournalError> for Failure {
     }
 }
 
-fn etcd_cause(error: &JournalError) -> Option<&EtcdError> {
+pub(crate) fn etcd_cause(error: &JournalError) -> Option<&EtcdError> {
     let (JournalError::Io { source, .. } | JournalError::SyncFailed { source, .. }) = error else {
         return None;
     };

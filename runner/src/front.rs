@@ -7,7 +7,6 @@ use tokio::task::JoinSet;
 use windlass_engine::remote::Listener;
 use windlass_engine::{RunId, WorkerHandle};
 
-use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::{JournalMember, JournalRelay, RelayedGroup, on_own_thread};
@@ -53,10 +52,7 @@ impl WorkerFront {
             handle: group,
             wanted: (!is_server).then(|| runs.iter().copied().collect::<BTreeSet<_>>()),
         };
-        let reporter = runner.clone();
-        let report = move |event: RunnerEvent<'_>| reporter.report(event);
-        let (relay, handle) =
-            JournalRelay::open(member.store(), runner.request_rules(), Some(group), report)?;
+        let (relay, handle) = JournalRelay::open(runner, member.store(), Some(group))?;
         if is_server {
             *runs = relay.open_runs();
         }

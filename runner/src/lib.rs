@@ -89,8 +89,8 @@ pub use fleet::FleetStart;
 pub use identity::current_user;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
-    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_imposed_end, is_interrupted,
-    no_such_run, plan_in, short_ids, start_reason,
+    PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_damage, is_imposed_end, is_interrupted,
+    is_of_one_run, no_such_run, plan_in, short_ids, start_reason,
 };
 pub use open_pool::open_pool_warning;
 pub use plan::{
@@ -106,7 +106,7 @@ pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};
 pub use session::Session;
-pub use shared::{JournalMember, UnitClaim};
+pub use shared::{JournalMember, JournalOutage, UnitClaim, on_own_thread, unblocked};
 pub use start::{StartOptions, Started, Starter};
 pub use supervisor::{DrivenRun, MetricSink};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};

@@ -1,7 +1,6 @@
 //! Finding the cluster of a run.
 
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
 
 use windlass_cluster::Cluster;
 use windlass_engine::{Clock, OpenRun, RunId, SystemClock};
@@ -11,9 +10,6 @@ use crate::contexts::{self, KnownContext};
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::runner::Runner;
-
-/// Pages ask for each cluster's name, which rarely changes.
-const SHARED_CONTEXT_AGE: Duration = Duration::from_secs(30);
 
 /// A connection, and how it was made.
 pub(crate) struct ReachedCluster {
@@ -74,24 +70,9 @@ impl Runner {
             .or_else(|| self.shared_context(cluster))
     }
 
-    /// A context is only a hint, so an outage of etcd is left for the journal to report.
     fn shared_context(&self, cluster: &str) -> Option<KnownContext> {
-        let cache = || {
-            let locked = self.shared_contexts.lock();
-            locked.unwrap_or_else(PoisonError::into_inner)
-        };
-        let cached = cache().get(cluster).cloned();
-        if let Some((at, known)) = &cached
-            && at.elapsed() < SHARED_CONTEXT_AGE
-        {
-            return Some(known.clone());
-        }
-        let store = self.etcd().ok()??;
-        let value = store.value(&contexts::key(cluster)).ok().flatten();
-        let stored = value.and_then(|value| serde_json::from_str(&value.text).ok());
-        let known: KnownContext = stored.or(cached.map(|(_, known)| known))?;
-        cache().insert(cluster.to_owned(), (Instant::now(), known.clone()));
-        Some(known)
+        let store = || self.etcd().ok()?;
+        self.shared_contexts.get(&contexts::key(cluster), store)
     }
 
     /// Records how a cluster is reached, for every machine that uses the journal.
@@ -104,7 +85,10 @@ impl Runner {
             let message = format!("context {} can't be recorded: {error}", known.context);
             Failure::new(FailureClass::Usage, message, "rename the kubeconfig file")
         })?;
-        Ok(store.put_value(&contexts::key(&known.cluster), &text)?)
+        let key = contexts::key(&known.cluster);
+        store.put_value(&key, &text)?;
+        self.shared_contexts.on_value(&key, Some(&text));
+        Ok(())
     }
 
     /// The ways that may lead to a cluster, best first.
@@ -115,19 +99,31 @@ impl Runner {
         self.locator.as_ref().map(locate).unwrap_or_default()
     }
 
-    /// Lets later workers find the cluster without being told.
+    /// Lets later workers find the cluster without being told. Other machines keep the context that
+    /// they know, unless `replaces` is set: this one may be a person's own.
     pub(crate) fn remember(
         &self,
         cluster: &Cluster,
         access: &ClusterAccess,
+        replaces: bool,
     ) -> Result<(), Failure> {
-        let Some(connection) = access.connection() else {
+        let id = cluster.id().as_str();
+        let known = KnownContext::of(id, &access.endpoint);
+        let Some(known) = known.filter(|known| known.hub.is_none()) else {
             return Ok(());
         };
-        let dir = self.unchecked_dir()?;
-        KnownContext::remember(dir, cluster.id().as_str(), connection)?;
-        let known = KnownContext::read(dir, cluster.id().as_str());
-        known.map_or(Ok(()), |known| self.remember_context(&known))
+        let store = self.etcd_or_create()?.filter(|_| !replaces);
+        let shared = store.map(|store| store.value(&contexts::key(id)));
+        let shared = shared.transpose()?.flatten();
+        let shared = shared.and_then(|value| serde_json::from_str(&value.text).ok());
+        let is_other = |shared: KnownContext| {
+            let login = |it: &KnownContext| (it.kubeconfig.clone(), it.context.clone());
+            shared.hub.is_some() || login(&shared) != login(&known)
+        };
+        if shared.is_some_and(is_other) {
+            return known.save(self.unchecked_dir()?);
+        }
+        self.remember_context(&known)
     }
 
     /// Connects to the first candidate that is the wanted cluster. Failing that, the result is the

@@ -11,7 +11,6 @@ use windlass_engine::{Activity as _, OpenRun, Timestamp};
 
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
-use crate::journal::JournalView;
 use crate::runner::{Runner, RunnerFuture};
 
 /// Interval between retries and host checks.
@@ -22,7 +21,6 @@ const REBOOTS_BUDGET: Duration = Duration::from_secs(3 * 3600);
 
 pub(crate) struct Reconnect<'a> {
     pub(crate) runner: &'a Runner,
-    pub(crate) journal: &'a JournalView,
     pub(crate) open: &'a [OpenRun],
     pub(crate) settings: &'a Settings,
 }
@@ -50,7 +48,7 @@ impl Reconnect<'_> {
             };
             let mut current = match outage.take() {
                 Some(outage) => outage,
-                None => self.begin()?,
+                None => self.begin().await?,
             };
             if self.settings.clock.now() >= current.until {
                 return Err(failure);
@@ -64,10 +62,12 @@ impl Reconnect<'_> {
         }
     }
 
-    fn begin(&self) -> Result<ApiDowntime, Failure> {
+    async fn begin(&self) -> Result<ApiDowntime, Failure> {
         let mut boots = Vec::new();
         for run in self.open {
-            boots.extend(requested_reboots(&self.journal.run(run.run)?.view));
+            let run = run.run;
+            let read = self.runner.read_unblocked(move |it| it.view()?.run(run));
+            boots.extend(requested_reboots(&read.await?.view));
         }
         let budget = if boots.is_empty() {
             OUTAGE_BUDGET

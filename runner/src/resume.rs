@@ -162,6 +162,11 @@ impl Resumption<'_> {
         Ok(())
     }
 
+    /// `resume RUN --context NAME` tells all machines how to reach the run's cluster.
+    fn names_context(&self) -> bool {
+        self.only.is_some() && self.access.named_context().is_some()
+    }
+
     /// Tells the running worker how to reach the run's cluster, and to continue the run.
     async fn hand_over(
         &self,
@@ -172,7 +177,8 @@ impl Resumption<'_> {
         if run.workflow != FLEET {
             let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
             self.runs_of(&cluster, std::slice::from_ref(run))?;
-            self.runner.remember(&cluster, &access)?;
+            self.runner
+                .remember(&cluster, &access, self.names_context())?;
             clock = access.settings.clock;
         }
         for request in window_override
@@ -274,7 +280,6 @@ impl Resumption<'_> {
         let runner = self.runner;
         let reconnect = Reconnect {
             runner,
-            journal: &self.journal,
             open,
             settings: &self.access.settings,
         };
@@ -285,7 +290,7 @@ impl Resumption<'_> {
         let runs = runs.map_err(|failure| or_abandon(failure, open))?;
         let clock = &access.settings.clock;
         let mut session = Session::open(runner, clock, self.only, &self.options.replica)?;
-        runner.remember(&cluster, &access)?;
+        runner.remember(&cluster, &access, self.names_context())?;
         let mut runnable: Vec<&OpenRun> = runs.iter().filter(|run| self.is_runnable(run)).collect();
         if runnable.is_empty() {
             self.update_replica(session, &cluster).await?;

@@ -19,6 +19,7 @@ use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::{JournalLocation, JournalView, LazyEtcd};
 use crate::report::hints::{ClusterOptions, JournalOptions};
+use crate::shared::SharedContexts;
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
@@ -34,8 +35,7 @@ pub struct Runner {
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,
-    /// By cluster id: what etcd knew, and when.
-    pub(crate) shared_contexts: Arc<Mutex<BTreeMap<String, (Instant, KnownContext)>>>,
+    pub(crate) shared_contexts: Arc<SharedContexts>,
     pub(crate) journal_options: Arc<JournalOptions>,
     /// By cluster id, with the time of the lookup.
     pub(crate) cluster_options: Arc<Mutex<BTreeMap<String, (Instant, ClusterOptions)>>>,

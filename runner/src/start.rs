@@ -202,7 +202,7 @@ impl Starter {
             let _turn = StartLock::take(dir).await?;
             self.planner.open = self.runner.blocking_runs(cluster).await?;
             self.refuse_open_run(&input)?;
-            self.runner.remember(&self.planner.cluster, access)?;
+            self.runner.remember(&self.planner.cluster, access, false)?;
             let uses = LocalUse::of(&prepared.plan.workflow, &prepared.input);
             self.runner.remember_allowed(&uses.lines())?;
             let Some(mut session) = session else {

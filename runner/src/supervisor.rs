@@ -40,6 +40,9 @@ pub(crate) struct SupervisorSetup {
     pub(crate) runner: Runner,
     pub(crate) journal: JournalId,
     pub(crate) member: Option<JournalMember>,
+    /// Runs everything that talks to a claimed cluster. It never waits for etcd, as the supervisor's
+    /// own thread does, so no write stays queued behind its check of the lease.
+    pub(crate) clusters: tokio::runtime::Handle,
     /// Reaches all runs of the journal.
     pub(crate) handle: WorkerHandle,
     pub(crate) replicas: Arc<Replicas>,

@@ -17,7 +17,7 @@ use crate::journal::refuse_unfinished_import;
 use crate::replica::ReplicaOptions;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
-use crate::shared::{JournalMember, StallGuard, on_own_thread};
+use crate::shared::{JournalMember, SoundRuns, on_own_thread};
 use crate::supervisor::{DrivenRun, MetricSink, Supervisor, SupervisorSetup};
 use crate::workers::offline_registry;
 
@@ -96,12 +96,9 @@ impl Session {
         let runner = self.runner.clone();
         let clock_of = move |cluster: Option<&str>| runner.clock_of(cluster);
         let member = self.member;
-        let (journal, halted): (Box<dyn Journal>, _) = match &member {
-            Some(member) => {
-                let (guard, halted) = StallGuard::around(self.journal, member);
-                (Box::new(guard), Some(halted))
-            }
-            None => (self.journal, None),
+        let journal: Box<dyn Journal> = match &member {
+            Some(member) => Box::new(SoundRuns::of(self.journal, member, &self.runner)),
+            None => self.journal,
         };
         let group = WorkerGroup::new(journal, offline_registry(), clock_of)?;
         let mut front = match &member {
@@ -117,6 +114,7 @@ impl Session {
             runner: self.runner,
             journal: self.id,
             member: member.clone(),
+            clusters: tokio::runtime::Handle::current(),
             handle: handle.clone(),
             replicas: self.replicas.clone(),
             until,
@@ -131,9 +129,11 @@ impl Session {
             supervisor.begin(&self.runs, self.claim)?;
             supervisor.run().await
         };
-        let work = match halted {
-            Some(halted) => beside_caller(work, halted)?,
-            None => Box::pin(work),
+        // An append may wait for etcd without end, while this thread renews leases and sees signals.
+        let work: RunnerFuture<'static, _> = if member.is_some() {
+            Box::pin(on_own_thread("worker", work)?)
+        } else {
+            Box::pin(work)
         };
         let task = tokio::spawn(async move {
             let runs = work.await;
@@ -196,20 +196,6 @@ impl ActiveWorker {
                 .collect()
         })
     }
-}
-
-/// An append may wait for etcd without end, while the caller must still see signals.
-fn beside_caller(
-    work: impl Future<Output = Result<Vec<DrivenRun>, Failure>> + Send + 'static,
-    halted: impl Future<Output = Failure> + Send + 'static,
-) -> Result<RunnerFuture<'static, Vec<DrivenRun>>, Failure> {
-    let work = on_own_thread("worker", work)?;
-    Ok(Box::pin(async {
-        tokio::select! {
-            runs = work => runs,
-            failure = halted => Err(failure),
-        }
-    }))
 }
 
 /// Simulated time a user spends at a gate in a rehearsal.

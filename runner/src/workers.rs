@@ -35,6 +35,9 @@ const EXPIRY_LAG: Duration = Duration::from_secs(3);
 
 const CLAIM_POLL: Duration = Duration::from_millis(500);
 
+/// Outlasts the claim and the notice of a server that has died, and a connection that hangs.
+const CLAIM_LIMIT: Duration = Duration::from_secs(60);
+
 impl Runner {
     /// A worker that takes on new runs: the holder of a folder, or any server of a shared journal.
     pub async fn worker(&self) -> Option<LockOwner> {
@@ -57,7 +60,9 @@ impl Runner {
     pub async fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
         let asked = async {
             if self.is_shared() {
-                return Some(self.board().await?.undriven());
+                let store = self.etcd().ok()??;
+                let read = move || JournalBoard::read(&store)?.undriven_now(&store);
+                return unblocked(read).await.ok();
             }
             let mut remote = self.remote().await?;
             if let Ok(answer) = timeout(ANSWER_LIMIT, remote.undriven()).await {
@@ -96,9 +101,7 @@ impl Runner {
         let Some(store) = self.etcd()? else {
             return Ok(None);
         };
-        let runner = self.clone();
-        let report = move |event: RunnerEvent<'_>| runner.report(event);
-        let (relay, handle) = JournalRelay::open(&store, self.request_rules(), None, report)?;
+        let (relay, handle) = JournalRelay::open(self, &store, None)?;
         let runner = self.clone();
         tokio::spawn(async move {
             if let Err(failure) = relay.run(std::future::pending()).await {
@@ -153,6 +156,34 @@ impl Runner {
             });
             if Instant::now() >= until {
                 break;
+            }
+            tokio::time::sleep(CLAIM_POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until a worker of a shared journal has claimed the run's cluster, or says why none has.
+    pub async fn await_claim(&self, run: RunId) -> Result<(), Failure> {
+        let until = Instant::now() + CLAIM_LIMIT;
+        let mut obstacle = None;
+        while self.is_shared() {
+            let mut is_hopeless = Instant::now() >= until;
+            if let Some(board) = self.board().await {
+                let open = board.open_run(run).filter(|state| !state.is_suspended());
+                if open.is_none_or(|state| board.holder_of(state).is_some()) {
+                    break;
+                }
+                obstacle = board.undriven().remove(&run).flatten();
+                is_hopeless |= board.is_refused_by_all(run);
+            }
+            if is_hopeless {
+                let why = obstacle.as_deref().unwrap_or("no server has taken it yet");
+                return Err(Failure::with_advice(
+                    FailureClass::NeedsPerson,
+                    &format!("run {run:#} is recorded, but no worker has its cluster: {why}")
+                        .replace(" RUN ", &format!(" {run:#} ")),
+                    &format!("the servers keep trying: windlass status {run:#}"),
+                ));
             }
             tokio::time::sleep(CLAIM_POLL).await;
         }

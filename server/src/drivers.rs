@@ -22,6 +22,9 @@ impl RunDrivers {
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
-        self.member.as_ref().is_some_and(JournalMember::is_stalled)
+        self.member
+            .as_ref()
+            .and_then(JournalMember::outage)
+            .is_some()
     }
 }

@@ -12,10 +12,11 @@ use windlass_runner::{CopyOutcome, Failure, JournalLocation, PrunePlan, Runner};
 
 use crate::app::{App, runner_at};
 use crate::exit::{Exit, Outcome};
+use crate::files::damaged_keys;
 use crate::files::retention::Retention;
 use crate::output::ui::Format;
 
-/// Copy runs between a directory and etcd, or remove old runs.
+/// Copy runs between a directory and etcd, remove old runs, or set a damaged one aside.
 #[derive(clap::Args)]
 #[command(disable_help_subcommand = true)]
 pub(crate) struct Args {
@@ -53,6 +54,17 @@ enum JournalAction {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Export the keys of a damaged run in etcd, then end it, so that its cluster is free again
+    ///
+    /// The run keeps its readable events, and an open one fails. Nothing is reverted on its cluster.
+    SetAside {
+        /// The run, as `windlass verify` names it
+        run: String,
+        /// Where the export goes; created if missing [default: set-aside in this machine's directory
+        /// for the journal]
+        #[arg(long, value_name = "DIR")]
+        export_to: Option<PathBuf>,
+    },
 }
 
 #[derive(Serialize)]
@@ -71,6 +83,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
     match &args.action {
         JournalAction::Copy { from, to, runs } => copy(app, from, to, runs),
+        JournalAction::SetAside { run, export_to } => set_aside(app, run, export_to.as_deref()),
         JournalAction::Prune {
             older_than,
             export_to,
@@ -87,6 +100,29 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             Ok(Exit::Done)
         }
     }
+}
+
+fn set_aside(app: &App, run: &str, export_to: Option<&Path>) -> Outcome {
+    let journal = app.runner.view()?;
+    let run = journal.resolve(run)?;
+    let dir = export_to.map_or(app.journal()?.join("set-aside"), Path::to_owned);
+    let export = |damaged: &_| damaged_keys::export(damaged, &dir);
+    let path = app.runner.set_aside(run, export)?;
+    if app.ui.format == Format::Table {
+        let text = format!("{run:#}  set aside; its keys are in {}\n", path.display());
+        app.ui.data(&text)?;
+    } else {
+        let export = path.display().to_string();
+        app.ui
+            .value(&json!({"run": run.to_string(), "export": export}))?;
+    }
+    let state = journal.run(run)?.view.state;
+    if !state.held.is_empty() {
+        let changes = format::count(state.held.len(), "temporary change");
+        let text = format!("it has left {changes}; next: windlass leftovers");
+        app.ui.notice(&app.runner.hints(&state).complete(&text));
+    }
+    Ok(Exit::Done)
 }
 
 fn copy(app: &App, from: &Path, to: &Path, named: &[String]) -> Outcome {

@@ -123,8 +123,8 @@ impl RunList {
             0
         };
         Ok(Self {
+            workers: journal.workers_of(&read.runs).await?,
             read,
-            workers: journal.workers().await?,
             folded,
         })
     }
@@ -137,7 +137,7 @@ impl RunList {
         self.read
             .runs
             .iter()
-            .map(|run| Item::of(run, self.workers.of(run)))
+            .map(|run| Item::of(run, self.workers.of(run)).behind(self.workers.obstacle(run.run)))
             .collect()
     }
 
@@ -153,7 +153,16 @@ impl RunList {
         for owner in self.workers.all().into_iter().filter(|_| open) {
             notes.push(format!("worker: pid {} on {}", owner.pid, owner.host));
         }
-        let has_no_worker = |run| self.workers.of(run).is_none() && is_interrupted(run, None);
+        let mut obstacles = BTreeSet::new();
+        for run in &self.read.runs {
+            let why = self.workers.obstacle(run.run);
+            let new = why.filter(|why| obstacles.insert(*why));
+            notes.extend(new.map(|why| format!("run {:#}: {why}", run.run)));
+        }
+        let has_no_worker = |run: &OpenRun| {
+            let is_tried = self.workers.obstacle(run.run).is_some();
+            !is_tried && self.workers.of(run).is_none() && is_interrupted(run, None)
+        };
         if self.read.runs.iter().any(has_no_worker) {
             notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
         }

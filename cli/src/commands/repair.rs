@@ -25,7 +25,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     app.runner.require_folder(
         "`windlass repair`",
-        "`windlass verify` names damaged runs; restore a snapshot of etcd to get them back",
+        "`windlass verify` names damaged runs, and `windlass journal set-aside RUN` ends one",
     )?;
     let dir = app.journal()?;
     let clock = app.clock();

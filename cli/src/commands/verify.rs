@@ -128,13 +128,16 @@ fn verify_etcd(app: &App, store: &EtcdStore) -> Outcome {
             "damaged_runs": runs,
         }))?;
     }
-    if report.damage.is_empty() {
+    let Some((first, _)) = report.damage.first() else {
         return Ok(Exit::Done);
-    }
+    };
     Err(Failure::new(
         FailureClass::Damaged,
         format!("{damaged} in {} can't be read to the end", store.address()),
-        "find out who else writes under this prefix, then restore a snapshot of etcd",
+        format!(
+            "`windlass journal set-aside {first}` exports a run and ends it; find out who else \
+             writes under this prefix"
+        ),
     ))
 }
 

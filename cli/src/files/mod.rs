@@ -1,6 +1,7 @@
 //! Files that the user names: plans, exports and text.
 
 pub(crate) mod archive_file;
+pub(crate) mod damaged_keys;
 pub(crate) mod kubeconfig;
 pub(crate) mod plan_file;
 pub(crate) mod retention;

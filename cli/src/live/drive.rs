@@ -149,6 +149,10 @@ pub(crate) async fn follow_started(
 
 /// Follows a run that was just given to the worker of another process.
 pub(crate) async fn follow_handed_over(app: &App, run: RunId, detach: bool) -> Outcome {
+    match app.runner.await_claim(run).await {
+        Err(failure) if !detach => app.ui.notice(&failure.with_next()),
+        claimed => claimed?,
+    }
     let state = app.runner.view()?.run(run)?.view.state;
     let Some(owner) = app.runner.driver_of(&state).await else {
         // It has ended or stopped already.

@@ -7,7 +7,7 @@ use windlass_engine::{OpenRun, RunId, Timestamp};
 use windlass_runner::labels;
 use windlass_runner::report::format;
 use windlass_runner::report::list::{ago, step};
-use windlass_runner::{RunnerEvent, local_time};
+use windlass_runner::{Failure, RunnerEvent, local_time};
 
 use crate::elsewhere::removal_command;
 use crate::output::ui::Ui;
@@ -40,7 +40,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             format!("warning: {}: {error}", path.display())
         }
         RunnerEvent::JournalRecovered(note) => return recovery(note).into_iter().collect(),
-        RunnerEvent::JournalStalled { journal, cause } => stalled(journal, cause),
+        RunnerEvent::JournalStalled { outage, cause } => stalled(outage, cause),
         RunnerEvent::JournalAnswers { journal } => format!("{journal} answers again"),
         RunnerEvent::JournalCallFailed(failure) => format!("warning: {}", failure.message),
         RunnerEvent::JournalWarning(text) => format!("warning: {text}"),
@@ -118,9 +118,11 @@ fn readable_by_others(dir: &str) -> String {
     format!("warning: other users can read the journal; fix it with: chmod -R go= {dir}")
 }
 
-fn stalled(journal: &str, cause: Option<&str>) -> String {
-    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-    format!("{journal} does not answer, so no step begins{cause}")
+fn stalled(outage: &Failure, cause: Option<&str>) -> String {
+    match cause {
+        Some(cause) => format!("{}: {cause}", outage.message),
+        None => outage.with_next(),
+    }
 }
 
 fn other_cluster(run: RunId, bound_to: &str, connected_to: &str) -> String {

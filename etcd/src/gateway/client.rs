@@ -20,6 +20,7 @@ use crate::api::{
 };
 use crate::error::{EtcdError, EtcdResult};
 use crate::options::{EtcdLogin, EtcdOptions};
+use crate::self_test::ServerReport;
 use crate::tls;
 
 /// Seconds for each attempt. Short ones make an election cheap; long ones suit a slow link.
@@ -388,10 +389,13 @@ impl EtcdApi for GatewayClient {
         }
     }
 
-    fn status(&self) -> EtcdResult<(String, u64)> {
+    fn status(&self) -> EtcdResult<ServerReport> {
         let reply = self.simple("/v3/maintenance/status", "{}".to_owned())?;
-        let version = super::failure::quoted(&reply.version);
-        Ok((version, reply.database_bytes.unsigned_abs()))
+        Ok(ServerReport {
+            version: super::failure::quoted(&reply.version),
+            database_bytes: reply.database_bytes.unsigned_abs(),
+            quota_bytes: reply.quota_bytes.unsigned_abs(),
+        })
     }
 
     fn unknown_outcomes(&self) -> u64 {

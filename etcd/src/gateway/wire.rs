@@ -94,6 +94,8 @@ pub(super) struct GatewayReply {
     pub(super) version: String,
     #[serde(rename = "dbSize", deserialize_with = "number")]
     pub(super) database_bytes: i64,
+    #[serde(rename = "dbSizeQuota", deserialize_with = "number")]
+    pub(super) quota_bytes: i64,
     pub(super) events: Vec<GatewayEvent>,
     pub(super) fragment: bool,
     pub(super) canceled: bool,

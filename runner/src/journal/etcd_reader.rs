@@ -88,13 +88,14 @@ pub(super) fn states(store: &EtcdStore) -> (Vec<OpenRun>, Option<JournalError>) 
     (runs, damage)
 }
 
-/// Every history, merged in the order in which etcd took the records.
+/// Every history as far as it is readable, merged in the order in which etcd took the records.
 pub(super) fn all_records(store: &EtcdStore) -> Vec<Result<Record, JournalError>> {
     let ReadableRuns { runs, damage } = heads(store);
     let histories = runs
         .iter()
         .flat_map(|head| EtcdRecords::of(store, head.run));
     let mut records: Vec<_> = histories.chain(damage.map(Err)).collect();
+    records.retain(|record| !record.as_ref().is_err_and(super::is_of_one_run));
     records.sort_by_key(|record| record.as_ref().map_or(u64::MAX, |record| record.global));
     records
 }

@@ -1,5 +1,6 @@
 //! Reading and opening the journal, and the files beside it.
 
+mod damaged;
 mod etcd_connection;
 mod etcd_reader;
 mod import_marker;
@@ -13,6 +14,8 @@ mod start_lock;
 mod view;
 mod workers;
 
+pub(crate) use damaged::damage_obstacles;
+pub use damaged::{is_damage, is_of_one_run};
 pub(crate) use etcd_connection::LazyEtcd;
 pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
 pub(crate) use left_paused::{left_behind, left_paused};

@@ -18,6 +18,7 @@ use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock, Timesta
 use windlass_etcd::EtcdStore;
 use windlass_workflows::Plan;
 
+use super::damaged::damage_obstacles;
 use super::etcd_reader::{self, EtcdRecords};
 use super::moved::moved_to;
 use super::open::open_for_writing;
@@ -28,6 +29,7 @@ use crate::identity::is_fleet_child;
 use crate::labels;
 use crate::runner::Runner;
 use crate::select::or_by_name;
+use crate::shared::JournalBoard;
 
 /// A journal that exists, open for reading.
 pub struct JournalView {
@@ -392,8 +394,21 @@ impl JournalView {
     pub async fn workers(&self) -> Result<JournalWorkers, Failure> {
         Ok(match &self.source {
             RecordSource::Folder(_) => JournalWorkers::Single(find_worker(&self.dir).await),
-            RecordSource::Etcd(store) => JournalWorkers::Claims(store.claims()?),
+            RecordSource::Etcd(store) => JournalWorkers::Claims(store.claims()?, BTreeMap::new()),
         })
+    }
+
+    /// The same, and in etcd what is in the way of these runs.
+    pub async fn workers_of(&self, runs: &[OpenRun]) -> Result<JournalWorkers, Failure> {
+        let RecordSource::Etcd(store) = &self.source else {
+            return self.workers().await;
+        };
+        let open: Vec<&OpenRun> = runs.iter().filter(|run| run.ended.is_none()).collect();
+        let board = JournalBoard::read_for(store, &open)?;
+        let undriven = board.undriven_now(store)?.into_iter();
+        let mut obstacles = damage_obstacles(store);
+        obstacles.extend(undriven.filter_map(|(run, why)| Some((run, why?))));
+        Ok(JournalWorkers::Claims(board.claims, obstacles))
     }
 }
 

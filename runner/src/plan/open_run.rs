@@ -119,8 +119,15 @@ impl Runner {
         let undriven = self.undriven().await;
         let driver = |run: &OpenRun| workers.of(run).filter(|_| !undriven.contains_key(&run.run));
         let newest_first = open.iter().rev();
-        let blocking = newest_first.map(|run| BlockingRun::of(run, driver(run)));
-        Ok(blocking.collect())
+        let blocking = newest_first.map(|run| {
+            let mut blocking = BlockingRun::of(run, driver(run));
+            if let Some(Failure { message, next, .. }) = self.damage_of(run.run)? {
+                blocking.summary = format!("{} is open on this cluster: {message}", title(run));
+                blocking.next = next;
+            }
+            Ok(blocking)
+        });
+        blocking.collect()
     }
 }
 

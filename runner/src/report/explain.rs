@@ -16,6 +16,7 @@ use crate::report::schedule::RunSchedule;
 use crate::report::status::decided;
 use crate::report::wrap::wrap;
 use crate::report::{change, options, parked};
+use crate::shared::JournalOutage;
 use crate::workers::SILENT_WORKER;
 
 /// The cause, the evidence and the options.
@@ -90,6 +91,14 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     if let Some(end) = &view.state.ended {
         return ended(details, end);
     }
+    if let Some(why) = details.obstacle.filter(|why| crate::is_damage(why)) {
+        let (damage, remedy) = why.rsplit_once("; ").unwrap_or((why, "windlass verify"));
+        return Explanation {
+            headline: format!("Damaged: {damage}"),
+            evidence: vec!["only the events before the damage are shown".to_owned()],
+            options: vec![remedy.to_owned()],
+        };
+    }
     if view.state.is_suspended() {
         return suspended(details);
     }
@@ -118,6 +127,13 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
 fn headline(details: &RunDetails<'_>) -> String {
     let view = details.view;
     let situation = details.situation();
+    let is_general = |why: &&str| {
+        let starts = [SILENT_WORKER, JournalOutage::SUBJECT];
+        details.worker.is_none() || starts.iter().any(|start| why.starts_with(start))
+    };
+    if let Some(why) = details.obstacle.filter(is_general) {
+        return format!("Held up: {why}");
+    }
     if details.worker.is_none() {
         let run = view.state.run;
         let last = local_time::moment(view.state.last_at);
@@ -133,12 +149,6 @@ fn headline(details: &RunDetails<'_>) -> String {
             missed.unwrap_or_default(),
             needed.unwrap_or_default()
         );
-    }
-    if let Some(silent) = details
-        .obstacle
-        .filter(|why| why.starts_with(SILENT_WORKER))
-    {
-        return format!("Held up: {silent}");
     }
     if let Some(fleet) = details
         .fleet

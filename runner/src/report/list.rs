@@ -55,6 +55,9 @@ pub struct Item {
     row: ListedRun,
     /// Whether it should be running but has no worker.
     interrupted: bool,
+    /// Why its history can't be read to the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damage: Option<String>,
 }
 
 impl Item {
@@ -63,6 +66,17 @@ impl Item {
         Self {
             row: ListedRun::of(run),
             interrupted: is_interrupted(run, worker),
+            damage: None,
+        }
+    }
+
+    /// Adds an obstacle, if that is damage.
+    #[must_use]
+    pub fn behind(self, obstacle: Option<&str>) -> Self {
+        let damage = obstacle.filter(|why| crate::is_damage(why));
+        Self {
+            damage: damage.map(str::to_owned),
+            ..self
         }
     }
 }
@@ -115,6 +129,14 @@ pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
         .map_or(status.as_str(), |(_, word)| word)
 }
 
+/// The word for a run that an obstacle keeps from going on.
+pub fn held_up(run: &OpenRun, obstacle: Option<&str>) -> Option<&'static str> {
+    if crate::is_damage(obstacle?) {
+        return Some("damaged");
+    }
+    (run.ended.is_none() && !run.needs_input()).then_some("blocked")
+}
+
 /// A wider step column makes lines unreadable.
 const STEP_WIDTH: usize = 60;
 
@@ -152,7 +174,9 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
             name,
             labels::cell(run),
             subject(run),
-            state(run, workers.of(run)).to_owned(),
+            held_up(run, workers.obstacle(run.run))
+                .unwrap_or_else(|| state(run, workers.of(run)))
+                .to_owned(),
             started,
             step,
         ]

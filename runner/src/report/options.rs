@@ -111,7 +111,8 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
     if details.view.state.paused.is_some() {
         return None;
     }
-    if details.worker.is_some() {
+    // A worker that reports an obstacle keeps trying.
+    if details.worker.is_some() || details.obstacle.is_some() {
         let waits = details.view.state.parked.is_none();
         return waits.then(|| {
             option(

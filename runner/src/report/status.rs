@@ -221,6 +221,7 @@ impl RunDetails<'_> {
             | RunStatus::Failed
             | RunStatus::Cancelled => status.as_str(),
         };
+        let word = super::list::held_up(&self.view.state, self.obstacle).unwrap_or(word);
         let status_text = format!("{word}{}", paused.unwrap_or_default());
         match &self.view.cancel {
             Some(cancel) if !status.is_end() => {
@@ -241,7 +242,9 @@ impl RunDetails<'_> {
         }
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
-            None if self.view.state.paused.is_some() => "not running".to_owned(),
+            None if self.view.state.paused.is_some() || self.obstacle.is_some() => {
+                "not running".to_owned()
+            }
             None => {
                 let before = RunSchedule::of(self.view).needed_before(self.now);
                 format!(

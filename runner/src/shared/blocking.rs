@@ -5,8 +5,23 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use tokio::sync::oneshot;
 
 use crate::failure::{Failure, FailureClass};
+use crate::runner::Runner;
 
-pub(crate) async fn unblocked<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
+impl Runner {
+    /// Reads the journal from a thread that also renews leases, and so must not wait for etcd.
+    pub(crate) async fn read_unblocked<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> T {
+        if !self.is_shared() {
+            return read(self);
+        }
+        let runner = self.clone();
+        unblocked(move || read(&runner)).await
+    }
+}
+
+pub async fn unblocked<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(call).await {
         Ok(value) => value,
         Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
@@ -16,7 +31,7 @@ pub(crate) async fn unblocked<T: Send + 'static>(call: impl FnOnce() -> T + Send
 }
 
 /// Starts `work` on a runtime of its own. It goes on if the returned future is dropped.
-pub(crate) fn on_own_thread<T, F>(
+pub fn on_own_thread<T, F>(
     name: &str,
     work: F,
 ) -> Result<impl Future<Output = T> + Send + use<T, F>, Failure>

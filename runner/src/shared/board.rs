@@ -7,6 +7,10 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, Progress, Record, RunId};
 use windlass_etcd::{EtcdError, EtcdStore, claim_unit};
 
+use super::outage::JournalOutage;
+use super::reachability::Reachability;
+use crate::journal::{damage_obstacles, is_damage};
+
 /// The prefix of the values that hold a [`WorkerNotice`].
 pub(super) const NOTICES: &str = "worker/";
 
@@ -21,6 +25,8 @@ pub(super) struct WorkerNotice {
     pub(super) undriven: BTreeMap<RunId, Option<String>>,
     pub(super) progress: Vec<Progress>,
     pub(super) status: BTreeMap<RunId, String>,
+    #[serde(default)]
+    pub(super) reachability: Reachability,
 }
 
 #[derive(Default)]
@@ -28,19 +34,30 @@ pub(crate) struct JournalBoard {
     pub(super) open: BTreeMap<RunId, OpenRun>,
     /// Of ended runs too.
     pub(super) last_seq: BTreeMap<RunId, u64>,
-    pub(super) claims: BTreeMap<String, LockOwner>,
+    pub(crate) claims: BTreeMap<String, LockOwner>,
     /// By key.
     pub(super) notices: BTreeMap<String, WorkerNotice>,
 }
 
 impl JournalBoard {
     pub(crate) fn read(store: &EtcdStore) -> Result<Self, EtcdError> {
-        let mut board = Self::of_runs(store)?;
-        board.claims = store.claims()?;
+        Self::of_runs(store)?.with_workers(store)
+    }
+
+    /// Of these open runs only.
+    pub(crate) fn read_for(store: &EtcdStore, open: &[&OpenRun]) -> Result<Self, EtcdError> {
+        let mut board = Self::default();
+        let open = open.iter().map(|state| (state.run, (*state).clone()));
+        board.open.extend(open);
+        board.with_workers(store)
+    }
+
+    fn with_workers(mut self, store: &EtcdStore) -> Result<Self, EtcdError> {
+        self.claims = store.claims()?;
         for value in store.values(NOTICES)? {
-            board.set_notice(value.key, Some(&value.text));
+            self.set_notice(value.key, Some(&value.text));
         }
-        Ok(board)
+        Ok(self)
     }
 
     pub(super) fn of_runs(store: &EtcdStore) -> Result<Self, EtcdError> {
@@ -117,11 +134,49 @@ impl JournalBoard {
             }
             let obstacle = notices.find_map(|notice| notice.undriven.get(&run)?.clone());
             match self.driver_of(state) {
+                _ if obstacle.as_deref().is_some_and(is_damage) => Some((run, obstacle)),
                 None if obstacle.is_none() || state.is_suspended() => Some((run, None)),
                 None | Some(_) => Some((run, Some(obstacle?))),
             }
         };
         self.open.values().filter_map(entry).collect()
+    }
+
+    /// The same, with what this process knows by itself: an outage, and damage.
+    pub(crate) fn undriven_in(
+        &self,
+        store: &EtcdStore,
+        outage: Option<JournalOutage>,
+    ) -> BTreeMap<RunId, Option<String>> {
+        let mut undriven = self.undriven();
+        if let Some(outage) = outage {
+            let why = outage.failure(store.address()).with_next();
+            let active = self.open.values().filter(|run| !run.is_suspended());
+            undriven.extend(active.map(|run| (run.run, Some(why.clone()))));
+        }
+        let mut damage = damage_obstacles(store);
+        damage.retain(|run, _| self.open.contains_key(run));
+        undriven.extend(damage.into_iter().map(|(run, why)| (run, Some(why))));
+        undriven
+    }
+
+    /// For a command, which has to ask whether etcd is full.
+    pub(crate) fn undriven_now(
+        &self,
+        store: &EtcdStore,
+    ) -> Result<BTreeMap<RunId, Option<String>>, EtcdError> {
+        let is_full = !self.open.is_empty() && store.is_full()?;
+        Ok(self.undriven_in(store, is_full.then_some(JournalOutage::Full)))
+    }
+
+    /// Whether each server has said why it can't drive the run.
+    pub(crate) fn is_refused_by_all(&self, run: RunId) -> bool {
+        let mut servers = self.notices.values().filter(|notice| notice.is_server);
+        servers.all(|notice| matches!(notice.undriven.get(&run), Some(Some(_))))
+    }
+
+    pub(crate) fn open_run(&self, run: RunId) -> Option<&OpenRun> {
+        self.open.get(&run)
     }
 }
 

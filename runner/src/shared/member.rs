@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use windlass_engine::journal::LockOwner;
@@ -11,11 +11,10 @@ use windlass_etcd::{EtcdClaim, EtcdSession, EtcdStore};
 
 use super::blocking::unblocked;
 use super::board::{JournalBoard, NOTICES, unit_of};
+use super::outage::JournalHealth;
+use super::reachability::Reachability;
 use crate::failure::Failure;
 use crate::identity::hostname;
-
-/// Longer than the election of a leader takes.
-const LONGEST_SILENCE: Duration = Duration::from_secs(5);
 
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
@@ -31,7 +30,8 @@ pub(super) struct JournalMembership {
     pub(super) claimed: Notify,
     /// Kept current by the relay.
     pub(super) board: watch::Sender<JournalBoard>,
-    pub(super) answered_at: Mutex<Instant>,
+    pub(super) health: Mutex<JournalHealth>,
+    pub(super) reachability: Mutex<Reachability>,
     /// Held while a request is checked and recorded.
     pub(super) turn: tokio::sync::Mutex<()>,
     is_closed: std::sync::Once,
@@ -47,8 +47,10 @@ pub struct UnitClaim {
 impl JournalMember {
     pub(crate) fn join(store: &EtcdStore) -> Result<Self, Failure> {
         let host = hostname();
+        let session = store.session(&host)?;
         Ok(Self(Arc::new(JournalMembership {
-            session: store.session(&host)?,
+            health: Mutex::new(JournalHealth::new(session.server().clone())),
+            session,
             owner: LockOwner {
                 pid: std::process::id(),
                 host,
@@ -57,7 +59,7 @@ impl JournalMember {
             held: Mutex::default(),
             claimed: Notify::new(),
             board: watch::Sender::default(),
-            answered_at: Mutex::new(Instant::now()),
+            reachability: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             is_closed: std::sync::Once::new(),
         })))
@@ -96,12 +98,6 @@ impl JournalMember {
         self.held(&unit_of(run)).is_some()
     }
 
-    /// Whether a read or an append has been waiting for etcd for too long.
-    pub fn is_stalled(&self) -> bool {
-        let silence = lock(&self.0.answered_at).elapsed();
-        silence.max(self.store().waiting().unwrap_or_default()) > LONGEST_SILENCE
-    }
-
     pub(crate) fn session(&self) -> &EtcdSession {
         &self.0.session
     }
@@ -121,13 +117,6 @@ impl JournalMember {
         }
     }
 
-    pub(crate) fn has_other_server(&self) -> bool {
-        let own = self.notice_key();
-        let board = self.0.board.borrow();
-        let mut others = board.notices.iter().filter(|(key, _)| **key != own);
-        others.any(|(_, notice)| notice.is_server)
-    }
-
     /// Gives up all claims at once.
     pub(crate) async fn leave(&self) {
         let member = self.clone();
@@ -137,12 +126,6 @@ impl JournalMember {
     pub(super) fn held(&self, unit: &str) -> Option<Arc<EtcdClaim>> {
         let claim = lock(&self.0.held).get(unit)?.upgrade();
         claim.filter(|claim| !claim.is_lost())
-    }
-
-    /// Lost ones too: their workers may not have stopped yet.
-    pub(super) fn claims(&self) -> Vec<Arc<EtcdClaim>> {
-        let held = lock(&self.0.held);
-        held.values().filter_map(Weak::upgrade).collect()
     }
 
     pub(super) fn is_own(&self, holder: &LockOwner) -> bool {

@@ -2,15 +2,20 @@
 
 mod blocking;
 mod board;
+mod contexts;
 mod deliver;
 mod member;
+mod outage;
 mod publish;
+mod reachability;
 mod relay;
-mod stall;
+mod sound;
 
-pub(crate) use blocking::{on_own_thread, unblocked};
+pub use blocking::{on_own_thread, unblocked};
 pub(crate) use board::JournalBoard;
+pub(crate) use contexts::SharedContexts;
 pub(crate) use deliver::{RequestRules, deliver};
 pub use member::{JournalMember, UnitClaim};
+pub use outage::JournalOutage;
 pub(crate) use relay::{JournalRelay, RelayedGroup};
-pub(crate) use stall::StallGuard;
+pub(crate) use sound::SoundRuns;

@@ -1,15 +1,17 @@
 //! Tells other machines that this worker lives, and what it is waiting for.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use windlass_engine::{RunId, WorkerHandle};
 
 use super::blocking::unblocked;
 use super::board::{WorkerNotice, unit_of};
-use super::member::{JournalMember, lock};
+use super::member::JournalMember;
+use super::reachability::Reachability;
 use crate::failure::{Failure, FailureClass};
+use crate::journal::damage_obstacles;
 
 /// Each change is a revision in etcd, so progress is published at most this often.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -26,6 +28,7 @@ impl WorkerNotice {
             undriven: BTreeMap::new(),
             progress: Vec::new(),
             status: BTreeMap::new(),
+            reachability: Reachability::default(),
         }
     }
 
@@ -38,10 +41,10 @@ impl WorkerNotice {
         }
         let key = member.notice_key();
         let stored = member.store().value(&key)?;
+        member.check_health()?;
         if stored.is_none_or(|stored| stored.text != text) {
             member.session().put_value(&key, &text)?;
         }
-        *lock(&member.0.answered_at) = Instant::now();
         Ok(())
     }
 
@@ -57,6 +60,7 @@ impl WorkerNotice {
         self.progress = group.progress().await.unwrap_or_default();
         self.undriven = group.undriven().await.unwrap_or_default();
         self.units = member.units();
+        self.reachability = member.reachability();
         let board = member.0.board.borrow();
         let is_ours = |run: &RunId| {
             let state = board.open.get(run);
@@ -64,6 +68,9 @@ impl WorkerNotice {
         };
         self.undriven
             .retain(|run, obstacle| obstacle.is_some() || is_ours(run));
+        let damage = damage_obstacles(member.store());
+        let damage = damage.into_iter().map(|(run, why)| (run, Some(why)));
+        self.undriven.extend(damage);
         self.status.retain(|run, _| is_ours(run));
     }
 }

@@ -20,9 +20,11 @@ use super::blocking::unblocked;
 use super::board::{JournalBoard, NOTICES, WorkerNotice, unit_of};
 use super::deliver::{RequestRules, answer, deliver, is_start};
 use super::member::JournalMember;
+use super::outage::JournalOutage;
 use super::publish::keep_publishing;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
+use crate::runner::Runner;
 
 const TICK: Duration = Duration::from_secs(1);
 
@@ -46,7 +48,7 @@ pub(crate) struct RelayedGroup {
 pub(crate) struct JournalRelay {
     store: EtcdStore,
     rules: RequestRules,
-    report: Box<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
+    runner: Runner,
     calls: HandleRelay,
     changes: mpsc::Receiver<JournalChange>,
     board: watch::Sender<JournalBoard>,
@@ -58,23 +60,23 @@ pub(crate) struct JournalRelay {
     status: watch::Sender<BTreeMap<RunId, String>>,
     /// Why etcd did not take the worker's notice.
     problem: watch::Sender<Option<String>>,
-    is_stalled: bool,
+    outage: Option<JournalOutage>,
 }
 
 enum RelayNews {
     None,
     Started(RunId),
     Requests(Vec<InboxRequest>),
-    Missed(Vec<Record>),
+    /// With the runs that are no longer damaged.
+    Missed(Vec<Record>, Vec<RunId>),
 }
 
 impl JournalRelay {
     /// Reads the journal. The handle announces every event from now on, once it is [run](Self::run).
     pub(crate) fn open(
+        runner: &Runner,
         store: &EtcdStore,
-        rules: RequestRules,
         group: Option<RelayedGroup>,
-        report: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
     ) -> Result<(Self, WorkerHandle), Failure> {
         let mut board = watch::Sender::default();
         if let Some(RelayedGroup { member, wanted, .. }) = &group {
@@ -82,12 +84,13 @@ impl JournalRelay {
             board = member.0.board.clone();
         }
         let changes = store.watch()?;
+        runner.shared_contexts.follow(store)?;
         board.send_replace(JournalBoard::of_runs(store)?);
         let (calls, handle) = HandleRelay::new();
         let relay = Self {
             store: store.clone(),
-            rules,
-            report: Box::new(report),
+            rules: runner.request_rules(),
+            runner: runner.clone(),
             calls,
             changes,
             board,
@@ -96,7 +99,7 @@ impl JournalRelay {
             timers: JoinSet::new(),
             status: watch::Sender::default(),
             problem: watch::Sender::default(),
-            is_stalled: false,
+            outage: None,
         };
         Ok((relay, handle))
     }
@@ -157,11 +160,11 @@ impl JournalRelay {
                 } => self.read_inboxes(),
                 Some(ended) = self.tasks.join_next() => match ended {
                     Ok(Ok(news)) => self.on_news(news),
-                    Ok(Err(failure)) => (self.report)(RunnerEvent::JournalCallFailed(&failure)),
+                    Ok(Err(failure)) => self.runner.report(RunnerEvent::JournalCallFailed(&failure)),
                     Err(error) => resume_unwind(error.into_panic()),
                 },
-                _ = ticks.tick() => self.check_stall(),
-                _ = polls.tick(), if !self.is_stalled => self.poll(),
+                _ = ticks.tick() => self.check_outage(),
+                _ = polls.tick(), if self.outage != Some(JournalOutage::Away) => self.poll(),
             }
         }
     }
@@ -229,14 +232,7 @@ impl JournalRelay {
     }
 
     fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
-        let board = self.board.borrow();
-        let mut undriven = board.undriven();
-        if self.is_stalled {
-            let why = format!("the journal at {} does not answer", self.store.address());
-            let active = board.open.values().filter(|run| !run.is_suspended());
-            undriven.extend(active.map(|run| (run.run, Some(why.clone()))));
-        }
-        undriven
+        self.board.borrow().undriven_in(&self.store, self.outage)
     }
 
     fn send(&mut self, request: Request, reply: oneshot::Sender<Result<(), Refusal>>) {
@@ -284,7 +280,10 @@ impl JournalRelay {
             JournalChange::Value { key, text } if key.starts_with(NOTICES) => {
                 self.on_notice(&key, text.as_deref());
             }
-            JournalChange::Value { .. } | JournalChange::Synced => {}
+            JournalChange::Value { key, text } => {
+                self.runner.shared_contexts.on_value(&key, text.as_deref());
+            }
+            JournalChange::Synced => {}
             JournalChange::Request(request) => self.on_request(request),
             JournalChange::Failed(error) => return Err(error.into()),
         }
@@ -295,6 +294,10 @@ impl JournalRelay {
     fn on_stored(&self, record: Record) {
         let run = record.run;
         self.announce(Arc::new(record));
+        self.offer_if_unclaimed(run);
+    }
+
+    fn offer_if_unclaimed(&self, run: RunId) {
         let board = self.board.borrow();
         let state = board.open.get(&run);
         if let Some(group) = &self.group
@@ -360,6 +363,16 @@ impl JournalRelay {
         let Some(notice) = notice.filter(|_| !self.group.as_ref().is_some_and(is_own)) else {
             return;
         };
+        // A server that stands by tries the clusters that their holder is cut off from.
+        let was_cut_off = before.as_ref().map(|it| &it.reachability.cut_off);
+        let cut_off = notice.reachability.cut_off.iter();
+        for unit in cut_off.filter(|unit| was_cut_off.is_none_or(|it| !it.contains(*unit))) {
+            let server = self.group.as_ref().filter(|group| group.wanted.is_none());
+            let run = board.open.values().find(|run| unit_of(run) == *unit);
+            if let Some((server, run)) = server.zip(run) {
+                server.handle.offer(run.run);
+            }
+        }
         let (progress, status) =
             before.map_or_else(Default::default, |notice| (notice.progress, notice.status));
         for new in notice.progress.iter().filter(|one| !progress.contains(one)) {
@@ -403,16 +416,21 @@ impl JournalRelay {
         let board = self.board.subscribe();
         self.tasks.spawn(unblocked(move || {
             let mut missed = Vec::new();
+            let mut repaired = Vec::new();
+            for run in store.damaged_runs().into_keys() {
+                repaired.extend(store.damage_of(run)?.is_none().then_some(run));
+            }
+            let damaged = store.damaged_runs();
             for head in store.heads()? {
                 let known = board.borrow().last_seq(head.run);
-                if head.last_seq > known {
+                if head.last_seq > known && !damaged.contains_key(&head.run) {
                     store.replay(head.run, known, &mut |record| {
                         missed.push(record);
                         std::ops::ControlFlow::Continue(())
                     })?;
                 }
             }
-            Ok(RelayNews::Missed(missed))
+            Ok(RelayNews::Missed(missed, repaired))
         }));
     }
 
@@ -421,23 +439,31 @@ impl JournalRelay {
             RelayNews::None => {}
             RelayNews::Started(run) => self.want(run),
             RelayNews::Requests(all) => all.into_iter().for_each(|one| self.on_request(one)),
-            RelayNews::Missed(all) => all.into_iter().for_each(|one| self.on_stored(one)),
+            RelayNews::Missed(all, repaired) => {
+                all.into_iter().for_each(|one| self.on_stored(one));
+                repaired
+                    .into_iter()
+                    .for_each(|run| self.offer_if_unclaimed(run));
+            }
         }
     }
 
-    fn check_stall(&mut self) {
+    fn check_outage(&mut self) {
         let Some(group) = &self.group else { return };
-        let is_stalled = group.member.is_stalled();
-        if is_stalled != std::mem::replace(&mut self.is_stalled, is_stalled) {
-            let journal = &self.store.address().to_string();
-            let problem = self.problem.borrow();
-            let cause = problem.as_deref();
-            (self.report)(if is_stalled {
-                RunnerEvent::JournalStalled { journal, cause }
-            } else {
-                RunnerEvent::JournalAnswers { journal }
-            });
+        let outage = group.member.outage();
+        if outage == std::mem::replace(&mut self.outage, outage) {
+            return;
         }
+        let address = self.store.address();
+        let Some(outage) = outage else {
+            let journal = &address.to_string();
+            return self.runner.report(RunnerEvent::JournalAnswers { journal });
+        };
+        let problem = self.problem.borrow();
+        self.runner.report(RunnerEvent::JournalStalled {
+            outage: &outage.failure(address),
+            cause: problem.as_deref().filter(|_| outage == JournalOutage::Away),
+        });
     }
 }
 

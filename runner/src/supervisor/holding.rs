@@ -1,5 +1,7 @@
 //! A cluster from its claim to its release.
 
+use std::time::Duration;
+
 use tokio::task::AbortHandle;
 use windlass_activities::API_LOST;
 use windlass_engine::{OpenRun, Until, Worker, WorkerHandle, WorkerOptions};
@@ -10,7 +12,10 @@ use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_key;
 use crate::identity::{BUILD, hostname};
 use crate::ownership::Ownership;
-use crate::shared::{JournalMember, UnitClaim};
+use crate::shared::UnitClaim;
+
+/// After an outage, another server may reach the cluster first: a renewal can hang for 30 seconds.
+const YIELD_AFTER: Duration = Duration::from_secs(45);
 
 impl Supervisor {
     pub(super) fn claim(&mut self, cluster: &str) {
@@ -26,11 +31,12 @@ impl Supervisor {
         let journal = self.setup.journal;
         let member = self.setup.member.clone();
         let replicas = self.setup.replicas.clone();
-        let task = self.tasks.spawn(async move {
+        let claiming = async move {
             let claim =
                 ClusterClaim::take(&runner, journal, member.as_ref(), &replicas, &id, &open).await;
             Some((id, ClusterNews::of(claim)))
-        });
+        };
+        let task = self.tasks.spawn_on(claiming, &self.setup.clusters);
         self.clusters
             .insert(cluster.to_owned(), ClusterPhase::Claiming(task));
     }
@@ -71,6 +77,10 @@ impl Supervisor {
             if let Some(ownership) = &claim.ownership {
                 worker = worker.outlasting_outages(API_LOST, ownership.is_cut_off());
             }
+            // A fleet's steps read the journal, and change no cluster.
+            if claim.unit.is_some() && claim.fleet.is_none() {
+                worker = worker.running_steps_on(self.setup.clusters.clone());
+            }
             if is_server {
                 worker = worker.keeping_watch();
             }
@@ -91,7 +101,7 @@ impl Supervisor {
     }
 
     /// Stops the worker when the lease or the claim is lost. A server that can't reach the cluster
-    /// stops it too, if there is another that might.
+    /// stops it too, if another can.
     pub(super) fn watch(
         &mut self,
         cluster: &str,
@@ -101,14 +111,13 @@ impl Supervisor {
         let waits = self.report_wait.clone();
         let id = cluster.to_owned();
         let member = self.setup.member.clone().filter(|_| self.is_server());
-        let yielding = worker.clone();
+        let (report_trouble, trouble) = tokio::sync::watch::channel(false);
         let on_trouble = move |why: Option<String>| {
-            let is_away = why.is_some();
+            report_trouble.send_replace(why.is_some());
             drop(waits.send((id.clone(), why)));
-            if is_away && member.as_ref().is_some_and(JournalMember::has_other_server) {
-                yielding.stop();
-            }
         };
+        let grace = claim.cluster.scaled(YIELD_AFTER);
+        let replaced = member.map(|member| member.replaceable(cluster.to_owned(), trouble, grace));
         let ownership = claim.ownership.as_ref();
         let lease = ownership.map(|own| own.watch(worker.clone(), Box::new(on_trouble)));
         let unit = claim.unit.as_ref().map(UnitClaim::lost);
@@ -122,7 +131,12 @@ impl Supervisor {
                 lease?.await;
                 Some(())
             };
-            tokio::join!(lease, unit);
+            let replaced = async {
+                replaced?.await;
+                worker.stop();
+                Some(())
+            };
+            tokio::join!(lease, unit, replaced);
             None
         })
     }
@@ -133,10 +147,11 @@ impl Supervisor {
         let may_yield = claim.unit.is_some() && self.is_server();
         let away = self.obstacles.get(cluster).filter(|_| may_yield);
         let stopped = was_fenced.then(|| away.map_or_else(fenced, |why| yielded(why)));
-        self.tasks.spawn(async move {
+        let releasing = async move {
             let lost = claim.release(&runner).await;
             Some((id, ClusterNews::Released(lost.or(stopped))))
-        });
+        };
+        self.tasks.spawn_on(releasing, &self.setup.clusters);
         self.clusters
             .insert(cluster.to_owned(), ClusterPhase::Releasing);
     }
@@ -151,5 +166,9 @@ fn fenced() -> Failure {
 }
 
 fn yielded(why: &str) -> Failure {
-    Failure::new(FailureClass::Unavailable, why, "another server may try now")
+    Failure::new(
+        FailureClass::Unavailable,
+        why,
+        "another server reaches it, and takes over",
+    )
 }

@@ -93,7 +93,7 @@ impl Supervisor {
     /// A server tries again later; any other worker leaves the cluster's runs.
     pub(super) fn give_up(&mut self, cluster: &str, failure: &Failure) {
         let runs = self.open_ids(cluster);
-        let why = format!("{}; {}", failure.message, failure.next);
+        let why = failure.with_next();
         if runs.is_empty() {
             // Losing the lease after the last step does no harm.
         } else if self.is_server() {

@@ -117,6 +117,9 @@ struct JournalCopy<'a> {
 
 impl JournalCopy<'_> {
     fn decide(&self, run: &OpenRun, target: &CopyTarget) -> Result<CopyOutcome, Failure> {
+        if let Some(damage) = self.from.damage_of(run.run)? {
+            return Ok(CopyOutcome::Stays(damage.with_next()));
+        }
         let ours = self.history(run)?;
         let there = self.present.iter().find(|there| there.run == run.run);
         let theirs: Vec<Record> = match there {

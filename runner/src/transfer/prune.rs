@@ -99,11 +99,16 @@ impl Runner {
     ) -> Result<PrunePlan, Failure> {
         let view = self.view()?;
         if let Some(store) = self.etcd()? {
-            let plan = self.plan_prune(ended_before)?;
-            for run in &plan.removed {
-                archive(&view, *run)?;
-                store.remove(*run)?;
-                store.delete_value(&arrival_key(*run))?;
+            let mut plan = self.plan_prune(ended_before)?;
+            for run in std::mem::take(&mut plan.removed) {
+                if let Some(damage) = self.damage_of(run)? {
+                    plan.kept.push((run, damage.with_next()));
+                    continue;
+                }
+                archive(&view, run)?;
+                store.remove(run)?;
+                store.delete_value(&arrival_key(run))?;
+                plan.removed.push(run);
             }
             return Ok(plan);
         }

@@ -184,6 +184,7 @@ fn old_versions_and_large_databases_get_a_warning() {
         ServerReport {
             version,
             database_bytes,
+            quota_bytes: 0,
         }
         .warnings()
         .len()

@@ -1,0 +1,62 @@
+//! The contexts that all machines of a journal in etcd know.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use windlass_etcd::{EtcdError, EtcdStore};
+
+use super::member::lock;
+use crate::contexts::{DIRECTORY, KnownContext};
+
+/// A command may ask for each cluster's name many times.
+const LONGEST_AGE: Duration = Duration::from_secs(30);
+
+/// Once a relay keeps them current, no lookup asks etcd.
+#[derive(Default)]
+pub(crate) struct SharedContexts {
+    /// By key, with the time of the lookup.
+    known: Mutex<BTreeMap<String, (Instant, Option<KnownContext>)>>,
+    is_followed: AtomicBool,
+}
+
+impl SharedContexts {
+    /// A context is only a hint, so an outage of etcd is left for the journal to report.
+    pub(crate) fn get(
+        &self,
+        key: &str,
+        store: impl FnOnce() -> Option<EtcdStore>,
+    ) -> Option<KnownContext> {
+        let cached = lock(&self.known).get(key).cloned();
+        let is_fresh = cached
+            .as_ref()
+            .is_some_and(|it| it.0.elapsed() < LONGEST_AGE);
+        let cached = cached.and_then(|(_, known)| known);
+        if is_fresh || self.is_followed.load(Ordering::Relaxed) {
+            return cached;
+        }
+        let known = match store()?.value(key) {
+            Ok(value) => value.and_then(|value| serde_json::from_str(&value.text).ok()),
+            Err(_) => cached,
+        };
+        lock(&self.known).insert(key.to_owned(), (Instant::now(), known.clone()));
+        known
+    }
+
+    /// Reads them all. From now on, pass each changed value to [`on_value`](Self::on_value).
+    pub(super) fn follow(&self, store: &EtcdStore) -> Result<(), EtcdError> {
+        for value in store.values(DIRECTORY)? {
+            self.on_value(&value.key, Some(&value.text));
+        }
+        self.is_followed.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(crate) fn on_value(&self, key: &str, text: Option<&str>) {
+        if key.starts_with(DIRECTORY) {
+            let known = text.and_then(|text| serde_json::from_str(text).ok());
+            lock(&self.known).insert(key.to_owned(), (Instant::now(), known));
+        }
+    }
+}

@@ -30,7 +30,7 @@ impl CalendarArgs {
             return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name())
                 .map_err(|error| refuse(&error));
         };
-        let text = text_file::read(path, "the maintenance windows")?;
+        let text = text_file::read_yaml(path, "the maintenance windows")?;
         let calendar =
             Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
         calendar

@@ -40,13 +40,20 @@ const NOTIFY: &str = "notify";
 pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
 const BELL: &str = "notify.bell";
 
-pub(crate) static SETTINGS: [Setting; 11] = [
+pub(crate) static SETTINGS: [Setting; 12] = [
     Setting {
         key: "window",
         option: Some("window"),
         unless: &["window", "windows"],
         about: "When work is allowed; several as a list.",
         example: "Sat,Sun 22:00-06:00 Europe/Berlin",
+    },
+    Setting {
+        key: "windows",
+        option: Some("windows"),
+        unless: &["window", "windows"],
+        about: "A file of windows, instead of `window`; relative to this file.",
+        example: "calendar.yaml",
     },
     Setting {
         key: "blackout",
@@ -155,7 +162,7 @@ impl Config {
                 ..Self::default()
             });
         }
-        Self::parse(&path, &text_file::read(&path, "the settings")?)
+        Self::parse(&path, &text_file::read_yaml(&path, "the settings")?)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
@@ -221,6 +228,10 @@ impl Config {
     /// Validates every value now, not mid-maintenance. The error holds the line, the mistake and
     /// the correct form.
     fn check(&self) -> Result<(), (usize, String, String)> {
+        if let Some((_, file)) = self.entry("window").zip(self.entry("windows")) {
+            let fault = "window and windows both say when work is allowed";
+            return Err((file.line, fault.to_owned(), "keep one of them".to_owned()));
+        }
         if let Err(error) = Calendar::from_flags(
             self.values("window"),
             self.values("blackout"),
@@ -359,7 +370,7 @@ impl Setting {
 
     /// Whether its value is a path, relative to the config file.
     fn is_file(&self) -> bool {
-        matches!(self.key, "probes" | "hooks")
+        matches!(self.key, "windows" | "probes" | "hooks")
     }
 
     /// An example line for the file.
@@ -423,16 +434,7 @@ fn top_level(path: &Path, text: &str) -> Result<Map<String, Value>, Failure> {
     } else {
         serde_saphyr::from_str(text)
     };
-    let file = file.map_err(|error| {
-        let fault = error
-            .to_string()
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .trim_start_matches("error: ")
-            .to_owned();
-        Failure::usage(format!("{shown}: {fault}"), how)
-    })?;
+    let file = file.map_err(|error| text_file::not_yaml(path, text, &error))?;
     match file {
         Value::Null => Ok(Map::new()),
         Value::Object(file) => Ok(file),

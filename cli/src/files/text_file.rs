@@ -34,6 +34,48 @@ pub(crate) fn read(path: &Path, what: &str) -> Result<String, Failure> {
     decode(&bytes).map_err(|error| wrong(path, &error.to_string()))
 }
 
+/// Like [`read`], for YAML that may have been pasted from a web page, a chat or an email.
+pub(crate) fn read_yaml(path: &Path, what: &str) -> Result<String, Failure> {
+    let text = read(path, what)?;
+    if let Some(index) = text.lines().position(|line| line.starts_with("```")) {
+        let line = index + 1;
+        let message = format!("{} line {line}: this is a Markdown fence", path.display());
+        let next = "remove the lines with ```, and keep what is between them";
+        return Err(Failure::usage(message, next));
+    }
+    Ok(text.split_inclusive('\n').map(with_plain_spaces).collect())
+}
+
+/// Replaces no-break spaces where YAML needs a space: in the indentation and after a colon.
+fn with_plain_spaces(line: &str) -> String {
+    let rest = line.trim_start_matches([' ', '-', '\u{a0}']);
+    let indentation = &line[..line.len() - rest.len()];
+    indentation.replace('\u{a0}', " ") + &rest.replace(":\u{a0}", ": ")
+}
+
+/// Text that can't be parsed as YAML.
+pub(crate) fn not_yaml(path: &Path, text: &str, error: &serde_saphyr::Error) -> Failure {
+    use serde_saphyr::Error;
+    let error = error.without_snippet();
+    let line = error.location().map_or(1, |at| at.line()).max(1);
+    let has_tab = |text: &str| text.trim_start_matches([' ', '-']).starts_with('\t');
+    let tab = (1..=line).zip(text.lines()).find(|(_, text)| has_tab(text));
+    let said = error.to_string();
+    let (line, fault, next) = if matches!(error, Error::MultipleDocuments { .. }) {
+        let next = "remove the --- above it, or make two files";
+        (line, "a second document begins here", next)
+    } else if matches!(error, Error::DuplicateMappingKey { .. }) {
+        (line, "this key is there twice", "keep one of them")
+    } else if let Some((line, _)) = tab {
+        (line, "it is indented with a tab", "indent with spaces")
+    } else {
+        let next = "check the indentation; a value that starts with * or !, or has a colon and \
+                    a space, needs quotes";
+        (line, said.split(" at line ").next().unwrap_or(&said), next)
+    };
+    Failure::usage(format!("{} line {line}: {fault}", path.display()), next)
+}
+
 /// A file that can't be used; the text ends in its own advice.
 pub(crate) fn wrong(path: &Path, cause: &str) -> Failure {
     Failure::with_advice(

@@ -52,7 +52,7 @@ impl OperatorArgs {
 }
 
 fn read_rules(path: &Path) -> Result<Rules, Failure> {
-    let text = text_file::read(path, "the operators' rules")?;
+    let text = text_file::read_yaml(path, "the operators' rules")?;
     Rules::from_yaml(&text).map_err(|cause| text_file::wrong(path, &cause))
 }
 

@@ -244,9 +244,11 @@ fn service(text: &str) -> Result<String, Failure> {
 fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
     let path = Path::new(text);
     if path.exists() {
-        let yaml = text_file::read(path, "the canary waves")?;
-        return CanarySpec::parse(&yaml)
-            .map_err(|error| text_file::wrong(path, &error.to_string()));
+        let yaml = text_file::read_yaml(path, "the canary waves")?;
+        let spec = CanarySpec::parse(&yaml);
+        let mut spec = spec.map_err(|error| text_file::wrong(path, &error.to_string()))?;
+        spec.probes = beside(path, spec.probes);
+        return Ok(spec);
     }
     if !text.contains(['=', '%']) {
         let next = if text.chars().all(|c| c.is_ascii_digit()) {
@@ -265,8 +267,26 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
 }
 
 pub(super) fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
-    let yaml = text_file::read(path, "the probes")?;
-    HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))
+    let yaml = text_file::read_yaml(path, "the probes")?;
+    let probes = HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))?;
+    Ok(beside(path, probes))
+}
+
+/// Finds the probes' files beside `file`. Any other path stays relative to the working directory.
+fn beside(file: &Path, mut probes: HealthProbes) -> HealthProbes {
+    let programs = probes.commands.iter_mut().map(|probe| &mut probe.program);
+    let alerts = probes.prometheus.iter_mut();
+    let alerts = alerts.flat_map(|probe| [&mut probe.token_file, &mut probe.ca_file]);
+    let http = probes.http.iter_mut();
+    let http = http.flat_map(|probe| [&mut probe.url_file, &mut probe.ca_file]);
+    let programs = programs.filter(|program| program.contains('/'));
+    for path in programs.chain(alerts.chain(http).flatten()) {
+        let near = file.parent().unwrap_or(file).join(&*path);
+        if Path::new(path).is_relative() && near.is_file() {
+            *path = whole(&near);
+        }
+    }
+    probes
 }
 
 /// A rehearsal checks the simulator's alerts. It runs none of the user's commands or HTTP probes.

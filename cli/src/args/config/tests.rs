@@ -38,6 +38,12 @@ fn errors_report_their_line() {
         1,
         "probes: there is no file /etc/windlass/gone.yaml",
     );
+    check(
+        "window: Sat 22:00-06:00 UTC\nwindows: calendar.yaml",
+        2,
+        "window and windows both",
+    );
+    check("output: json\n---\nmirror: a", 3, "a second document");
     check("mirror:\n", 1, "mirror has no value");
     check(
         "output: json\nnotify:\n  bell: loud",
@@ -68,7 +74,7 @@ fn template_sets_nothing_and_its_examples_are_valid() {
         .join("\n");
     assert_eq!(
         parsed(&text).unwrap().entries.len(),
-        SETTINGS.len() - 2,
+        SETTINGS.len() - 3,
         "{text}"
     );
 }

@@ -4,6 +4,7 @@
 mod change;
 mod proposal;
 mod render;
+mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -87,14 +87,19 @@ impl FileChange {
 
 impl Proposal {
     pub(super) fn text(&self, app: &App, width: Option<usize>) -> String {
+        let layout = Layout {
+            width,
+            ..Layout::default()
+        };
+        self.text_in(app, layout)
+    }
+
+    pub(crate) fn text_in(&self, app: &App, layout: Layout) -> String {
         let text = match &self.work {
             ProposedWork::One { prepared, .. } => plan::text(
                 &plan::with_hints(&prepared.plan, &app.ui.hints),
                 &prepared.outline,
-                Layout {
-                    width,
-                    ..Layout::default()
-                },
+                layout,
             ),
             ProposedWork::Fleet(plan) => fleet::render::text(plan),
         };

@@ -25,9 +25,9 @@ pub(crate) struct Global {
     /// WINDLASS_ALLOW_HTTP]
     #[arg(long, value_name = "HOST", env = "WINDLASS_ALLOW_HTTP", hide_env = true, value_delimiter = ',', global = true, help_heading = GLOBAL)]
     pub(crate) allow_http: Vec<String>,
-    /// Output format: table, json or yaml
+    /// Output format: table, json, yaml; for plan, markdown
     #[arg(short, long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t, hide_possible_values = true, global = true, help_heading = GLOBAL)]
-    output: Format,
+    output: OutputOption,
     /// Show details; -vv also logs each request to stderr
     #[arg(short, long, action = clap::ArgAction::Count, global = true, help_heading = GLOBAL)]
     pub(crate) verbose: u8,
@@ -39,10 +39,29 @@ pub(crate) struct Global {
     no_color: bool,
 }
 
+/// A [`Format`], or what only `plan` prints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
+enum OutputOption {
+    /// For people.
+    #[default]
+    Table,
+    /// For programs.
+    Json,
+    /// For programs and people.
+    Yaml,
+    /// A plan, for a pull request.
+    #[value(alias = "md")]
+    Markdown,
+}
+
 /// The heading of the options that every command takes.
 const GLOBAL: &str = "Global options";
 
 impl Global {
+    pub(crate) fn is_markdown(&self) -> bool {
+        self.output == OutputOption::Markdown
+    }
+
     pub(crate) fn ui(&self) -> Ui {
         let detail = match (self.quiet, self.verbose) {
             (true, _) => Detail::Quiet,
@@ -55,7 +74,12 @@ impl Global {
             // The run may be a fleet, or of another cluster.
             with_run: false,
         };
-        let mut ui = Ui::new(self.output, detail, !self.no_color);
+        let format = match self.output {
+            OutputOption::Table | OutputOption::Markdown => Format::Table,
+            OutputOption::Json => Format::Json,
+            OutputOption::Yaml => Format::Yaml,
+        };
+        let mut ui = Ui::new(format, detail, !self.no_color);
         ui.hints = Hints::new(self.journal_options(), move |_| cluster.clone());
         ui
     }

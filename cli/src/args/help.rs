@@ -54,7 +54,11 @@ const HELP_ABOUT: &str = "Show the help of a command: windlass help plan eus-upd
 /// Shown at the end of each command's page.
 const EXAMPLES: &[(&str, &str)] = &[
     ("preflight", "windlass preflight eus-update --to 4.18"),
-    ("plan", "windlass plan eus-update --to 4.18 --out plan.json"),
+    (
+        "plan",
+        "windlass plan eus-update --to 4.18 --out plan.json\nwindlass plan -f update.yaml -o \
+         markdown",
+    ),
     (
         "rbac",
         "windlass rbac eus-update --to-user ana | oc apply -f -",
@@ -347,15 +351,17 @@ pub(crate) fn takes_workflow(command: &Command) -> bool {
         .any(|workflow| is_workflow(workflow.get_name()))
 }
 
+/// An example of the options that a workflow can't do without: ` --to 4.18`.
+pub(crate) fn needed_options(workflow: &str) -> &'static str {
+    let needed = NEEDED.iter().find(|(name, _)| *name == workflow);
+    needed.map_or("", |(_, options)| options)
+}
+
 fn example_of(command: &str, workflow: &str) -> String {
-    let needed = NEEDED
-        .iter()
-        .find(|(name, _)| *name == workflow)
-        .map_or("", |(_, options)| options);
     let needed = match (command, workflow) {
         ("rehearse", "fleet") => " --clusters 200 --fail 3%",
         (_, "fleet") => " --file fleet.yaml",
-        _ => needed,
+        _ => needed_options(workflow),
     };
     format!("windlass {command} {workflow}{needed}")
 }

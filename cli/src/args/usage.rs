@@ -157,6 +157,10 @@ pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
         Some(ContextValue::Strings(texts)) => texts.first().cloned(),
         Some(_) | None => None,
     };
+    let word = context(ContextKind::InvalidSubcommand).or(context(ContextKind::InvalidArg));
+    if let Some(failure) = word.and_then(|word| typed.bare_file(&word)) {
+        return failure;
+    }
     if error.kind() == ErrorKind::InvalidSubcommand {
         return typed.no_command(&context(ContextKind::InvalidSubcommand).unwrap_or_default());
     }
@@ -231,6 +235,16 @@ impl<'a> PartialCommand<'a> {
     fn reads(&self, name: &str) -> bool {
         let top = self.path.get(1).map_or(name, |command| command.get_name());
         READING.contains(&top)
+    }
+
+    /// `windlass plan update.yaml`
+    fn bare_file(&self, word: &str) -> Option<Failure> {
+        option(self.here(), "--file")?;
+        let ending = std::path::Path::new(word).extension()?;
+        (!word.starts_with('-') && (ending == "yaml" || ending == "yml")).then(|| {
+            let message = format!("`{}` takes a file only after -f", self.name());
+            Failure::usage(message, format!("windlass plan -f {}", shell::quote(word)))
+        })
     }
 
     fn no_command(&self, name: &str) -> Failure {

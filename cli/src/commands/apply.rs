@@ -1,6 +1,6 @@
 //! `windlass apply`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use windlass_engine::OpenRun;
 use windlass_runner::report::format;
@@ -11,7 +11,7 @@ use crate::apply::{Application, ApplyTerms, FileChange, Proposal, ProposedWork};
 use crate::args::replica::ReplicaArgs;
 use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::FleetFile;
+use crate::fleet::{self, FleetFile};
 use crate::live::WatchEnd;
 use crate::live::drive::{conclude, follow_handed_over, follow_started, require_worker};
 use crate::output::ui::Format;
@@ -23,10 +23,17 @@ use crate::render::{essentials, plan};
 ///
 /// To see what it would do: `windlass plan -f FILE`
 #[derive(clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct Args {
     /// The workflow, its options and its clusters
     #[arg(short, long, value_name = "FILE")]
-    file: PathBuf,
+    file: Option<PathBuf>,
+    /// Print a commented file to start from
+    #[arg(long, value_name = "WORKFLOW", conflicts_with_all = ["file", "schema"])]
+    example: Option<String>,
+    /// Print the JSON schema of the file, for editors
+    #[arg(long, conflicts_with = "file")]
+    schema: bool,
     /// Start without asking. Gates are approved only by the file, or by people
     #[arg(long)]
     yes: bool,
@@ -48,7 +55,22 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let file = FleetFile::read(&args.file, app.global.kubeconfig.as_deref())?;
+    match (&args.file, &args.example) {
+        (Some(path), _) => return apply(app, args, path).await,
+        (None, Some(workflow)) => app.ui.exact(&fleet::example(workflow)?)?,
+        (None, None) if args.schema => app.ui.exact(&fleet::schema())?,
+        (None, None) => {
+            return Err(Failure::usage(
+                "apply needs a file: -f FILE",
+                "start from an example: windlass apply --example eus-update",
+            ));
+        }
+    }
+    Ok(Exit::Done)
+}
+
+async fn apply(app: &App, args: &Args, path: &Path) -> Outcome {
+    let file = FleetFile::read(path, app.global.kubeconfig.as_deref())?;
     if args.detach {
         require_worker(app).await?;
     }

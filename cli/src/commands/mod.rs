@@ -41,6 +41,7 @@ mod verify;
 mod version;
 
 use clap::Subcommand;
+use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::exit::Outcome;
@@ -143,6 +144,10 @@ impl CliCommand {
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
+        if app.global.is_markdown() && !matches!(self, Self::Plan(_)) {
+            let message = "only `windlass plan` prints Markdown";
+            return Err(Failure::usage(message, "use -o table, json or yaml"));
+        }
         match self {
             Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,
             Self::Plan(args) => plan::run(app, &args).await,

@@ -9,25 +9,31 @@ use windlass_runner::report::format;
 use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_user};
 
 use crate::app::App;
+use crate::apply::{Application, ProposedWork};
 use crate::args::inherit::InheritArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::fleet::{self, CommandTarget, FleetArgs};
+use crate::fleet::{self, CommandTarget, FleetFile, FleetPlan};
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render;
+use crate::render::markdown::PlanReview;
 use crate::render::plan::Layout;
 
-/// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
+/// Show what a workflow would do on this cluster, and how long it takes. With --file, show what
+/// `windlass apply` would do. Changes nothing.
 #[derive(clap::Args)]
 #[command(
     subcommand_value_name = "WORKFLOW",
     subcommand_help_heading = "Workflows",
-    disable_help_subcommand = true
+    disable_help_subcommand = true,
+    arg_required_else_help = true
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    subject: CommandTarget<FleetArgs>,
+    subject: Option<CommandTarget<FileArgs>>,
+    #[command(flatten)]
+    file: FileArgs,
     /// Sign the plan and write it to this file, for `windlass start --plan FILE`
     #[arg(long, value_name = "FILE", global = true)]
     out: Option<PathBuf>,
@@ -41,40 +47,119 @@ pub(crate) struct Args {
     inherit: InheritArgs,
 }
 
-pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    match &args.subject {
-        CommandTarget::Cluster(workflow) => plan_cluster(app, args, workflow).await,
-        CommandTarget::Fleet(fleet) => plan_fleet(app, args, fleet).await,
+#[derive(clap::Args, Clone, Debug)]
+struct FileArgs {
+    /// The workflow, its options and its clusters; docs/apply.md shows such a file
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Go ahead without the clusters that can't start
+    #[arg(long)]
+    leave_out_blocked: bool,
+}
+
+impl Args {
+    fn layout(&self, app: &App) -> Layout {
+        Layout {
+            width: app.ui.out_width(),
+            in_full: self.requests || app.ui.verbose(),
+            requests: self.requests,
+            open_run: None,
+        }
+    }
+
+    fn read(&self, app: &App, path: Option<&PathBuf>) -> Result<FleetFile, Failure> {
+        let path = path.ok_or_else(|| {
+            let message = match self.subject {
+                Some(_) => "a fleet needs its file: --file FILE",
+                None => "plan needs a workflow, or a file with --file",
+            };
+            Failure::usage(message, "windlass plan --help")
+        })?;
+        if self.out.is_some() {
+            return Err(Failure::usage(
+                "a fleet or a file has no plan file",
+                "leave out --out; --digest DIGEST starts exactly the plan that was shown",
+            ));
+        }
+        FleetFile::read(path, app.global.kubeconfig.as_deref())
     }
 }
 
-async fn plan_fleet(app: &App, args: &Args, fleet: &FleetArgs) -> Outcome {
-    if args.out.is_some() {
-        return Err(Failure::usage(
-            "a fleet has no plan file",
-            "leave out --out; `windlass start fleet --digest DIGEST` starts exactly this plan",
-        ));
-    }
-    let plan = fleet.plan(app).await?;
-    if app.ui.format == Format::Table {
-        let members = plan.input.members();
-        for (_, member) in members.filter(|_| args.requests || app.ui.verbose()) {
-            let PreparedRun { plan, outline, .. } = &plan.members[&member.id].prepared;
-            let layout = Layout {
-                width: app.ui.out_width(),
-                in_full: args.requests,
-                requests: args.requests,
-                open_run: None,
-            };
-            let text = render::plan::text(plan, outline, layout);
-            app.ui.data(&format!("cluster {}\n{text}\n", member.name))?;
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let FileArgs {
+        file,
+        leave_out_blocked,
+    } = &args.file;
+    match &args.subject {
+        Some(CommandTarget::Cluster(_)) if file.is_some() || *leave_out_blocked => {
+            Err(Failure::usage(
+                "--file and --leave-out-blocked are for a file, which names its own workflow",
+                "leave out the workflow or these options",
+            ))
         }
-        app.ui.data(&fleet::render::text(&plan))?;
-    } else {
-        app.ui.value(&fleet::render::value(&plan))?;
+        Some(CommandTarget::Cluster(workflow)) => plan_cluster(app, args, workflow).await,
+        // Its options may stand before the word, too.
+        Some(CommandTarget::Fleet(own)) => {
+            let file = args.read(app, own.file.as_ref().or(file.as_ref()))?;
+            let plan = FleetPlan::of_fleet(app, &file).await?;
+            print_fleet(app, args, &file, &plan)?;
+            plan.refuse_blocked(own.leave_out_blocked || *leave_out_blocked)?;
+            Ok(Exit::Done)
+        }
+        None => plan_application(app, args, &args.read(app, file.as_ref())?).await,
     }
-    plan.refuse_blocked(fleet.leave_out_blocked)?;
+}
+
+async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
+    let application = Application::of(app, file).await?;
+    if app.global.is_markdown() {
+        let review = PlanReview::of_file(app, file, &application);
+        app.ui.data(&review.markdown())?;
+    } else if app.ui.format != Format::Table {
+        app.ui.value(&application.value()?)?;
+    } else if let Application::Start(proposal) = &application {
+        if let ProposedWork::Fleet(plan) = &proposal.work {
+            print_members(app, args, plan)?;
+        }
+        app.ui.data(&proposal.text_in(app, args.layout(app)))?;
+    } else {
+        app.ui.data(&application.text(app, app.ui.out_width()))?;
+    }
+    match &application {
+        Application::Start(proposal) => proposal.refuse_blocked(args.file.leave_out_blocked)?,
+        Application::Changed(change) => change.refuse_under_way()?,
+        Application::Nothing(_) | Application::Open { .. } => {}
+    }
     Ok(Exit::Done)
+}
+
+fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Result<(), Failure> {
+    if app.global.is_markdown() {
+        let mut approved = plan.gates();
+        approved.retain(|gate| file.approves(gate));
+        app.ui
+            .data(&PlanReview::of_fleet(plan, &approved).markdown())
+    } else if app.ui.format == Format::Table {
+        print_members(app, args, plan)?;
+        app.ui.data(&fleet::render::text(plan))
+    } else {
+        app.ui.value(&fleet::render::value(plan))
+    }
+}
+
+/// Each cluster's own plan, if details were asked for.
+fn print_members(app: &App, args: &Args, plan: &FleetPlan) -> Result<(), Failure> {
+    let members = plan.input.members();
+    for (_, member) in members.filter(|_| args.requests || app.ui.verbose()) {
+        let PreparedRun { plan, outline, .. } = &plan.members[&member.id].prepared;
+        let layout = Layout {
+            in_full: args.requests,
+            ..args.layout(app)
+        };
+        let text = render::plan::text(plan, outline, layout);
+        app.ui.data(&format!("cluster {}\n{text}\n", member.name))?;
+    }
+    Ok(())
 }
 
 async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
@@ -93,14 +178,14 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
     let prepared = prepared.map_err(explained)?;
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
+        Format::Table if app.global.is_markdown() => {
+            app.ui
+                .data(&PlanReview::of_cluster(&prepared, &[]).markdown())?;
+        }
         Format::Table => {
-            let width = app.ui.out_width();
-            let open_run = open.as_ref().map(BlockingRun::id);
             let layout = Layout {
-                width,
-                in_full: args.requests || app.ui.verbose(),
-                requests: args.requests,
-                open_run,
+                open_run: open.as_ref().map(BlockingRun::id),
+                ..args.layout(app)
             };
             let plan = render::plan::with_hints(plan, &app.ui.hints);
             app.ui.data(&render::plan::text(&plan, outline, layout))?;

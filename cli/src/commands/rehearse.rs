@@ -13,8 +13,9 @@ use windlass_sim::{Sim, SimClock};
 use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
 
 use crate::app::{App, new_runner};
+use crate::args::config::Config;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::{self, CommandTarget, FleetRehearsalArgs};
+use crate::fleet::{self, CommandTarget, FleetFile, FleetRehearsalArgs};
 use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
 use crate::output::ui::Format;
@@ -28,11 +29,15 @@ use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
 #[command(
     subcommand_value_name = "WORKFLOW",
     subcommand_help_heading = "Workflows",
-    disable_help_subcommand = true
+    disable_help_subcommand = true,
+    arg_required_else_help = true
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
-    subject: CommandTarget<FleetRehearsalArgs>,
+    subject: Option<CommandTarget<FleetRehearsalArgs>>,
+    /// Rehearse this file, instead of naming a workflow; its clusters are not contacted
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
     #[command(flatten)]
     shape: ShapeArgs,
     /// Speed-up factor: simulated seconds per real second [default: as fast as possible]
@@ -47,13 +52,35 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
     }
-    match args.subject.clone() {
+    match subject(&args)? {
         CommandTarget::Cluster(workflow) => on_cluster(app, args, *workflow).await,
         CommandTarget::Fleet(_) if args.ask || args.speed.is_some() => Err(Failure::usage(
             "a fleet is rehearsed without prompts, as fast as possible",
             "leave out --ask and --speed; `windlass sim --clusters N` serves a fleet to watch",
         )),
         CommandTarget::Fleet(own) => fleet::rehearse(app, &own, &args.shape).await,
+    }
+}
+
+fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
+    match (args.subject.clone(), &args.file) {
+        (Some(subject), None) => Ok(subject),
+        (Some(CommandTarget::Fleet(mut own)), Some(path)) => {
+            own.file = Some(path.clone());
+            Ok(CommandTarget::Fleet(own))
+        }
+        (None, Some(path)) => {
+            let file = FleetFile::read(path, None)?;
+            if !file.is_for_one_cluster() {
+                return Ok(CommandTarget::Fleet(FleetRehearsalArgs::of_file(path)));
+            }
+            let workflow = file.procedure.parse(&file.options, &Config::load()?)?;
+            Ok(CommandTarget::Cluster(Box::new(workflow)))
+        }
+        (Some(CommandTarget::Cluster(_)), Some(_)) | (None, None) => Err(Failure::usage(
+            "rehearse needs either a workflow or a file",
+            "windlass rehearse --help",
+        )),
     }
 }
 

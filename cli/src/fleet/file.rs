@@ -1,4 +1,4 @@
-//! The file that describes a fleet. docs/fleet.md has its format.
+//! The file that describes a maintenance. docs/apply.md has its format.
 
 use std::num::NonZeroUsize;
 use std::path::Path;
@@ -13,13 +13,16 @@ use windlass_runner::rollout::{
 };
 use windlass_workflows::fleet::{AppliedFile, ClusterCount, RolloutStrategy};
 
-use super::options::{FileOption, FileProcedure, overlay};
+use super::keys;
+use super::options::{FileOption, FileProcedure, is_an_option, overlay};
 use super::statement::statement;
 use super::yaml::{FilePlace, YamlNode};
 use crate::files::text_file;
 
 /// Names become part of gates and commands.
 const LONGEST_NAME: usize = 63;
+
+const LONGEST_TITLE: usize = 100;
 
 /// Longer times are typing mistakes.
 const LONGEST_TIME: Duration = Duration::from_secs(366 * 86_400);
@@ -42,37 +45,40 @@ pub(crate) struct FleetFile {
 impl FleetFile {
     /// `kubeconfig` is for the sources that name none.
     pub(crate) fn read(path: &Path, kubeconfig: Option<&Path>) -> Result<Self, Failure> {
-        Self::parse(path, &text_file::read(path, "the fleet")?, kubeconfig)
+        Self::parse(
+            path,
+            &text_file::read_yaml(path, "the maintenance")?,
+            kubeconfig,
+        )
     }
 
     pub(crate) fn parse(path: &Path, text: &str, own: Option<&Path>) -> Result<Self, Failure> {
         let root = YamlNode::parse(path, text)?;
+        refuse_misplaced(&root)?;
         let [
             name,
+            reason,
+            workflow,
             procedure,
             options,
+            approve,
             clusters,
             exclude,
             overrides,
             waves,
             strategy,
-            approve,
-            reason,
-        ] = root.fields([
-            "name",
-            "procedure",
-            "options",
-            "clusters",
-            "exclude",
-            "overrides",
-            "waves",
-            "strategy",
-            "approve",
-            "reason",
-        ])?;
-        let procedure = FileProcedure::read(procedure.ok_or_else(|| needs(&root, "procedure"))?)?;
+        ] = root.fields(&keys::FILE)?;
+        if let Some((_, older)) = workflow.zip(procedure) {
+            let fault = "procedure is the older name of workflow, which is there too";
+            return Err(older.place.refuse(fault, "keep only workflow"));
+        }
+        let workflow = workflow.or(procedure).ok_or_else(|| {
+            let next = "start from an example: windlass apply --example eus-update";
+            root.place.refuse("the file needs the key workflow", next)
+        })?;
+        let procedure = FileProcedure::read(workflow)?;
         let overrides = each(overrides, |node| {
-            let [clusters, selector, options] = node.fields(["clusters", "selector", "options"])?;
+            let [clusters, selector, options] = node.fields(&keys::OVERRIDE)?;
             if clusters.is_none() && selector.is_none() {
                 return Err(needs(node, "clusters or selector"));
             }
@@ -80,8 +86,8 @@ impl FleetFile {
                 procedure.options(Some(options.ok_or_else(|| needs(node, "options"))?))?;
             Ok((node.place.clone(), selection(clusters, selector)?, options))
         })?;
-        let name = name.map_or_else(|| Ok(procedure.name().to_owned()), plain_name)?;
-        Ok(Self {
+        let name = name.map_or_else(|| Ok(procedure.name().to_owned()), title)?;
+        let mut file = Self {
             applied: statement(&name, &root),
             name,
             approve: each(approve, |n| Ok((n.place.clone(), n.text()?.to_owned())))?,
@@ -93,7 +99,29 @@ impl FleetFile {
             waves: wave_rules(waves)?,
             strategy: strategy.map_or_else(|| Ok(RolloutStrategy::default()), rollout_strategy)?,
             procedure,
-        })
+        };
+        file.explain_accepted_checks(reason)?;
+        Ok(file)
+    }
+
+    /// As on the command line, the run's reason is also the reason for an accepted check.
+    fn explain_accepted_checks(&mut self, reason: Option<&YamlNode>) -> Result<(), Failure> {
+        let overrides = self.overrides.iter().flat_map(|(_, _, options)| options);
+        let all = || self.options.iter().chain(overrides.clone());
+        let Some(accepted) = all().find(|option| option.name == "accept-check") else {
+            return Ok(());
+        };
+        match reason {
+            Some(_) if self.options.iter().any(|option| option.name == "reason") => {}
+            Some(node) => (self.options).push(FileOption::reason(&node.place, node.text()?)),
+            None if all().any(|option| option.name == "reason") => {}
+            None => {
+                let fault = "accepting a check needs a reason, for the record";
+                let next = "add this line at the top: reason: why it is safe here";
+                return Err(accepted.place().refuse(fault, next));
+            }
+        }
+        Ok(())
     }
 
     /// Whether it leaves the cluster to the command line and the kubeconfig.
@@ -114,6 +142,32 @@ impl FleetFile {
             }
         }
         options
+    }
+}
+
+/// Keys that exist, but not there.
+fn refuse_misplaced(root: &YamlNode) -> Result<(), Failure> {
+    let entries = root.entries()?;
+    let has = |key: &str| entries.iter().any(|entry| entry.key == key);
+    let is_known = |key: &str| keys::FILE.iter().any(|known| known.name == key);
+    // `cluster` is an option, but more often a mistyped `clusters`.
+    let is_option = |key: &str| !is_known(key) && key != "cluster" && is_an_option(key);
+    if let Some(YamlNode { key, place, .. }) = entries.iter().find(|one| is_option(&one.key)) {
+        let fault = format!("{key} is an option of a workflow, not a key of the file");
+        return Err(place.refuse(fault, "indent it under options:"));
+    }
+    let of_a_fleet = |entry: &&YamlNode| keys::OF_A_FLEET.contains(&entry.key.as_str());
+    match entries.iter().find(of_a_fleet) {
+        // An unknown key is the better message.
+        Some(entry) if !has("clusters") && entries.iter().all(|one| is_known(&one.key)) => {
+            let fault = format!("{} needs clusters, and the file names none", entry.key);
+            let next = match entry.key.as_str() {
+                "waves" => "add clusters; for waves of nodes, use the option canary",
+                _ => "add clusters, or remove it: the file is then for the current context",
+            };
+            Err(entry.place.refuse(fault, next))
+        }
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -139,6 +193,17 @@ fn flag(node: Option<&YamlNode>) -> Result<bool, Failure> {
 
 fn pattern(node: &YamlNode) -> Result<NamePattern, Failure> {
     Ok(NamePattern(node.text()?.to_owned()))
+}
+
+fn title(node: &YamlNode) -> Result<String, Failure> {
+    node.parsed("Q1 patch night", |text| {
+        if text.chars().count() > LONGEST_TITLE || text.contains(char::is_control) {
+            return Err(format!(
+                "the name must be one line of at most {LONGEST_TITLE} characters"
+            ));
+        }
+        Ok(text.to_owned())
+    })
 }
 
 fn plain_name(node: &YamlNode) -> Result<String, Failure> {
@@ -178,6 +243,10 @@ const SOURCE_KINDS: [(&str, &[&str]); 5] = [
 ];
 
 fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure> {
+    if let Ok(name) = node.text() {
+        let next = format!("for a context, write: - contexts: [{name}]");
+        return Err((node.place).refuse("clusters takes sources, not bare names", next));
+    }
     let [
         labels,
         prefix,
@@ -186,19 +255,7 @@ fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure>
         account,
         namespace,
         kinds @ ..,
-    ] = node.fields([
-        "labels",
-        "prefix",
-        "kubeconfig",
-        "selector",
-        "serviceAccount",
-        "namespace",
-        "contexts",
-        "folder",
-        "acm",
-        "hive",
-        "clusterApi",
-    ])?;
+    ] = node.fields(&keys::SOURCE)?;
     let mut named = kinds
         .into_iter()
         .zip(SOURCE_KINDS)
@@ -248,14 +305,7 @@ fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure>
 
 fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Failure> {
     let waves = each(list, |node| {
-        let [name, canary, clusters, selector, percentage, count] = node.fields([
-            "name",
-            "canary",
-            "clusters",
-            "selector",
-            "percentage",
-            "count",
-        ])?;
+        let [name, canary, clusters, selector, percentage, count] = node.fields(&keys::WAVE)?;
         let number = |node: &YamlNode| {
             let wrong = |text: &str| format!("{text:?} is not a number from 1 up");
             node.parsed("3", |text| {
@@ -299,14 +349,7 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
 }
 
 fn rollout_strategy(node: &YamlNode) -> Result<RolloutStrategy, Failure> {
-    let [concurrency, failures, soak, deadline, soft, approve] = node.fields([
-        "maxConcurrency",
-        "maxFailures",
-        "minSuccessTime",
-        "progressDeadline",
-        "softFailureLimit",
-        "approveWaves",
-    ])?;
+    let [concurrency, failures, soak, deadline, soft, approve] = node.fields(&keys::STRATEGY)?;
     let count = |node: Option<&YamlNode>, least| {
         let parse = |node: &YamlNode| node.parsed("5", |text| cluster_count(text, least));
         node.map(parse).transpose()

@@ -1,17 +1,22 @@
 //! Describing, planning and rehearsing a fleet.
 
+mod example;
 mod file;
+mod keys;
 mod options;
 mod plan;
 mod rehearsal;
 pub(crate) mod render;
+mod schema;
 mod start;
 mod statement;
 mod subject;
 mod survey;
 mod yaml;
 
+pub(crate) use example::example;
 pub(crate) use file::FleetFile;
 pub(crate) use plan::FleetPlan;
 pub(crate) use rehearsal::{FleetRehearsalArgs, rehearse};
+pub(crate) use schema::schema;
 pub(crate) use subject::{CommandTarget, FleetArgs};

@@ -1,7 +1,8 @@
-//! A workflow's options in a fleet's file. They become a command line, so they mean the same as
+//! A workflow's options in a file. They become a command line, so they mean the same as
 //! there, and the config file applies to them too.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::{Arg, Command, FromArgMatches as _, Subcommand as _};
 use windlass_runner::Failure;
@@ -25,17 +26,47 @@ pub(crate) struct FileProcedure {
     place: FilePlace,
 }
 
+/// Has each workflow as a subcommand.
+pub(super) fn workflows() -> Command {
+    Procedure::augment_subcommands(Command::new("windlass"))
+}
+
+pub(super) fn workflow_named(name: &str) -> Result<Command, Failure> {
+    let all = workflows();
+    all.find_subcommand(name).cloned().ok_or_else(|| {
+        let names: Vec<&str> = all.get_subcommands().map(Command::get_name).collect();
+        let fault = format!("there is no workflow {name}");
+        Failure::usage(fault, suggestion(name, &names))
+    })
+}
+
+/// Whether any workflow has this option.
+pub(super) fn is_an_option(name: &str) -> bool {
+    let all = workflows();
+    let mut arguments = all.get_subcommands().flat_map(Command::get_arguments);
+    arguments.any(|one| one.get_long() == Some(name))
+}
+
+impl FileOption {
+    /// The file's own `reason`, for an accepted check.
+    pub(super) fn reason(place: &FilePlace, reason: &str) -> Self {
+        Self {
+            name: "reason".to_owned(),
+            words: vec![format!("--reason={reason}")],
+            place: place.clone(),
+        }
+    }
+
+    pub(super) fn place(&self) -> &FilePlace {
+        &self.place
+    }
+}
+
 impl FileProcedure {
     pub(crate) fn read(node: &YamlNode) -> Result<Self, Failure> {
-        let all = Procedure::augment_subcommands(Command::new("windlass"));
-        let name = node.text()?;
-        let Some(command) = all.find_subcommand(name) else {
-            let names: Vec<&str> = all.get_subcommands().map(Command::get_name).collect();
-            let fault = format!("there is no workflow {name}");
-            return Err(node.place.refuse(fault, suggestion(name, &names)));
-        };
+        let command = workflow_named(node.text()?);
         Ok(Self {
-            command: command.clone(),
+            command: command.map_err(|failure| node.place.locate(&failure))?,
             place: node.place.clone(),
         })
     }
@@ -105,25 +136,44 @@ impl FileProcedure {
         let latest = || options.iter().rev();
         let meant = latest()
             .find(|option| text.contains(&format!("--{} ", option.name)))
-            .or_else(|| latest().find(|option| option.words.iter().any(is_quoted)));
+            .or_else(|| latest().find(|option| option.words.iter().any(is_quoted)))
+            // A check that was given by its number is refused by its id.
+            .or_else(|| latest().find(|one| one.name == "accept-check" && text.contains("check")));
         meant.map_or(&self.place, |one| &one.place).locate(failure)
     }
 }
 
-/// Paths are relative to the fleet's file.
+/// Paths are relative to the file.
 fn value(argument: &Arg, item: &YamlNode) -> Result<String, Failure> {
-    let text = item.text()?;
-    let path = item.place.beside(text);
     let kind = argument.get_value_names().and_then(<[_]>::first);
-    let is_path = kind.is_some_and(|kind| match kind.as_str() {
-        "FILE" | "DIR" => true,
-        other => other.contains("FILE") && path.is_file(),
-    });
-    if !is_path {
-        return Ok(text.to_owned());
+    let kind = kind.map_or("", |kind| kind.as_str());
+    if kind.contains("FILE") && item.entries().is_ok_and(|entries| !entries.is_empty()) {
+        let key = &item.key;
+        let next = format!("move these lines into a file, and write: {key}: {key}.yaml");
+        let fault = format!("{key} takes the path of a file");
+        return Err(item.place.refuse(fault, next));
     }
+    let text = item.text()?;
+    let exists = |text: &str| item.place.beside(text).is_file();
+    let (before, path) = match kind {
+        // `CATALOG@RELEASE=FILE`
+        "FILE" if item.key.ends_with("catalog") && !exists(text) => {
+            let sign = text.find('=').or(text.find('@'));
+            text.split_at(sign.map_or(0, |at| at + 1))
+        }
+        "FILE" | "DIR" => ("", text),
+        _ if kind.contains("FILE") && (exists(text) || is_like_a_path(text)) => ("", text),
+        _ => return Ok(text.to_owned()),
+    };
+    let path = item.place.beside(path);
     let whole = std::path::absolute(&path).unwrap_or(path);
-    Ok(whole.display().to_string())
+    Ok(format!("{before}{}", whole.display()))
+}
+
+/// If it is missing beside the file, it must not be found in the working directory.
+fn is_like_a_path(text: &str) -> bool {
+    let ending = Path::new(text).extension().unwrap_or_default();
+    !text.contains('=') && (text.contains('/') || ending == "yaml" || ending == "yml")
 }
 
 /// A later option replaces an earlier one. Blackouts add up, so that none is lost by accident.

@@ -67,7 +67,7 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
 }
 
 /// Clusters with the same blockers stand together.
-fn blocked(plan: &FleetPlan) -> String {
+pub(crate) fn blocked(plan: &FleetPlan) -> String {
     let mut names: BTreeMap<&[String], Vec<&str>> = BTreeMap::new();
     for cluster in &plan.blocked {
         names
@@ -147,12 +147,12 @@ fn wave_table(plan: &FleetPlan, wave: &FleetWave, estimate: &WaveEstimate) -> St
     columns(&rows, None)
 }
 
-fn windows(calendar: &Calendar) -> String {
+pub(crate) fn windows(calendar: &Calendar) -> String {
     format!("{} ({})", calendar.summary(), calendar.zone)
 }
 
 /// The lines of the clusters' plans, each once, with the clusters that have it.
-fn shared(plan: &FleetPlan, lines: fn(&Plan) -> &Vec<String>) -> Vec<String> {
+pub(crate) fn shared(plan: &FleetPlan, lines: fn(&Plan) -> &Vec<String>) -> Vec<String> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (_, member) in plan.input.members() {
         for line in lines(&plan.members[&member.id].prepared.plan) {

@@ -10,7 +10,7 @@ use crate::files::text_file;
 const INCLUDES: [&str; 5] = ["canary", "hooks", "operator-rules", "probes", "windows"];
 
 /// Keys that change nothing in a run.
-const REMARKS: [&str; 4] = ["$schema", "name", "reason", "title"];
+const REMARKS: [&str; 2] = ["name", "reason"];
 
 pub(super) fn statement(name: &str, root: &YamlNode) -> AppliedFile {
     let mut lines = Vec::new();
@@ -40,7 +40,10 @@ fn sorted(entries: &[YamlNode]) -> Vec<&YamlNode> {
 
 fn collect(path: &str, node: &YamlNode, lines: &mut Vec<String>) {
     if let Ok(text) = node.text() {
-        lines.push(scrub(&format!("{path}: {text}")).into_owned());
+        // `True` is `true`.
+        let flag = node.flag().ok().map(|_| text.to_lowercase());
+        let value = flag.as_deref().unwrap_or(text);
+        lines.push(scrub(&format!("{path}: {value}")).into_owned());
         let is_include = INCLUDES.contains(&node.key.trim_start_matches("--"));
         if is_include && path.contains("options.") {
             include(path, node, text, lines);

@@ -41,10 +41,6 @@ impl FleetArgs {
     pub(crate) fn read(&self, app: &App) -> Result<FleetFile, Failure> {
         FleetFile::read(&self.file, app.global.kubeconfig.as_deref())
     }
-
-    pub(crate) async fn plan(&self, app: &App) -> Result<FleetPlan, Failure> {
-        FleetPlan::of_fleet(app, &self.read(app)?).await
-    }
 }
 
 impl FleetPlan {

@@ -1,12 +1,15 @@
 //! YAML as text with line numbers. Values stay as they were typed: `4.20` is not the number 4.2.
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Spanned;
-use windlass_runner::{Failure, FailureClass};
+use windlass_runner::Failure;
+
+use super::keys::FileKey;
+use crate::files::text_file;
 
 /// A line of a file.
 #[derive(Clone, Debug)]
@@ -29,11 +32,15 @@ impl FilePlace {
     }
 
     /// Resolves a path that the file names.
-    pub(crate) fn beside(&self, path: &str) -> std::path::PathBuf {
-        match path.strip_prefix("~/").zip(std::env::home_dir()) {
-            Some((rest, home)) => home.join(rest),
-            None => self.file.parent().unwrap_or(Path::new("")).join(path),
+    pub(crate) fn beside(&self, path: &str) -> PathBuf {
+        if let Some((rest, home)) = path.strip_prefix("~/").zip(std::env::home_dir()) {
+            return home.join(rest);
         }
+        let folder = self.file.parent().unwrap_or(Path::new(""));
+        // `../ops` must give the same plan as `ops`. Otherwise links stay: a checkout may be one.
+        let goes_up = folder.components().any(|part| part == Component::ParentDir);
+        let real = goes_up.then(|| folder.canonicalize().ok()).flatten();
+        real.as_deref().unwrap_or(folder).join(path)
     }
 }
 
@@ -57,17 +64,8 @@ impl YamlNode {
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
         // Non-breaking spaces get pasted from web pages and email.
         let text = text.replace("\r\n", "\n").replace('\u{a0}', " ");
-        let raw = serde_saphyr::from_str::<Spanned<RawYaml>>(&text).map_err(|error| {
-            let error = error.to_string();
-            let fault = error.lines().next().unwrap_or_default();
-            let message = format!(
-                "{}: {}",
-                path.display(),
-                fault.trim_start_matches("error: ")
-            );
-            let next = "correct it; a value that starts with * or ! needs quotes";
-            Failure::new(FailureClass::Usage, message, next)
-        })?;
+        let raw = serde_saphyr::from_str::<Spanned<RawYaml>>(&text)
+            .map_err(|error| text_file::not_yaml(path, &text, &error))?;
         let place = FilePlace {
             file: path.into(),
             line: 1,
@@ -148,10 +146,11 @@ impl YamlNode {
     }
 
     /// The entries under these keys, in their order. Any other key is refused.
-    pub(crate) fn fields<const N: usize>(
+    pub(super) fn fields<const N: usize>(
         &self,
-        keys: [&str; N],
+        keys: &[FileKey; N],
     ) -> Result<[Option<&Self>; N], Failure> {
+        let keys = keys.each_ref().map(|key| key.name);
         let entries = self.entries()?;
         if let Some(other) = entries.iter().find(|one| !keys.contains(&&*one.key)) {
             let fault = format!("there is no key {} in {}", other.key, self.key);
@@ -162,7 +161,7 @@ impl YamlNode {
 
     pub(crate) fn wrong(&self, fault: &str) -> Failure {
         let fault = format!("{} {fault}", self.key);
-        self.place.refuse(fault, "docs/fleet.md describes the file")
+        self.place.refuse(fault, "docs/apply.md describes the file")
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod essentials;
 pub(crate) mod event;
 mod hosted_rehearsal;
 pub(crate) mod leftovers;
+pub(crate) mod markdown;
 pub(crate) mod plan;
 pub(crate) mod preflight;
 pub(crate) mod rehearsal;

@@ -1,6 +1,6 @@
 //! `windlass start fleet`
 
-use windlass_runner::report::format;
+use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::{Failure, FailureClass, StartOptions};
 
 use super::Consent;
@@ -14,7 +14,12 @@ use crate::procedure::typed;
 pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outcome {
     let file = args.read(app)?;
     let plan = FleetPlan::of_fleet(app, &file).await?;
-    let shown = render::text(&plan);
+    let mut shown = render::text(&plan);
+    let mut by_file = plan.gates();
+    by_file.retain(|gate| file.approves(gate));
+    if !by_file.is_empty() {
+        shown.line(format!("approved in advance: {}", by_file.join(", ")));
+    }
     app.ui.page(&shown);
     let digest = plan.digest();
     let is_agreed = consent.digest.is_some() || consent.yes;

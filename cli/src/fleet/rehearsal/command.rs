@@ -23,6 +23,8 @@ use crate::fleet::file::{FleetFile, cluster_count};
 use crate::output::ui::Format;
 use crate::simulation::{ShapeArgs, SimulatedTime};
 
+const CLUSTERS: usize = 20;
+
 /// Enough to show how durations spread, in a few seconds.
 const SAMPLES: usize = 8;
 
@@ -38,7 +40,7 @@ const TIMING: [&str; 6] = [
 
 /// For a rehearsal without a file.
 const USUAL_FLEET: &str = "\
-procedure: eus-update
+workflow: eus-update
 clusters: {contexts: '*'}
 waves:
 - {name: canary, canary: true, percentage: 1%}
@@ -49,7 +51,7 @@ strategy: {maxConcurrency: 10%, maxFailures: 5%, minSuccessTime: 2h}
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct FleetRehearsalArgs {
     /// Number of clusters
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clusters)]
+    #[arg(long, value_name = "N", default_value_t = CLUSTERS, value_parser = clusters)]
     clusters: usize,
     /// How many of them fail, at a random point of their run: 6, or 3%
     #[arg(long, value_name = "N|PERCENT", value_parser = |text: &str| cluster_count(text, 0))]
@@ -57,7 +59,7 @@ pub(crate) struct FleetRehearsalArgs {
     /// Take the workflow, waves, strategy and windows from this file; its clusters are not
     /// contacted
     #[arg(short, long, value_name = "FILE")]
-    file: Option<PathBuf>,
+    pub(crate) file: Option<PathBuf>,
     /// Run every cluster in the simulator [default: 8; the others repeat their times]
     #[arg(long)]
     full: bool,
@@ -118,6 +120,16 @@ pub(crate) async fn rehearse(app: &App, args: &FleetRehearsalArgs, shape: &Shape
 }
 
 impl FleetRehearsalArgs {
+    pub(crate) fn of_file(path: &Path) -> Self {
+        Self {
+            clusters: CLUSTERS,
+            fail: None,
+            file: Some(path.to_owned()),
+            full: false,
+            go_on: false,
+        }
+    }
+
     fn failing(&self) -> Result<usize, Failure> {
         let failing = match self.fail.unwrap_or_default() {
             ClusterCount::Number(number) => number as usize,

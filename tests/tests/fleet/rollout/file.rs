@@ -8,7 +8,7 @@ const KUBECONFIG: &str = "contexts: [{name: harbour}, {name: quay}]\n";
 const GOOD: &str = "procedure: eus-update\nclusters:\n- contexts: '*'\n";
 
 /// What follows [`GOOD`], the error, and the advice.
-const MISTAKES: [(&str, &str, &str); 16] = [
+const MISTAKES: [(&str, &str, &str); 17] = [
     (
         "stratgy: {}",
         "line 4: there is no key stratgy",
@@ -55,6 +55,11 @@ const MISTAKES: [(&str, &str, &str); 16] = [
         "use one of",
     ),
     (
+        "reason: x\noptions: {to: 4.18, accept-check: P12}",
+        "line 5: the check etcd can't be accepted",
+        "preflight",
+    ),
+    (
         "name: a",
         "line 1: eus-update needs the target",
         "--to 4.18",
@@ -82,7 +87,7 @@ const MISTAKES: [(&str, &str, &str); 16] = [
     (
         "- {acm: hub}",
         "line 4: acm needs the key serviceAccount",
-        "docs/fleet.md",
+        "docs/apply.md",
     ),
     (
         "- contexts: pier",
@@ -111,6 +116,15 @@ fn a_mistake_is_refused_with_its_line_however_the_file_was_saved() {
 }
 
 #[test]
+fn a_file_without_its_option_gets_a_hint() {
+    let served = Served::new();
+    for command in ["plan", "apply"] {
+        let printed = stderr(&served.run(&[command, "update.yaml"]));
+        assert!(printed.contains("plan -f update.yaml"), "{printed}");
+    }
+}
+
+#[test]
 fn a_file_that_is_no_fleet_is_refused() {
     let served = Served::new();
     for (text, error) in [
@@ -120,6 +134,39 @@ fn a_file_that_is_no_fleet_is_refused() {
         ("procedure: eus-updat\n", "did you mean eus-update?"),
         ("procedure: fleet\n", "there is no workflow fleet"),
         ("clusters: {contexts: *}\n", "needs quotes"),
+        ("name: a\n---\nreason: b\n", "line 3: a second document"),
+        (
+            "options:\n\tto: 4.18\n",
+            "line 2: it is indented with a tab",
+        ),
+        (
+            "```yaml\nname: a\n```\n",
+            "line 1: this is a Markdown fence",
+        ),
+        ("name: a\n", "line 1: the file needs the key workflow"),
+        (
+            "workflow: a\nprocedure: a\n",
+            "line 2: procedure is the older",
+        ),
+        ("name: a\nhooks: a.yaml\n", "line 2: hooks is an option"),
+        (
+            "name: a\nwaves: {name: a}\n",
+            "line 2: waves needs clusters",
+        ),
+        ("cluster: a\nwaves: {name: a}\n", "did you mean clusters?"),
+        ("workflow: eus-update\nclusters: [a]\n", "- contexts: [a]"),
+        (
+            "workflow: eus-update\nname: \"a\\nb\"\n",
+            "line 2: the name must",
+        ),
+        (
+            "workflow: eus-update\noptions:\n  hooks:\n  - name: a\n",
+            "line 4: hooks takes the path of a file",
+        ),
+        (
+            "workflow: eus-update\noptions:\n  accept-check: P12\n",
+            "line 3: accepting a check needs a reason",
+        ),
     ] {
         write(&served, "fleet.yaml", text);
         let output = served.run(&["plan", "fleet", "--file", "fleet.yaml"]);

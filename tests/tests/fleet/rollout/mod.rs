@@ -5,5 +5,6 @@ mod hubs;
 mod mock_hub;
 mod plan;
 mod rehearse;
+mod review;
 mod support;
 mod waves;

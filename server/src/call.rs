@@ -12,6 +12,7 @@ use crate::access::Caller;
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
+#[derive(Clone)]
 pub(crate) struct HttpCall {
     pub(crate) method: Method,
     /// The decoded segments of the path; empty for `/`.

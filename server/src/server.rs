@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures::future::{FutureExt as _, try_join_all};
+use futures::future::try_join_all;
 use secrecy::ExposeSecret as _;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::LocalSet;
@@ -151,21 +151,22 @@ impl BoundServer {
         );
         let listeners = std::iter::once(self.main).chain(self.proxy);
         let serving = try_join_all(listeners.map(|listener| accept(site.clone(), listener)));
-        let following = async {
-            let outcome = tracker.follow(inbox).await;
+        let follower = tracker.clone();
+        let following = tracker.drivers.aside("tracker", async move {
+            let outcome = follower.follow(inbox).await;
             drop(running);
             outcome
-        };
+        })?;
         let reloading = async {
             let mut stopping = pin!(site.stopping());
             loop {
                 tokio::select! {
-                    () = self.reloads.notified() => site.reload(),
+                    () = self.reloads.notified() => site.reload().await,
                     () = &mut stopping => break Ok(()),
                 }
             }
         };
-        tokio::try_join!(notifying.map(Ok), following, serving, reloading).map(drop)
+        tokio::try_join!(notifying, following, serving, reloading).map(drop)
     }
 }
 

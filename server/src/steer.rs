@@ -237,6 +237,7 @@ pub(crate) async fn send(
         }
         Ok(())
     };
+    let deliver = tracker.drivers.unless_outage(deliver);
     let delivered = tokio::time::timeout(WORKER_LIMIT, deliver).await;
     delivered.unwrap_or_else(|_| {
         Err(Failure::new(

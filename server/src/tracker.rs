@@ -2,6 +2,7 @@
 //! for all readers.
 
 mod fleet;
+mod outage;
 mod scope;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -87,6 +88,8 @@ struct TrackedRuns {
     recent: VecDeque<RecentLine>,
     /// When the worker last answered; `None` while the journal is first read.
     answered_at: Option<Instant>,
+    /// Whether records are missing that etcd has not delivered yet.
+    is_behind: bool,
 }
 
 struct FollowedRun {
@@ -209,8 +212,8 @@ impl Tracker {
                     update => self.on_update(update.ok()).await?,
                 }
             }
+            self.read_what_is_missing()?;
             self.on_obstacles(&undriven);
-            self.redact_again()?;
             self.lock().answered_at = Some(Instant::now());
             if let Some(waiting) = waiting {
                 // Its client may have hung up.
@@ -236,7 +239,7 @@ impl Tracker {
     pub(crate) fn is_worker_responsive(&self) -> bool {
         let answered_at = self.lock().answered_at;
         let has_answered = answered_at.is_some_and(|at| at.elapsed() < LONGEST_SILENCE);
-        has_answered && !self.refreshes.is_closed() && !self.drivers.is_stalled()
+        has_answered && !self.refreshes.is_closed() && self.drivers.outage().is_none()
     }
 
     pub(crate) fn log(&self, line: &str) {
@@ -293,7 +296,10 @@ impl Tracker {
         self.refuse_hidden(run)?;
         let runs = self.lock();
         let clean = runs.open.get(&run).filter(|run| !run.redactor.has_found);
-        self.read(run, clean.map_or(0, |run| run.tracked.state().next_seq))
+        let clean_below = clean.map_or(0, |run| run.tracked.state().next_seq);
+        drop(runs);
+        self.drivers.refuse_if_away()?;
+        self.read(run, clean_below)
     }
 
     /// Skips the costly search for secrets if all records are below `clean_below`.
@@ -329,7 +335,7 @@ impl Tracker {
         match update {
             Some(Update::Recorded(record)) => {
                 if !self.on_record(record) {
-                    self.catch_up()?;
+                    self.fall_behind()?;
                 }
             }
             Some(Update::Progress(progress)) => self.on_progress(progress),
@@ -338,7 +344,7 @@ impl Tracker {
                 tracked.watched.status = Some(text);
             }),
             None => {
-                self.catch_up()?;
+                self.fall_behind()?;
                 self.ask_for_progress().await;
             }
         }
@@ -354,16 +360,24 @@ impl Tracker {
 
     /// Folds each run with a new secret again, as far as it has been announced.
     fn redact_again(&self) -> Result<(), Failure> {
-        let TrackedRuns { open, recent, .. } = &mut *self.lock();
-        for (run, followed) in open.iter_mut().filter(|(_, run)| run.has_new_secret) {
-            let mut records = self.read(*run, 0)?;
-            records.retain(|record| record.seq < followed.tracked.state().next_seq);
-            let TrackedRun { watched, fleet, .. } = self.fold(*run, &records)?;
+        let is_due = |(run, followed): (&RunId, &FollowedRun)| {
+            let next_seq = followed.tracked.state().next_seq;
+            followed.has_new_secret.then_some((*run, next_seq))
+        };
+        let due: Vec<_> = self.lock().open.iter().filter_map(is_due).collect();
+        for (run, next_seq) in due {
+            let Some(TrackedRun { watched, fleet, .. }) = self.refold(run, next_seq)? else {
+                continue;
+            };
+            let TrackedRuns { open, recent, .. } = &mut *self.lock();
+            let Some(followed) = open.get_mut(&run) else {
+                continue;
+            };
             let tracked = Arc::make_mut(&mut followed.tracked);
             tracked.watched.view = watched.view;
             tracked.watched.planned = watched.planned;
             tracked.fleet = fleet;
-            for line in recent.iter_mut().filter(|line| line.run == *run) {
+            for line in recent.iter_mut().filter(|line| line.run == run) {
                 followed.redactor.text(&mut line.text);
             }
             followed.has_new_secret = false;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 use windlass_engine::archive::import_run;
 use windlass_engine::journal::{
-    Journal as _, JournalError, JournalReader, LockOwner, ReadableRuns,
+    Journal as _, JournalError, JournalReader, LockOwner, ReadableRuns, RunHead,
 };
 use windlass_engine::remote::Remote;
 use windlass_engine::view::RunView;
@@ -324,7 +324,7 @@ impl JournalView {
 
     /// Resolves a run's id, a unique prefix or suffix of it, or the name of a cluster or fleet.
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
-        self.in_scope(or_by_name(text, self.find(text), || {
+        self.in_scope(or_by_name(text, self.find(text, None), || {
             let ReadRuns { runs, damage } = self.named_runs();
             // An unreadable run may be the one that is meant.
             damage.map_or(Ok(runs), |damage| Err(damage.into()))
@@ -333,7 +333,7 @@ impl JournalView {
 
     /// The same without names, for a word that may be something else.
     pub fn resolve_id(&self, text: &str) -> Result<RunId, Failure> {
-        self.in_scope(self.find(text)?)
+        self.in_scope(self.find(text, None)?)
     }
 
     fn in_scope(&self, run: RunId) -> Result<RunId, Failure> {
@@ -346,7 +346,16 @@ impl JournalView {
         Ok(run)
     }
 
-    fn find(&self, text: &str) -> Result<RunId, Failure> {
+    /// The same among these runs, oldest first, without reading the journal.
+    pub fn resolve_id_among(&self, text: &str, runs: &[RunHead]) -> Result<RunId, Failure> {
+        self.find(text, Some(runs))
+    }
+
+    fn find(&self, text: &str, among: Option<&[RunHead]>) -> Result<RunId, Failure> {
+        let known = || {
+            let runs = among?.to_vec();
+            Some(ReadableRuns { runs, damage: None })
+        };
         // Accept text copied from our output: `run …708192a3`.
         let text = text
             .trim()
@@ -356,7 +365,7 @@ impl JournalView {
             return Ok(run);
         }
         if text == LATEST {
-            let ReadableRuns { runs, damage } = self.heads_in_scope();
+            let ReadableRuns { runs, damage } = known().unwrap_or_else(|| self.heads_in_scope());
             let is_shared = matches!(self.source, RecordSource::Etcd(_));
             let unreadable = damage.filter(|_| is_shared);
             let ids = runs.iter().map(|head| head.run);
@@ -368,7 +377,7 @@ impl JournalView {
         if part.len() < SHORTEST_PART || !part.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
             return Err(no_such_run(text));
         }
-        let readable = self.heads();
+        let readable = known().unwrap_or_else(|| self.heads());
         let all = readable.runs.iter().map(|head| head.run);
         let found: Vec<RunId> = all.filter(|run| matches_id(*run, &part)).collect();
         match (found.as_slice(), readable.damage) {

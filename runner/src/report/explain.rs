@@ -128,8 +128,9 @@ fn headline(details: &RunDetails<'_>) -> String {
     let view = details.view;
     let situation = details.situation();
     let is_general = |why: &&str| {
-        let starts = [SILENT_WORKER, JournalOutage::SUBJECT];
-        details.worker.is_none() || starts.iter().any(|start| why.starts_with(start))
+        details.worker.is_none()
+            || why.starts_with(SILENT_WORKER)
+            || JournalOutage::is_obstacle(why)
     };
     if let Some(why) = details.obstacle.filter(is_general) {
         return format!("Held up: {why}");

@@ -45,8 +45,12 @@ impl JournalHealth {
 }
 
 impl JournalOutage {
-    /// Starts the text of each.
-    pub(crate) const SUBJECT: &str = "the journal at ";
+    const SUBJECT: &str = "the journal at ";
+
+    /// Whether a run's obstacle is an outage, and so that of all runs.
+    pub fn is_obstacle(obstacle: &str) -> bool {
+        obstacle.starts_with(Self::SUBJECT)
+    }
 
     pub fn failure(self, address: &EtcdAddress) -> Failure {
         let (state, next) = match self {

@@ -96,9 +96,11 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     let mut runs: Vec<_> = open.iter().map(|run| run.state()).chain(&ended).collect();
     runs.retain(|run| query.get("cluster").is_none_or(|name| is_named(run, name)));
     runs.sort_by_key(|run| (run.started_at, run.run));
-    let items = runs
-        .iter()
-        .map(|run| Item::of(run, tracker.drivers.of(run).as_ref()));
+    let damaged: BTreeMap<RunId, String> = tracker.damaged().into_iter().collect();
+    let items = runs.iter().map(|run| {
+        let item = Item::of(run, tracker.drivers.of(run).as_ref());
+        item.behind(damaged.get(&run.run).map(String::as_str))
+    });
     json(&items.collect::<Vec<_>>())
 }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tokio_rustls::TlsAcceptor;
+use windlass_runner::approval::ApprovalRules;
 use windlass_runner::{Failure, Runner};
 
 use super::login::Visitor;
@@ -53,7 +54,8 @@ impl Credentials {
 
     /// Each file stands alone, so that a bad certificate keeps no removed token valid. Returns a
     /// line for the log about each.
-    pub(super) fn reload(&mut self, runner: &Runner) -> Vec<String> {
+    pub(super) fn reload(&mut self) -> (Vec<String>, Option<ApprovalRules>) {
+        let mut rules = None;
         let tokens = tokens(&self.options, &self.journal).and_then(|tokens| {
             tokens.save()?;
             self.tokens = tokens;
@@ -62,22 +64,16 @@ impl Credentials {
         let mut lines = vec![outcome("tokens", tokens)];
         if let Some(path) = &self.options.roles_file {
             let roles = RolesFile::read(path).map(|roles| {
-                let recorded = runner.record_approval_rules(&roles.rules);
+                rules = Some(ApprovalRules::clone(&roles.rules));
                 self.roles = Some(roles);
-                recorded
             });
-            if let Ok(Err(Failure { message, .. })) = &roles {
-                lines.push(format!(
-                    "the journal keeps the old rules until the next reload: {message}"
-                ));
-            }
-            lines.push(outcome("roles", roles.map(drop)));
+            lines.push(outcome("roles", roles));
         }
         if let Some(files) = &self.options.tls {
             let tls = tls::acceptor(files).map(|tls| self.tls = Some(tls));
             lines.push(outcome("certificate", tls));
         }
-        lines
+        (lines, rules)
     }
 
     pub(super) fn caller(&self, visitor: &Visitor) -> Caller {

@@ -10,6 +10,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Either, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
+use windlass_runner::unblocked;
 
 use super::events::{self, EventBody};
 use super::listener::BoundListener;
@@ -19,6 +20,7 @@ use super::site::Site;
 use crate::access::Role;
 use crate::api::{self, HttpError};
 use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
+use crate::tracker::Tracker;
 use crate::{metrics, page};
 
 /// The longest reason or note that a journal takes, fully percent-encoded, and the other fields.
@@ -166,7 +168,7 @@ impl<'a> Visit<'a> {
         let seen = || self.site.tracker.seen_by(self.call.caller.clone());
         let tracker = &seen();
         Ok(match self.call.segments().as_slice() {
-            ["api", ..] => whole(api::respond(tracker, &self.call).await),
+            ["api", ..] => whole(aside(seen(), self.call.clone(), api::respond).await),
             ["events" | "metrics" | "healthz" | "readyz"] if is_post => {
                 return Err(wrong_method("GET"));
             }
@@ -176,7 +178,7 @@ impl<'a> Visit<'a> {
                 whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
             }
             ["login"] => whole(redirect(self.call.query.get("next"), None)),
-            _ => whole(page::respond(tracker, &self.call).await),
+            _ => whole(aside(seen(), self.call.clone(), page::respond).await),
         })
     }
 
@@ -296,6 +298,19 @@ impl<'a> Visit<'a> {
         }
         Some(without_token(&page))
     }
+}
+
+/// A route may read a history from etcd, and so must not run on the thread that answers the others.
+async fn aside(
+    tracker: Tracker,
+    call: HttpCall,
+    route: impl AsyncFnOnce(&Tracker, &HttpCall) -> HttpReply + Send + 'static,
+) -> HttpReply {
+    if !tracker.runner().is_shared() {
+        return route(&tracker, &call).await;
+    }
+    let runtime = tokio::runtime::Handle::current();
+    unblocked(move || runtime.block_on(route(&tracker, &call))).await
 }
 
 fn forbidden(message: &str, next: &str) -> HttpError {

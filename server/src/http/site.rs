@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, watch};
+use windlass_runner::{Failure, unblocked};
 
 use super::credentials::Credentials;
 use super::origin::PublicUrl;
@@ -46,9 +47,16 @@ impl Site {
 
     /// Reads tokens, roles and certificate again. Every request logs in by itself, so only the
     /// event streams must end.
-    pub(crate) fn reload(&self) {
-        let lines = self.credentials.borrow_mut().reload(self.tracker.runner());
+    pub(crate) async fn reload(&self) {
+        let (mut lines, rules) = self.credentials.borrow_mut().reload();
         self.reloads.send_replace(());
+        let runner = self.tracker.runner().clone();
+        let record = move || rules.map(|rules| runner.record_approval_rules(&rules));
+        if let Some(Err(Failure { message, .. })) = unblocked(record).await {
+            lines.push(format!(
+                "the journal keeps the old rules until the next reload: {message}"
+            ));
+        }
         for line in lines {
             self.tracker.log(&line);
         }

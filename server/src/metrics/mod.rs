@@ -1,6 +1,7 @@
 //! `/metrics`, in Prometheus' text format. docs/monitoring.md lists the metrics.
 
 mod exposition;
+mod journal;
 mod process;
 mod runs;
 mod scrape;

@@ -2,7 +2,7 @@
 
 use super::exposition::Exposition;
 use super::worker::WorkerMetrics;
-use super::{process, runs};
+use super::{journal, process, runs};
 use crate::tracker::Tracker;
 
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -20,13 +20,7 @@ pub(crate) fn render(tracker: &Tracker, worker: &WorkerMetrics) -> String {
         return out.finish();
     }
     worker.write(&mut out);
-    if let Some(member) = &tracker.drivers.member {
-        out.counter(
-            "windlass_journal_unknown_outcomes_total",
-            "Writes to etcd that got no clear answer, and were sent again.",
-        );
-        out.sample(&[], member.store().unknown_outcomes());
-    }
+    journal::write(&mut out, tracker.drivers.member.as_ref());
     process::write(&mut out);
     out.finish()
 }

@@ -90,7 +90,7 @@ impl CommandNotifier {
         outcomes
     }
 
-    fn call(&mut self, notice: Notice) {
+    pub(super) fn call(&mut self, notice: Notice) {
         if let Some(line) = self.line.clone() {
             self.calls.spawn(async move {
                 command::run(&line, notice.variables(), &notice, SEND_LIMIT).await

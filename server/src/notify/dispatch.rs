@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -13,13 +14,15 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::MissedTickBehavior;
-use windlass_engine::{Clock as _, Record, SystemClock};
-use windlass_runner::Failure;
+use windlass_engine::{Clock as _, Record, RunId, SystemClock};
+use windlass_runner::{Failure, FailureClass, JournalOutage};
 
 use super::attention::Attention;
 use super::command_notifier::CommandNotifier;
 use super::ledger::{self, LedgerStore, NotifyLedger};
-use super::message::{Notification, announcement, is_announced};
+use super::message::{Notification, announcement, is_announced, started_waves, wave_notice};
+use super::notice::Need;
+use super::outage;
 use super::post::SendError;
 use super::target::{NotifyTarget, NotifyTargets};
 use crate::metrics::{SendOutcome, WorkerMetrics};
@@ -43,17 +46,54 @@ const TURN_POLL: Duration = Duration::from_secs(2);
 /// In a shared journal, an older end of a run is no news. This bounds the ledger.
 const OLDEST_END: Duration = Duration::from_secs(72 * 3600);
 
-/// Sends notifications until `stop`. Failures are reported, and never end the server.
+/// Why a run may never be readable again.
+const LOST: [FailureClass; 2] = [FailureClass::Damaged, FailureClass::NotFound];
+
+/// Sends notifications until `stop`. Failures to send are reported, and never end the server.
 pub(crate) async fn run(
     tracker: Arc<Tracker>,
     targets: NotifyTargets,
     metrics: WorkerMetrics,
     public_url: String,
-    stop: impl Future<Output = ()>,
-) {
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), Failure> {
     if targets.targets.is_empty() && targets.command.is_none() {
-        return stop.await;
+        stop.await;
+        return Ok(());
     }
+    let sender = NotifySender {
+        tracker: tracker.clone(),
+        metrics,
+        public_url,
+        targets: targets.targets.into_iter().map(Arc::new).collect(),
+        command: targets.command,
+        has_turn: Arc::default(),
+    };
+    let of_runs = tracker
+        .drivers
+        .aside("notifier", report_runs(sender.clone(), stop))?;
+    tokio::select! {
+        () = of_runs => {}
+        () = outage::report(sender) => {}
+    }
+    Ok(())
+}
+
+/// What this server sends with.
+#[derive(Clone)]
+pub(super) struct NotifySender {
+    pub(super) tracker: Arc<Tracker>,
+    pub(super) metrics: WorkerMetrics,
+    pub(super) public_url: String,
+    pub(super) targets: Vec<Arc<NotifyTarget>>,
+    /// The `--notify` command.
+    pub(super) command: Option<String>,
+    /// Whether it is the one server that sends, as far as it knows.
+    pub(super) has_turn: Arc<AtomicBool>,
+}
+
+async fn report_runs(sender: NotifySender, stop: impl Future<Output = ()>) {
+    let tracker = sender.tracker;
     let dir = match tracker.runner().journal_dir() {
         Ok(dir) => dir.to_owned(),
         Err(failure) => {
@@ -61,21 +101,21 @@ pub(crate) async fn run(
             return stop.await;
         }
     };
-    let webhooks: Vec<_> = targets.targets.into_iter().map(Arc::new).collect();
     let mut stop = pin!(stop);
     loop {
         let store = tokio::select! {
             store = await_turn(&tracker, &dir) => store,
             () = &mut stop => return,
         };
-        let command = targets.command.clone();
+        sender.has_turn.store(true, Ordering::Relaxed);
+        let command = sender.command.clone();
         let dispatcher = NotifyDispatcher {
             changes: tracker.subscribe(),
             is_behind: true,
             tracker: tracker.clone(),
-            metrics: metrics.clone(),
-            public_url: public_url.clone(),
-            targets: webhooks.clone(),
+            metrics: sender.metrics.clone(),
+            public_url: sender.public_url.clone(),
+            targets: sender.targets.clone(),
             command: command.map(|line| CommandNotifier::new(Some(line), Some(&dir))),
             store,
             ledger: NotifyLedger::default(),
@@ -89,6 +129,7 @@ pub(crate) async fn run(
         if dispatcher.dispatch(stop.as_mut()).await.is_break() {
             return;
         }
+        sender.has_turn.store(false, Ordering::Relaxed);
         tokio::time::sleep(TURN_POLL).await;
     }
 }
@@ -191,7 +232,7 @@ impl NotifyDispatcher {
 
     /// Queues what is new, saves, and only then sends.
     fn advance(&mut self) {
-        if self.store.is_lost() || self.tracker.drivers.is_stalled() {
+        if self.store.is_lost() || self.tracker.drivers.outage().is_some() {
             return;
         }
         let read = self.queue_events();
@@ -256,18 +297,45 @@ impl NotifyDispatcher {
     fn catch_up_by_run(&mut self) -> Result<(), Failure> {
         let tracker = self.tracker.clone();
         let has_listener = self.newcomers.len() < self.ledger.outboxes.len();
+        let open = tracker.open();
+        for run in &open {
+            self.announce_waves(run);
+        }
         for state in tracker.ended() {
             let now = tracker.runner().clock_of(state.cluster.as_deref()).now();
             if now.since(state.last_at) > OLDEST_END {
                 self.ledger.ended.remove(&state.run);
             } else if !self.ledger.ended.contains(&state.run) {
-                if has_listener && let Some(end) = tracker.records(state.run)?.last() {
-                    self.announce(&*tracker.run(state.run)?, end);
+                match has_listener.then(|| self.announce_end(state.run)) {
+                    // It was damaged or removed in the meantime, and must not hold up the others.
+                    Some(Err(failure)) if LOST.contains(&failure.kind) => {}
+                    announced => announced.unwrap_or(Ok(()))?,
                 }
                 self.ledger.ended.insert(state.run);
             }
         }
+        let is_open = |fleet: &RunId| open.iter().any(|run| run.state().run == *fleet);
+        self.ledger.waves.retain(|fleet, _| is_open(fleet));
         Ok(())
+    }
+
+    fn announce_end(&mut self, run: RunId) -> Result<(), Failure> {
+        let ended = self.tracker.run(run)?;
+        if let Some(end) = self.tracker.records(run)?.last() {
+            self.announce_waves(&ended);
+            self.announce(&ended, end);
+        }
+        Ok(())
+    }
+
+    fn announce_waves(&mut self, run: &TrackedRun) {
+        let fleet = run.state().run;
+        for position in started_waves(run) {
+            if self.ledger.waves.get(&fleet) < Some(&position) {
+                self.ledger.waves.insert(fleet, position);
+                self.queue_event(run, wave_notice(run, position));
+            }
+        }
     }
 
     fn catch_up(&mut self) -> Result<(), Failure> {
@@ -301,9 +369,11 @@ impl NotifyDispatcher {
         {
             command.poll(&run.watched, run.now());
         }
-        let Some(need) = announcement(run, record) else {
-            return;
-        };
+        self.queue_event(run, announcement(run, record));
+    }
+
+    fn queue_event(&mut self, run: &TrackedRun, need: Option<Need>) {
+        let Some(need) = need else { return };
         let message = Notification::new(&self.tracker, run, &need, &self.public_url);
         for target in self.targets.clone() {
             if target.wants(run, need.notice.event) && !self.newcomers.contains(&target.name) {
@@ -314,6 +384,11 @@ impl NotifyDispatcher {
 
     fn queue_conditions(&mut self) {
         let open = self.tracker.open();
+        // An outage that has just ended had one message, and needs none for each run.
+        let mut obstacles = open.iter().filter_map(|run| run.obstacle());
+        if obstacles.any(JournalOutage::is_obstacle) {
+            return;
+        }
         let mut by_run = BTreeMap::new();
         for run in &open {
             let id = run.state().run;

@@ -36,6 +36,9 @@ pub(super) struct NotifyLedger {
     /// In a shared journal instead: the recent runs whose end has been queued.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) ended: BTreeSet<RunId>,
+    /// In a shared journal: for each open fleet, the last wave whose start has been queued.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) waves: BTreeMap<RunId, usize>,
     /// By the target's name.
     pub(super) outboxes: BTreeMap<String, Outbox>,
 }

@@ -1,10 +1,12 @@
 //! The messages that `serve` sends. Their ids are digests of facts in the journal, so a repeated
 //! message has the same id in every process.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::fleet::StartChild;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{Activity as _, Event, Record};
+use windlass_engine::{Activity as _, Event, Record, Timestamp};
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::format;
 use windlass_workflows::fleet::child_id;
@@ -20,7 +22,8 @@ pub(super) struct Notification {
     #[serde(flatten)]
     pub(super) notice: Notice,
     pub(super) cluster_id: String,
-    pub(super) status: RunStatus,
+    /// `None` if it is not about a run.
+    pub(super) status: Option<RunStatus>,
     /// The first sentence of `windlass explain`.
     pub(super) explanation: String,
     pub(super) link: String,
@@ -30,15 +33,14 @@ pub(super) struct Notification {
 
 impl Notification {
     pub(super) fn new(tracker: &Tracker, run: &TrackedRun, need: &Need, public_url: &str) -> Self {
-        let digest = blake3::hash(need.key.as_bytes()).to_hex();
         Self {
-            id: format!("msg_{}", &digest[..32]),
+            id: id_of(&need.key),
             notice: Notice {
                 cluster: safe_line(&run.cluster),
                 ..need.notice.clone()
             },
             cluster_id: need.notice.cluster.clone(),
-            status: RunStatus::of(run.state()),
+            status: Some(RunStatus::of(run.state())),
             explanation: safe_line(&explain(&tracker.details(run), None).headline),
             link: format!(
                 "{}/runs/{}",
@@ -49,16 +51,32 @@ impl Notification {
         }
     }
 
+    pub(super) fn of_journal(notice: Notice, now: Timestamp, public_url: &str) -> Self {
+        Self {
+            id: id_of(&format!("{}/{}", notice.text, now.as_micros())),
+            notice,
+            cluster_id: String::new(),
+            status: None,
+            explanation: String::new(),
+            link: public_url.to_owned(),
+            time: format::rfc3339(now),
+        }
+    }
+
     pub(super) fn variables(&self) -> Vec<(&'static str, &str)> {
         let mut variables = self.notice.variables();
         variables.extend([
             ("ID", self.id.as_str()),
-            ("STATUS", self.status.as_str()),
+            ("STATUS", self.status.map_or("", |status| status.as_str())),
             ("EXPLANATION", &self.explanation),
             ("LINK", &self.link),
         ]);
         variables
     }
+}
+
+fn id_of(key: &str) -> String {
+    format!("msg_{}", &blake3::hash(key.as_bytes()).to_hex()[..32])
 }
 
 /// Whether an event is announced even if it happened while the server was down.
@@ -114,7 +132,19 @@ fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
     if start.run != child_id(state.run, &first.name, 1) {
         return None;
     }
-    let wave = &progress.input.waves[position];
+    wave_notice(run, position)
+}
+
+/// The positions of a fleet's waves that have started.
+pub(super) fn started_waves(run: &TrackedRun) -> BTreeSet<usize> {
+    let members = run.fleet.iter().flat_map(|fleet| &fleet.progress.members);
+    let started = members.filter(|member| member.turns > 0);
+    started.map(|member| member.wave).collect()
+}
+
+pub(super) fn wave_notice(run: &TrackedRun, position: usize) -> Option<Need> {
+    let state = run.state();
+    let wave = run.fleet.as_ref()?.progress.input.waves.get(position)?;
     let clusters = format::count(wave.clusters.len(), "cluster");
     let text = format!("wave {} has started, with {clusters}", wave.name);
     let next = format!("windlass status {:#}", state.run);

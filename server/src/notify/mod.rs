@@ -7,6 +7,7 @@ mod dispatch;
 mod ledger;
 mod message;
 mod notice;
+mod outage;
 mod outbox;
 mod post;
 mod sign;

@@ -22,6 +22,9 @@ pub enum NotifyEvent {
     Stuck,
     /// The worker can't drive the run: its cluster is unreachable, or taken.
     Blocked,
+    /// etcd does not answer, or is full.
+    JournalAway,
+    JournalBack,
     WindowEnding,
     Ended,
     TakenOver,
@@ -36,11 +39,13 @@ pub enum NotifyEvent {
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
         Self::Blocked,
+        Self::JournalAway,
+        Self::JournalBack,
         Self::WindowEnding,
         Self::Ended,
         Self::TakenOver,
@@ -56,6 +61,8 @@ impl NotifyEvent {
             Self::Parked => "parked",
             Self::Stuck => "stuck",
             Self::Blocked => "blocked",
+            Self::JournalAway => "journal-away",
+            Self::JournalBack => "journal-back",
             Self::WindowEnding => "window-ending",
             Self::Ended => "ended",
             Self::TakenOver => "taken-over",
@@ -101,6 +108,21 @@ impl Notice {
             gate: String::new(),
             text: safe_line(&watched.hints.complete(text)),
             next: watched.hints.complete(next),
+        }
+    }
+
+    /// One that concerns all runs.
+    pub(super) fn of_journal(event: NotifyEvent, text: &str, next: &str) -> Self {
+        Self {
+            event,
+            run: String::new(),
+            workflow: String::new(),
+            cluster: String::new(),
+            cluster_name: String::new(),
+            reason: String::new(),
+            gate: String::new(),
+            text: safe_line(text),
+            next: next.to_owned(),
         }
     }
 

@@ -96,6 +96,8 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::Parked => ("windlass.run.parked", "Run parked"),
         NotifyEvent::Stuck => ("windlass.run.stuck", "Run stuck"),
         NotifyEvent::Blocked => ("windlass.run.blocked", "Cluster unreachable or taken"),
+        NotifyEvent::JournalAway => ("windlass.journal.away", "Journal away or full"),
+        NotifyEvent::JournalBack => ("windlass.journal.back", "Journal is back"),
         NotifyEvent::WindowEnding => ("windlass.window.ending", "Window ends soon"),
         NotifyEvent::Ended => ("windlass.run.ended", "Run ended"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
@@ -108,10 +110,14 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
 
 fn cloud_event(message: &Notification) -> Value {
     let (kind, _) = type_and_title(message.notice.event);
+    let source = match message.notice.run.as_str() {
+        "" => "/windlass/journal".to_owned(),
+        run => format!("/windlass/runs/{run}"),
+    };
     json!({
         "specversion": "1.0",
         "id": message.id,
-        "source": format!("/windlass/runs/{}", message.notice.run),
+        "source": source,
         "type": kind,
         "time": message.time,
         "datacontenttype": "application/json",
@@ -139,7 +145,11 @@ fn chat_text(message: &Notification) -> String {
         .collect();
     format!(
         "*{title}*: `{}`\n```\n{}\n```\n{}",
-        code(subject.trim()),
+        code(
+            Some(subject.trim())
+                .filter(|it| !it.is_empty())
+                .unwrap_or("all runs")
+        ),
         lines.join("\n"),
         chat_escaped(&message.link)
     )

@@ -62,7 +62,7 @@ pub(super) fn page(
                 (top_bar(call, waiting))
                 div #away role="alert" hidden {}
                 (content.notice)
-                main #main { (content.body) }
+                main #main { (journal_trouble(tracker, content)) (content.body) }
                 div #keys popover {
                     h2 { "Keys" }
                     dl { @for (key, effect) in KEYS { dt { kbd { (key) } } dd { (effect) } } }
@@ -72,6 +72,24 @@ pub(super) fn page(
         }
     };
     reply(status, HTML, document.into_string())
+}
+
+/// A run's own page shows its obstacle by itself.
+fn journal_trouble(tracker: &Tracker, content: &PageContent) -> Markup {
+    let mut damaged = tracker.damaged();
+    damaged.retain(|_| content.run.is_none());
+    html! {
+        @if let Err(outage) = tracker.drivers.refuse_in_outage() {
+            p.obstacle.journal role="alert" {
+                strong { "Runs can't be steered now: " } (text::shown(&outage.with_next()))
+            }
+        }
+        @for (run, why) in damaged {
+            p.obstacle.journal {
+                strong { "Run " (format!("{run:#}")) " is damaged: " } (text::shown(&why))
+            }
+        }
+    }
 }
 
 fn head(title: &str, icon: &str) -> Markup {

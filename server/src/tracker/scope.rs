@@ -35,10 +35,10 @@ impl Tracker {
         let open = self.lock().open.get(&run).map(|it| it.tracked.clone());
         match open {
             Some(open) => self.shows(open.state()),
-            None => self
-                .runner
-                .first_state(run)
-                .is_some_and(|it| self.shows(&it)),
+            None => {
+                let ended = self.lock().ended.get(&run).cloned();
+                ended.is_some_and(|it| self.shows(&it))
+            }
         }
     }
 
@@ -58,9 +58,7 @@ impl Tracker {
     }
 
     fn resolve_id(&self, text: &str) -> Result<RunId, Failure> {
-        let found = text
-            .parse()
-            .or_else(|_| self.runner.view()?.resolve_id(text));
+        let found = text.parse().or_else(|_| self.find(text));
         match found {
             _ if self.caller.sees_all() => found,
             Ok(run) if self.shows_run(run) => Ok(run),
@@ -78,6 +76,7 @@ impl Tracker {
         if let Some(open) = self.lock().open.get(&fleet) {
             return Ok(open.tracked.watched.view.by.clone());
         }
+        self.drivers.refuse_if_away()?;
         let first = self.runner.view()?.records_of(fleet).next().transpose()?;
         match first.map(|first| first.event) {
             Some(Event::RunStarted { by, .. }) => Ok(by),

@@ -41,8 +41,7 @@ pub(crate) const fn exit_code(kind: FailureClass) -> u8 {
 mod tests {
     use super::*;
 
-    /// Catches: systemd restarts a server that noticed a restore of etcd, and the new process
-    /// repeats steps.
+    /// Catches: systemd restarts a server that only a person can help.
     #[test]
     fn the_systemd_unit_stays_down_after_a_damaged_journal() {
         let unit = include_str!("../../packaging/systemd/windlass.service");

@@ -67,6 +67,7 @@ pub(crate) struct KvTransaction {
 pub(crate) enum KvCondition {
     CreatedAt(String, i64),
     ModifiedAt(String, i64),
+    ModifiedAfter(String, i64),
     Exists(String),
     HasValue(String, Vec<u8>),
 }

@@ -43,11 +43,8 @@ pub enum EtcdError {
     /// The lease has expired or was revoked.
     #[error("the lease in etcd has expired; try again")]
     LeaseGone,
-    /// etcd has lost data that this process has seen.
-    #[error(
-        "{0}, so etcd was replaced or restored from a backup; stop all workers, and compare each \
-         open run with its cluster before resuming it"
-    )]
+    /// etcd has lost data that was seen in it. Only a new connection can go on.
+    #[error("the journal was restored from a backup: {0}")]
     Restored(String),
     /// A newer windlass wrote this journal.
     #[error(

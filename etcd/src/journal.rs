@@ -19,6 +19,7 @@ use crate::error::{EtcdError, EtcdResult};
 use crate::head::RunTip;
 use crate::holdings::{SessionHoldings, StoredClaim};
 use crate::keys::KeyFolder;
+use crate::memory::GUARD_OPERATIONS;
 use crate::notes::NoteWriter;
 use crate::store::{EtcdStore, modified};
 
@@ -226,10 +227,12 @@ impl EtcdJournal {
             Some(entry) if is_written_by(&entry, write)? => Ok(Some(entry.created)),
             Some(_) | None => Ok(None),
         };
-        match self.submit(&change, find_earlier_attempt)? {
-            Some(revision) => Ok(revision),
-            None => Err(self.explain_refusal(batch)?),
-        }
+        self.store.guard(&mut change)?;
+        let Some(revision) = self.submit(&change, find_earlier_attempt)? else {
+            return Err(self.explain_refusal(batch)?);
+        };
+        self.store.remember_append(revision);
+        Ok(revision)
     }
 
     /// The revision at which the change took place; `None` if it did not and never will.
@@ -262,6 +265,7 @@ impl EtcdJournal {
     }
 
     fn explain_refusal(&self, batch: &[RunAppend]) -> EtcdResult<JournalError> {
+        self.store.refuse_restored()?;
         for part in batch {
             let run = part.tip.run;
             if self.is_fenced(&part.tip.unit)? || self.fence(&part.tip.unit) != part.fence {
@@ -416,7 +420,10 @@ fn into_transactions(parts: Vec<RunAppend>) -> Vec<Vec<RunAppend>> {
         operations += own_operations;
         bytes += own_bytes;
         match batches.last_mut() {
-            Some(batch) if operations <= MAX_OPERATIONS && bytes <= MAX_TRANSACTION_BYTES => {
+            Some(batch)
+                if operations + GUARD_OPERATIONS <= MAX_OPERATIONS
+                    && bytes <= MAX_TRANSACTION_BYTES =>
+            {
                 batch.push(part);
             }
             Some(_) | None => {

@@ -22,6 +22,7 @@ pub(crate) enum KeyFolder {
     Sent,
     Value,
     SelfTest,
+    Machine,
 }
 
 impl KeyFolder {
@@ -39,6 +40,7 @@ impl KeyFolder {
             Self::Sent => "sent",
             Self::Value => "value",
             Self::SelfTest => "test",
+            Self::Machine => "seen",
         }
     }
 }
@@ -52,6 +54,10 @@ pub(crate) struct JournalKeys {
 impl JournalKeys {
     pub(crate) fn meta(&self) -> String {
         format!("{}meta", self.root)
+    }
+
+    pub(crate) fn restored(&self) -> String {
+        format!("{}restored", self.root)
     }
 
     pub(crate) fn starts(&self) -> String {

@@ -14,6 +14,7 @@ mod holdings;
 mod inbox;
 mod journal;
 mod keys;
+mod memory;
 mod notes;
 mod options;
 mod read;

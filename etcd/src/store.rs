@@ -16,6 +16,7 @@ use crate::api::{
 use crate::error::{EtcdError, EtcdResult};
 use crate::gateway::GatewayClient;
 use crate::keys::JournalKeys;
+use crate::memory::MachineMemory;
 use crate::options::EtcdOptions;
 
 /// The layout that this build writes, and the newest it reads.
@@ -44,6 +45,7 @@ struct StoreConnection {
     appends: Mutex<Vec<Instant>>,
     /// The runs that were found unreadable.
     damage: Mutex<BTreeMap<RunId, EtcdError>>,
+    memory: Mutex<Option<MachineMemory>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -71,6 +73,7 @@ impl EtcdStore {
             lengths: Mutex::default(),
             appends: Mutex::default(),
             damage: Mutex::default(),
+            memory: Mutex::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -174,6 +177,10 @@ impl EtcdStore {
 
     pub(crate) fn damage(&self) -> MutexGuard<'_, BTreeMap<RunId, EtcdError>> {
         locked(&self.shared.damage)
+    }
+
+    pub(crate) fn memory(&self) -> MutexGuard<'_, Option<MachineMemory>> {
+        locked(&self.shared.memory)
     }
 
     pub(crate) fn appends(&self) -> MutexGuard<'_, Vec<Instant>> {

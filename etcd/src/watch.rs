@@ -130,6 +130,8 @@ impl JournalFollower {
     fn follow(&mut self) -> EtcdResult<()> {
         // This read also finds a member with a quorum, and renews the login.
         let now = self.store.revision()?;
+        // Only now, because the stream may start after a notice of that revision.
+        self.store.refuse_restored()?;
         if !self.is_synced() {
             self.resync(now)?;
         }
@@ -194,6 +196,7 @@ impl JournalFollower {
             (Some(run), true) => self.on_removal(run),
             (Some(run), false) => self.on_head(&self.store.head_or_substitute(run, &entry)?)?,
             (None, true) => self.on_deletion(&entry.key),
+            (None, false) if entry.key == keys.restored() => self.store.refuse_restored()?,
             (None, false) if is_commit => self.commit = Some(entry),
             (None, false) => self.on_put(&entry)?,
         }
@@ -209,6 +212,7 @@ impl JournalFollower {
         let (_, cursor) = self.runs.entry(run).or_insert_with(start);
         head.check_length(Some((head.created, cursor.last)))?;
         self.store.remember_length(run, head.created, head.last());
+        self.store.remember_revision(head.modified());
         let mut deliver = |record| {
             let unit = head.unit().to_owned();
             match (self.changes).blocking_send(JournalChange::Recorded { unit, record }) {

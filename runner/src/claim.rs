@@ -119,7 +119,15 @@ impl ClusterClaim {
         clock: Arc<dyn Clock>,
         ownership: Option<Ownership>,
     ) -> Result<Self, Failure> {
-        match replicas.attach(&cluster, &clock, ownership.is_some()).await {
+        let attached = match &ownership {
+            Some(own) => {
+                replicas
+                    .attach_under(&cluster, &clock, &own.positions())
+                    .await
+            }
+            None => replicas.attach(&cluster, &clock, false).await,
+        };
+        match attached {
             Ok(replication) => Ok(Self {
                 cluster,
                 clock,
@@ -146,6 +154,9 @@ impl ClusterClaim {
     /// the lease had been lost.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Failure> {
         self.replication.finish(runner).await;
+        if let Some(fleet) = &self.fleet {
+            runner.publish(fleet.run).await;
+        }
         let lost = match self.ownership {
             Some(ownership) => ownership.release(runner).await,
             None => None,

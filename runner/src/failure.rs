@@ -4,7 +4,7 @@ use std::path::Path;
 
 use windlass_cluster::ConnectError;
 use windlass_cluster::shell::quote;
-use windlass_engine::control::Refusal;
+use windlass_engine::control::{RESTORE_CHECK, Refusal};
 use windlass_engine::journal::{JournalError, private};
 use windlass_engine::remote::RemoteError;
 use windlass_etcd::EtcdError;
@@ -110,8 +110,7 @@ impl From<JournalError> for Failure {
         let (kind, next) = match &error {
             JournalError::Corrupt { .. } => (
                 FailureClass::Damaged,
-                "`windlass verify` shows the damage; restore a copy of the journal, or use \
-                 `windlass repair` if there is none"
+                "`windlass verify` shows the damage, and `windlass repair` what it would cost"
                     .to_owned(),
             ),
             JournalError::BadIdentity { path } => (
@@ -188,8 +187,8 @@ impl From<EtcdError> for Failure {
             EtcdError::Address(_) | EtcdError::Settings(_) => FailureClass::Usage,
             EtcdError::NewerFormat { .. }
             | EtcdError::UnknownEvent { .. }
-            | EtcdError::Damaged { .. }
-            | EtcdError::Restored(_) => FailureClass::Damaged,
+            | EtcdError::Damaged { .. } => FailureClass::Damaged,
+            EtcdError::Restored(sign) => return crate::restore::restored(sign),
             EtcdError::Unavailable(_)
             | EtcdError::Unsettled(_)
             | EtcdError::Compacted
@@ -253,6 +252,11 @@ fn advice_for(refusal: &Refusal) -> String {
             "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
              {gate} --digest {asked}`"
         ),
+        Refusal::AlreadyPaused { run, by } if by == RESTORE_CHECK => {
+            format!(
+                "the journal was restored from a backup: `windlass recover {run:#}` continues or ends the run"
+            )
+        }
         Refusal::AlreadyPaused { run, .. } => format!("`windlass unpause {run:#}` lifts the pause"),
         Refusal::NoSuchStep { run, .. } => {
             format!("`windlass status {run:#}` shows the open steps and their numbers")

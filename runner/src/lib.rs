@@ -26,6 +26,7 @@
 //! | take over the runs of a lost machine | [`Runner::adopt`] |
 //! | find those runs | [`Runner::runs_elsewhere`] |
 //! | end a run whose cluster is gone | [`Runner::abandon`] |
+//! | decide about runs after a restore | [`Runner::hold_restored`], [`Runner::review`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
 //! | read runs, also beside a worker | [`JournalView`] |
 //!
@@ -66,6 +67,7 @@ mod reconnect;
 mod replica;
 pub mod report;
 mod request;
+mod restore;
 mod resume;
 pub mod rollout;
 mod runner;
@@ -102,6 +104,7 @@ pub use replica::{
     replica_selector,
 };
 pub use request::{Delivery, user_request};
+pub use restore::{RunReview, Verdict, can_only_end, recovery_needed};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};

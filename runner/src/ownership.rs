@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{
-    self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome,
+    self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome, RunPositions,
 };
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
@@ -135,6 +135,10 @@ impl Ownership {
     /// The number of times the lease was acquired.
     pub(crate) fn epoch(&self) -> u64 {
         self.held.epoch()
+    }
+
+    pub(crate) fn positions(&self) -> RunPositions {
+        self.held.positions()
     }
 
     /// The journal that had adopted a run before ours did.

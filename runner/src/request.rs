@@ -5,11 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
+use windlass_engine::control::{
+    Action, RECOVERY_SIGNAL, RESTORE_CHECK, Refusal, Request, record_offline_with,
+};
 use windlass_engine::journal::{Journal, JournalError};
 use windlass_engine::remote::RemoteError;
 use windlass_engine::secrets::{scrub, scrub_json};
 use windlass_engine::{Clock, RunId};
+use windlass_workflows::fleet::CLUSTER_SIGNAL;
 
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
@@ -55,6 +58,38 @@ impl Runner {
     /// Sends a request to the journal's worker, or records it if none runs. Returns once it is
     /// durable.
     pub fn send<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
+        Box::pin(async move {
+            let run = request.run;
+            let is_decision = match &request.what {
+                Action::Signal { signal, .. } => {
+                    [CLUSTER_SIGNAL, RECOVERY_SIGNAL].contains(&signal.as_str())
+                }
+                Action::Pause => request.by != RESTORE_CHECK,
+                Action::Cancel
+                | Action::Reject { .. }
+                | Action::Skip { .. }
+                | Action::MarkDone { .. } => true,
+                Action::Start { .. }
+                | Action::Approve { .. }
+                | Action::Note { .. }
+                | Action::Unpark
+                | Action::Unpause
+                | Action::Retry { .. }
+                | Action::SetTimeout { .. } => false,
+            };
+            let delivery = self.record_request(request, clock).await?;
+            if is_decision && delivery == Delivery::Offline {
+                self.publish(run).await;
+            }
+            Ok(delivery)
+        })
+    }
+
+    fn record_request<'a>(
         &'a self,
         request: Request,
         clock: &'a Arc<dyn Clock>,

@@ -23,6 +23,7 @@ use crate::open_pool;
 use crate::reconnect::Reconnect;
 use crate::replica::{self, ReplicaOptions};
 use crate::request::{Delivery, user_request};
+use crate::restore::recovery_needed;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
 
@@ -69,21 +70,26 @@ impl Runner {
     ) -> RunnerFuture<'a, Resumed> {
         Box::pin(async move {
             let journal = self.view()?;
+            self.hold_restored().await?;
             let only = match &options.run {
                 Some(run) => Some(self.selection(access).await?.resolve(run)?),
                 // An override is for one step, and so for one run.
                 None if options.override_window => Some(self.selection(access).await?.only_open()?),
                 None => None,
             };
-            Resumption {
+            let resumption = Resumption {
                 runner: self,
                 access,
                 options,
                 journal,
                 only,
+            };
+            match resumption.run().await {
+                Err(failure) if self.restore.borrow().is_some() => {
+                    Err(self.held_for(failure).await)
+                }
+                outcome => outcome,
             }
-            .run()
-            .await
         })
     }
 }
@@ -457,6 +463,9 @@ fn window_override(
 /// A manual pause is never lifted implicitly.
 fn paused(run: &OpenRun) -> Option<Failure> {
     let pause = run.paused.as_ref()?;
+    if let Some(held) = recovery_needed(run) {
+        return Some(held);
+    }
     let message = format!(
         "run {:#} was paused by {}: {}",
         run.run, pause.by, pause.reason

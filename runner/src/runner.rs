@@ -17,8 +17,9 @@ use crate::access::ClusterAccess;
 use crate::contexts::KnownContext;
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
-use crate::journal::{JournalLocation, JournalView, LazyEtcd};
+use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd};
 use crate::report::hints::{ClusterOptions, JournalOptions};
+use crate::restore::RestoreSignal;
 use crate::shared::SharedContexts;
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
@@ -31,7 +32,8 @@ pub(crate) type ClusterLocator =
 #[derive(Clone)]
 pub struct Runner {
     location: Option<JournalLocation>,
-    etcd: Arc<LazyEtcd>,
+    pub(crate) etcd: Arc<LazyEtcd>,
+    pub(crate) restore: RestoreSignal,
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,
@@ -61,6 +63,7 @@ impl Runner {
         Self {
             location,
             etcd: Arc::default(),
+            restore: Arc::default(),
             on_event: Arc::new(on_event),
             permissions_checked: Arc::new(Once::new()),
             locator: None,
@@ -120,13 +123,19 @@ impl Runner {
                 "check the prefix in the address; `windlass start` or `windlass serve` creates one",
             )
         };
-        self.etcd.existing(location)?.ok_or_else(missing).map(Some)
+        self.existing_etcd(location)?.ok_or_else(missing).map(Some)
+    }
+
+    fn existing_etcd(&self, location: &EtcdLocation) -> Result<Option<EtcdStore>, Failure> {
+        (self.etcd).existing(location, &|store, id| self.recall(store, id))
     }
 
     /// Like [`etcd`](Self::etcd), but creates a missing journal.
     pub fn etcd_or_create(&self) -> Result<Option<EtcdStore>, Failure> {
         match &self.location {
-            Some(JournalLocation::Etcd(location)) => self.etcd.created(location).map(Some),
+            Some(JournalLocation::Etcd(location)) => (self.etcd)
+                .created(location, &|store, id| self.recall(store, id))
+                .map(Some),
             Some(JournalLocation::Folder(_)) | None => Ok(None),
         }
     }
@@ -179,7 +188,7 @@ impl Runner {
     /// `None` if there is no journal yet.
     pub fn view_if_present(&self) -> Result<Option<JournalView>, Failure> {
         let is_missing = match self.journal_location()? {
-            JournalLocation::Etcd(location) => self.etcd.existing(location)?.is_none(),
+            JournalLocation::Etcd(location) => self.existing_etcd(location)?.is_none(),
             JournalLocation::Folder(_) => matches!(
                 JournalReader::open(self.journal_dir()?),
                 Err(JournalError::Missing { .. })

@@ -7,6 +7,7 @@
 mod fleets;
 mod holding;
 mod obstacles;
+mod restored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
@@ -328,6 +329,7 @@ impl Supervisor {
                 && wanted.run.state.ended.is_none()
                 && wanted.run.failure.is_none()
                 && !awaits_plan(&wanted.run.state)
+                && !wanted.run.state.awaits_recovery()
         })
     }
 

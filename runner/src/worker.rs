@@ -110,6 +110,9 @@ impl Session {
             }
         };
         let handle = front.handle.clone();
+        let stopping = self.runner.stop_after_restore(handle.clone());
+        front.background.spawn(stopping);
+        let ending = self.runner.clone();
         let setup = SupervisorSetup {
             runner: self.runner,
             journal: self.id,
@@ -126,6 +129,7 @@ impl Session {
         }
         let mut supervisor = Supervisor::new(setup, group);
         let work = async move {
+            supervisor.hold_restored(&mut self.runs).await?;
             supervisor.begin(&self.runs, self.claim)?;
             supervisor.run().await
         };
@@ -139,7 +143,12 @@ impl Session {
             let runs = work.await;
             let closed = front.close().await;
             self.replicas.finish().await;
-            closed.and(runs)
+            let noticed = ending.restore.borrow().clone();
+            match noticed.map_or(closed.and(runs), Err) {
+                // A server holds the runs when it starts over.
+                Err(failure) if until != Until::Stopped => Err(ending.held_for(failure).await),
+                outcome => outcome,
+            }
         });
         Ok(ActiveWorker {
             handle,

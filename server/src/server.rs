@@ -1,5 +1,6 @@
 //! The server's life: bound before anything is driven, then run on a thread of its own.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
@@ -26,6 +27,7 @@ pub struct BoundServer {
     credentials: Credentials,
     reloads: Arc<Notify>,
     url: PublicUrl,
+    address: SocketAddr,
 }
 
 /// The worker that a server shows, and where the server reports.
@@ -63,6 +65,7 @@ impl BoundServer {
                 .transpose()?,
             credentials,
             reloads: Arc::default(),
+            address,
             url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
         })
     }
@@ -70,6 +73,11 @@ impl BoundServer {
     /// Refuses a journal whose rules about approvals this server could not keep.
     pub fn check_rules(&self, runner: &Runner) -> Result<(), Failure> {
         self.credentials.check_rules(runner)
+    }
+
+    /// With the port that was chosen, if the options left that open.
+    pub fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// Lines for the log, without a secret.

@@ -1,6 +1,7 @@
 //! A person's request to a run, bound to what that person saw.
 
 mod approval;
+mod recovery;
 
 use std::time::Duration;
 
@@ -207,6 +208,12 @@ pub(crate) async fn send(
         let action = steering
             .clone()
             .action(tracker, &current, seen, (user, reason))?;
+        if current.state().awaits_recovery() && matches!(action, Action::Unpause | Action::Cancel) {
+            // The digest proves that the difference was shown.
+            seen.ok_or_else(|| missing("a decision on a held run", "digest"))?;
+            let ends = matches!(action, Action::Cancel);
+            return recovery::recover(tracker, &current, reason, ends).await;
+        }
         if with_children {
             // All or nothing: a child's pause may need another role than the fleet's.
             for child in fleet(tracker, &current)?.open_children(!pauses) {

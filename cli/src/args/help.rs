@@ -35,7 +35,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Journal",
         &[
-            "check", "verify", "repair", "export", "replay", "import", "journal",
+            "check", "verify", "repair", "recover", "export", "replay", "import", "journal",
         ],
     ),
     (
@@ -135,6 +135,10 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("check", "windlass check"),
     ("verify", "windlass verify\nwindlass verify run.jsonl"),
     ("repair", "windlass repair"),
+    (
+        "recover",
+        "windlass recover\nwindlass recover 708192a3 --end --reason 'INC-12'",
+    ),
     ("export", "windlass export 708192a3 run.jsonl"),
     ("replay", "windlass replay run.jsonl"),
     ("import", "windlass import run.jsonl --signer KEY"),

@@ -23,6 +23,7 @@ mod pause;
 mod plan;
 mod preflight;
 mod rbac;
+mod recover;
 mod rehearse;
 mod reject;
 mod repair;
@@ -110,6 +111,8 @@ pub(crate) enum CliCommand {
     Verify(verify::Args),
     /// Salvage the valid part of a damaged journal
     Repair(repair::Args),
+    /// Continue or end runs after a restore of the journal
+    Recover(recover::Args),
     /// Export the history of a run to a signed file
     Export(export::Args),
     /// Replay an exported history with this version
@@ -176,6 +179,7 @@ impl CliCommand {
             Self::Check(args) => check::run(app, &args).await,
             Self::Verify(args) => verify::run(app, &args),
             Self::Repair(args) => repair::run(app, &args).await,
+            Self::Recover(args) => recover::run(app, args).await,
             Self::Export(args) => export::run(app, &args).await,
             Self::Replay(args) => replay::run(app, &args),
             Self::Import(args) => import::run(app, &args),

@@ -14,7 +14,7 @@ use crate::output::ui::Format;
 /// anything.
 ///
 /// Runs that lost events, or may have, are paused, because their last changes to the cluster are
-/// unknown. Restoring a copy of the journal loses less.
+/// unknown. A backup is rarely better: it takes every run back to its time.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Skip the confirmation
@@ -54,7 +54,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return Err(Failure::new(
             FailureClass::NeedsPerson,
             "a repair loses the events listed above; nothing was changed",
-            "restore a copy of the journal if you have one, else `windlass repair --yes`",
+            "`windlass repair --yes`; a backup helps only if it is newer than the damaged record",
         ));
     }
     if !args.yes

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::fs::{FileType, fstat};
 use windlass_cluster::PlainHttp;
@@ -81,11 +82,43 @@ impl Args {
     }
 }
 
+/// Keeps a server that can't start over yet from trying in a tight loop.
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
+
+/// After a restore of the journal, all that the server has in memory is wrong, so it starts over.
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let targets = notify_targets(app)?;
-    let bound = BoundServer::bind(&args.http_options(), &app.journal()?)?;
-    bound.check_rules(&app.runner)?;
     let mut signals = ServerSignals::new()?;
+    let mut http = args.http_options();
+    let mut has_started_over = false;
+    loop {
+        let failure = match serve(app, args, &mut http, &mut signals).await {
+            Ok(exit) => return exit,
+            Err(failure) => failure,
+        };
+        if app.runner.start_over(&failure).await? {
+            has_started_over = true;
+        } else if !has_started_over || failure.kind != FailureClass::Unavailable {
+            return Err(failure);
+        }
+        app.ui.notice(&format!("{failure}; starting over"));
+        tokio::select! {
+            () = tokio::time::sleep(RESTART_PAUSE) => {}
+            () = signals.interrupted() => return Ok(Exit::Done),
+        }
+    }
+}
+
+/// The inner outcome is that of a stop that was asked for.
+async fn serve(
+    app: &App,
+    args: &Args,
+    http: &mut HttpOptions,
+    signals: &mut ServerSignals,
+) -> Result<Outcome, Failure> {
+    let targets = notify_targets(app)?;
+    let bound = BoundServer::bind(http, &app.journal()?)?;
+    http.listen = bound.address();
+    bound.check_rules(&app.runner)?;
     let metrics = WorkerMetrics::default();
     let observer = metrics.clone();
     let options = ServeOptions {
@@ -113,20 +146,23 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     };
     app.ui.info("stopping");
     worker.handle().stop();
-    tokio::select! {
+    let stopped = tokio::select! {
         (driving, serving) = async { tokio::join!(worker.finish(), server.finish()) } => {
-            driving.and(serving)?;
+            driving.and(serving)
         }
         () = signals.interrupted() => {
-            return Err(failed("stopped at once; leases may still be held until they expire"));
+            return Ok(Err(failed("stopped at once; leases may still be held until they expire")));
         }
-    }
+    };
     if !is_requested {
+        stopped?;
         return Err(failed("the worker stopped by itself"));
     }
-    app.ui
-        .hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
-    Ok(Exit::Done)
+    Ok(stopped.map(|()| {
+        app.ui
+            .hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
+        Exit::Done
+    }))
 }
 
 async fn start_server(

@@ -181,8 +181,8 @@ fn damaged(damage: &Damage) -> Failure {
     let next = if damage.at_tail {
         "`windlass resume` removes this incomplete last write; no progress is lost"
     } else {
-        "restore a copy of the journal; without one, `windlass repair` keeps everything before \
-         the damage"
+        "`windlass repair` keeps everything before the damage; a backup helps only if it is newer \
+         than that record"
     };
     Failure::new(FailureClass::Damaged, describe(damage), next)
 }

@@ -94,7 +94,7 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
     let (words, reads): (&[&str], bool) = match command {
         "list" | "check" | "verify" | "resume" => (&[], true),
         "serve" => (&["--listen", "127.0.0.1:0"], true),
-        "repair" => (&["--yes"], true),
+        "repair" | "recover" => (&["--yes"], true),
         "status" | "history" | "explain" | "export" | "cancel" | "unpause" => (&[&run], true),
         "approve" | "reject" => (&[&run, "release-pool-worker"], true),
         "pause" => (&[&run, "--reason", "why"], true),

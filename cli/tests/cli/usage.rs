@@ -33,6 +33,7 @@ fn the_help_is_a_contract() {
         "check",
         "verify",
         "repair",
+        "recover",
         "export",
         "replay",
         "import",

@@ -27,6 +27,9 @@ fn condition(condition: &KvCondition) -> String {
             (key, "CREATE", "EQUAL", "create_revision", at.to_string())
         }
         KvCondition::ModifiedAt(key, at) => (key, "MOD", "EQUAL", "mod_revision", at.to_string()),
+        KvCondition::ModifiedAfter(key, at) => {
+            (key, "MOD", "GREATER", "mod_revision", at.to_string())
+        }
         KvCondition::Exists(key) => (key, "CREATE", "GREATER", "create_revision", "0".to_owned()),
         KvCondition::HasValue(key, value) => {
             (key, "VALUE", "EQUAL", "value", STANDARD.encode(value))

@@ -1,7 +1,7 @@
 //! The first of two approvals. It is a signal that no workflow awaits, so it opens nothing.
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::Action;
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Timestamp};
 
 use crate::failure::{Failure, FailureClass};
@@ -35,7 +35,9 @@ impl ApprovalSubject {
         if let Action::Approve { gate, .. } = action {
             return Self::gate(run, gate);
         }
-        Self::pause(run).filter(|_| matches!(action, Action::Unpause))
+        let recovers = matches!(action, Action::Signal { signal, payload }
+            if signal == RECOVERY_SIGNAL && !matches!(payload.to(), Ok(Recovery::End(_))));
+        Self::pause(run).filter(|_| recovers || matches!(action, Action::Unpause))
     }
 
     /// `None` unless the gate is open.

@@ -18,5 +18,5 @@ pub fn holds_start(pause: &Pause) -> bool {
 /// Whether windlass made the pause to ask a person: about a new plan, or a history that may lack
 /// steps. Lifting it amounts to an approval.
 pub fn needs_approver(pause: &Pause) -> bool {
-    pause.by.starts_with(OWN_PREFIX) || pause.reason == adopt::PAUSE_REASON
+    pause.by.starts_with(OWN_PREFIX) || pause.reason.starts_with(adopt::PAUSE_REASON)
 }

@@ -122,6 +122,9 @@ impl WorkerPort {
         let member = self.member(cluster)?;
         let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
         let reached = self.reach(member).await?;
+        (self.runner)
+            .refuse_lost_child(&reached.cluster, self.fleet, run)
+            .await?;
         let dir = self.runner.journal_dir()?;
         let planner = self.planner(&reached, member, run, &input).await?;
         self.runner

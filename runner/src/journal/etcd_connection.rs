@@ -1,41 +1,65 @@
 //! The one connection to etcd that a runner and its clones share.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use windlass_engine::journal::JournalId;
 use windlass_etcd::{EtcdOptions, EtcdStore};
 
 use super::location::EtcdLocation;
 use crate::failure::Failure;
 
+/// Is called before a journal is first used.
+type FirstUse<'a> = &'a dyn Fn(&EtcdStore, JournalId) -> Result<(), Failure>;
+
 #[derive(Default)]
 pub(crate) struct LazyEtcd {
-    store: Mutex<Option<EtcdStore>>,
-    has_journal: AtomicBool,
+    /// With whether it is known to have the journal.
+    store: Mutex<Option<(EtcdStore, Arc<AtomicBool>)>>,
 }
 
 impl LazyEtcd {
     /// `None` if etcd has no journal under the prefix.
-    pub(crate) fn existing(&self, location: &EtcdLocation) -> Result<Option<EtcdStore>, Failure> {
-        let store = self.store(location)?;
-        if !self.has_journal.load(Ordering::Relaxed) && store.journal_id()?.is_none() {
-            return Ok(None);
+    pub(crate) fn existing(
+        &self,
+        location: &EtcdLocation,
+        on_first_use: FirstUse<'_>,
+    ) -> Result<Option<EtcdStore>, Failure> {
+        let (store, has_journal) = self.store(location)?;
+        if !has_journal.load(Ordering::Relaxed) {
+            let Some(journal) = store.journal_id()? else {
+                return Ok(None);
+            };
+            on_first_use(&store, journal)?;
+            has_journal.store(true, Ordering::Relaxed);
         }
-        self.has_journal.store(true, Ordering::Relaxed);
         Ok(Some(store))
     }
 
-    pub(crate) fn created(&self, location: &EtcdLocation) -> Result<EtcdStore, Failure> {
-        let store = self.store(location)?;
-        if !self.has_journal.load(Ordering::Relaxed) {
-            store.create()?;
-            self.has_journal.store(true, Ordering::Relaxed);
+    pub(crate) fn created(
+        &self,
+        location: &EtcdLocation,
+        on_first_use: FirstUse<'_>,
+    ) -> Result<EtcdStore, Failure> {
+        let (store, has_journal) = self.store(location)?;
+        if !has_journal.load(Ordering::Relaxed) {
+            on_first_use(&store, store.create()?)?;
+            has_journal.store(true, Ordering::Relaxed);
         }
         Ok(store)
     }
 
-    fn store(&self, location: &EtcdLocation) -> Result<EtcdStore, Failure> {
-        let mut store = self.store.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn connection(&self) -> Option<EtcdStore> {
+        self.lock().clone().map(|(store, _)| store)
+    }
+
+    /// The next use makes a connection that knows nothing of this one.
+    pub(crate) fn disconnect(&self) {
+        *self.lock() = None;
+    }
+
+    fn store(&self, location: &EtcdLocation) -> Result<(EtcdStore, Arc<AtomicBool>), Failure> {
+        let mut store = self.lock();
         if let Some(store) = &*store {
             return Ok(store.clone());
         }
@@ -43,6 +67,10 @@ impl LazyEtcd {
             Some(options) => EtcdStore::connect(&location.address, options)?,
             None => EtcdStore::connect(&location.address, &EtcdOptions::from_env()?)?,
         };
-        Ok(store.insert(connected).clone())
+        Ok(store.insert((connected, Arc::default())).clone())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<(EtcdStore, Arc<AtomicBool>)>> {
+        self.store.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

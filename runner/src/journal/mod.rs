@@ -21,7 +21,7 @@ pub(crate) use import_marker::{ImportMarker, refuse_unfinished_import};
 pub(crate) use left_paused::{left_behind, left_paused};
 pub use location::{EtcdLocation, JournalLocation};
 pub use moved::is_imposed_end;
-pub(crate) use moved::{abandoned_event, moved_event, moved_to};
+pub(crate) use moved::{abandoned_error, abandoned_event, moved_event, moved_to};
 pub(crate) use node_times::node_times;
 pub(crate) use open::open_for_writing;
 pub(crate) use start_lock::StartLock;

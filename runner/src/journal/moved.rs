@@ -9,8 +9,12 @@ const ABANDONED: &str = "abandoned by ";
 
 pub(crate) fn abandoned_event(by: &str, reason: &str) -> Event {
     Event::RunCancelled {
-        error: format!("{ABANDONED}{by}, without reverting anything: {reason}"),
+        error: abandoned_error(by, reason),
     }
+}
+
+pub(crate) fn abandoned_error(by: &str, reason: &str) -> String {
+    format!("{ABANDONED}{by}, without reverting anything: {reason}")
 }
 
 /// Whether an event is such an end. A replay stops before it, because no workflow asks for it.

@@ -185,6 +185,11 @@ impl BlockingRun {
                     format!("windlass status {id:#} --watch"),
                 )
             }
+            _ if run.awaits_recovery() => (
+                FailureClass::NeedsPerson,
+                format!("{title} is open on this cluster, and held after a restore of the journal"),
+                format!("windlass recover {id:#}"),
+            ),
             (_, Some(pause)) => {
                 let summary = format!(
                     "{title} is open on this cluster, paused by {}: {}",

@@ -53,7 +53,7 @@ impl ReplicaSetup<'_> {
     /// Deletes the Secrets. Releasing the runs instead would mark them as ended, for a later replica
     /// of this journal and for that of an adopter. The marks of runs that did end are written back,
     /// because they hide the copies of the machines that those runs were adopted from.
-    async fn delete_open_runs(&self) -> Result<(), ReplicaError> {
+    pub(super) async fn delete_open_runs(&self) -> Result<(), ReplicaError> {
         let mut replica = self.open(IN_CLUSTER);
         let ended = match replica.open(false).await {
             Ok(held) => held.let_go,

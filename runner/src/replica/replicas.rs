@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 use windlass_cluster::Cluster;
+use windlass_cluster::lease::RunPositions;
 use windlass_engine::Clock;
 use windlass_engine::journal::{JournalId, LogTail};
 use windlass_engine::replica::Barrier;
@@ -12,6 +13,7 @@ use windlass_engine::replica::Barrier;
 use super::attached::{AttachedReplica, ReplicaLag, needs_lease};
 use super::configure::ReplicaSetup;
 use super::options::ReplicaOptions;
+use super::status::is_replica_chosen;
 use crate::failure::Failure;
 use crate::runner::Runner;
 
@@ -61,6 +63,32 @@ impl Replicas {
                 .await?;
         }
         Ok(())
+    }
+
+    /// As [`attach`](Self::attach), under a lease. The default replica refuses a restored journal.
+    /// If the lease confirms the restore, the runs are held instead. Once a person has dealt with
+    /// that, the replica starts over.
+    pub(crate) async fn attach_under(
+        &self,
+        cluster: &Arc<Cluster>,
+        clock: &Arc<dyn Clock>,
+        positions: &RunPositions,
+    ) -> Result<ClusterReplication, Failure> {
+        let attached = self.attach(cluster, clock, true).await;
+        if attached.is_ok() || is_replica_chosen(self.runner.journal_dir()?) {
+            return attached;
+        }
+        self.runner.refuse_stale_runs(positions)?;
+        let setup = ReplicaSetup {
+            dir: self.runner.journal_dir()?,
+            id: &self.journal,
+            cluster,
+            clock,
+        };
+        if !self.runner.was_restored()? || setup.delete_open_runs().await.is_err() {
+            return attached;
+        }
+        self.attach(cluster, clock, true).await
     }
 
     /// Attaches the given, saved or default replica, before any run of the cluster is driven. The

@@ -261,7 +261,7 @@ impl<'a> Situation<'a> {
     pub fn needs_person(&self) -> Option<String> {
         let state = &self.view.state;
         if state.ended.is_some() || state.paused.is_some() {
-            return None;
+            return super::parked::hold(state).map(|why| format!("held: {why}"));
         }
         if let Some(why) = &state.parked {
             return Some(format!(

@@ -76,7 +76,7 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
-        if details.view.state.ended.is_none() {
+        if details.view.state.ended.is_none() && !details.view.state.awaits_recovery() {
             explanation.options.splice(..0, fleet.options());
         }
     }
@@ -223,6 +223,10 @@ fn headline(details: &RunDetails<'_>) -> String {
 fn suspended(details: &RunDetails<'_>) -> Explanation {
     let state = &details.view.state;
     let headline = match (&state.parked, &state.paused) {
+        (_, Some(pause)) if state.awaits_recovery() => {
+            let why = parked::hold(state).unwrap_or_default();
+            format!("Held{}: {why}", lasted(details, Some(pause.since)))
+        }
         (Some(why), _) => {
             let why = details.hints.complete(&park_reason(why));
             format!(

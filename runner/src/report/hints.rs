@@ -155,8 +155,8 @@ fn kind(program: &str, verb: &str) -> Option<CommandKind> {
         (
             true,
             "approve" | "cancel" | "check" | "explain" | "history" | "leftovers" | "list"
-            | "mark-done" | "note" | "pause" | "reject" | "resume" | "retry" | "set-timeout"
-            | "skip" | "status" | "unpause",
+            | "mark-done" | "note" | "pause" | "recover" | "reject" | "resume" | "retry"
+            | "set-timeout" | "skip" | "status" | "unpause",
         ) => Some(CommandKind::Runs),
         (true, "adopt" | "adopt-procedure" | "plan" | "preflight" | "start") => {
             Some(CommandKind::Workflow)

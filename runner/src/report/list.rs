@@ -28,6 +28,9 @@ pub struct ListedRun {
     reason: Option<String>,
     started_at: String,
     step: Option<String>,
+    /// After a restore of the journal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    held: bool,
 }
 
 impl ListedRun {
@@ -43,6 +46,7 @@ impl ListedRun {
             hosted_cluster: hosted_cluster(&run.input).map(String::from),
             started_at: format::rfc3339(run.started_at),
             step: step(run),
+            held: run.awaits_recovery(),
         }
     }
 }
@@ -91,6 +95,14 @@ pub fn subject(run: &OpenRun) -> String {
 
 /// Describes the run's current step.
 pub fn step(run: &OpenRun) -> Option<String> {
+    if run.awaits_recovery() {
+        let how = if crate::can_only_end(run) {
+            "ends"
+        } else {
+            "continues"
+        };
+        return Some(format!("journal restored; `windlass recover` {how} it"));
+    }
     if let Some(
         ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. },
     ) = &run.parked
@@ -119,6 +131,7 @@ pub fn step(run: &OpenRun) -> Option<String> {
 pub fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
     let status = RunStatus::of(run);
     let special = [
+        (run.awaits_recovery(), "held"),
         (run.parked.is_none() && run.paused.is_some(), "paused"),
         (is_interrupted(run, worker), "interrupted"),
         (run.cancelling, "cancelling"),

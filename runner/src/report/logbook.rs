@@ -702,6 +702,9 @@ pub fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
 
 /// One line on why a run starts no new steps, if so.
 pub fn suspension_reason(run: &OpenRun) -> Option<String> {
+    if let Some(why) = super::parked::hold(run) {
+        return Some(format!("held: {why}"));
+    }
     let paused = run
         .paused
         .as_ref()

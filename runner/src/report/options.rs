@@ -48,6 +48,14 @@ fn remedies(details: &RunDetails<'_>) -> Vec<String> {
 pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     let state = &details.view.state;
     let run = state.run;
+    if state.awaits_recovery() {
+        let effect = if crate::can_only_end(state) {
+            "ends the run, and reverts nothing; then start or apply it again"
+        } else {
+            "asks the cluster again, then continues the run; --end ends it"
+        };
+        return vec![option(&format!("windlass recover {run:#}"), effect)];
+    }
     let mut options = remedies(details);
     if state.paused.is_some() {
         options.push(option(

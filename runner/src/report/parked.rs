@@ -5,9 +5,18 @@ use windlass_engine::{OpenRun, ParkReason};
 use crate::local_time;
 use crate::report::hints::Hints;
 
+/// One line on why a run is held after a restore of its journal. [`explain`] has the rest.
+pub fn hold(run: &OpenRun) -> Option<&str> {
+    let hold = run.paused.as_ref().filter(|_| run.awaits_recovery())?;
+    hold.reason.lines().next()
+}
+
 /// Explains a run that is paused, parked, or both.
 pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     let mut lines = Vec::new();
+    if let Some(hold) = run.paused.as_ref().filter(|_| run.awaits_recovery()) {
+        return hold.reason.lines().skip(1).map(str::to_owned).collect();
+    }
     if let Some(pause) = &run.paused {
         lines.push(format!(
             "paused by {} at {}: {}",

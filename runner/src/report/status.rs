@@ -79,13 +79,16 @@ impl RunDetails<'_> {
         section("deadlines", deadlines);
         let changes = match self.view.state.ended {
             Some(_) => "temporary changes (not reverted)",
+            None if crate::can_only_end(&self.view.state) => "temporary changes (as last recorded)",
             None => "temporary changes (will be reverted)",
         };
         section(changes, self.held(false));
         section("unfinished", self.held(true));
         if self.view.state.is_suspended() {
             section(
-                if self.view.state.parked.is_some() {
+                if self.view.state.awaits_recovery() {
+                    "held"
+                } else if self.view.state.parked.is_some() {
                     "parked"
                 } else {
                     "paused"
@@ -205,6 +208,9 @@ impl RunDetails<'_> {
     }
 
     fn describe_state(&self, status: RunStatus) -> String {
+        if let Some(why) = parked::hold(&self.view.state) {
+            return format!("held: {why}");
+        }
         let paused = self
             .view
             .state

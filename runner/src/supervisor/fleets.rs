@@ -15,7 +15,10 @@ impl Supervisor {
         let member = self.setup.member.clone();
         let handle = self.setup.handle.clone();
         let task = self.tasks.spawn(async move {
-            let claimed = claim_unit(member.as_ref(), &id).await;
+            let claimed = match claim_unit(member.as_ref(), &id).await {
+                Ok(Ok(unit)) => runner.refuse_stale_fleet(&run).await.map(|()| Ok(unit)),
+                refused => refused,
+            };
             let news = ClusterNews::of(claimed.and_then(|claimed| {
                 let open = |unit| {
                     let fleet = FleetDrive::open(&runner, &handle, &run)?;

@@ -12,6 +12,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_key;
 use crate::identity::{BUILD, hostname};
 use crate::ownership::Ownership;
+use crate::restore::WitnessedJournal;
 use crate::shared::UnitClaim;
 
 /// After an outage, another server may reach the cluster first: a renewal can hang for 30 seconds.
@@ -72,7 +73,11 @@ impl Supervisor {
         // A worker with a single cluster has little to save, and a rehearsal would lose time.
         let hibernates = claim.ownership.is_some() && (is_server || self.drives_fleet());
         let registry = claim.registry();
-        let worker = self.group.spawn(cluster, &runs, |journal| {
+        let worker = self.group.spawn(cluster, &runs, |mut journal| {
+            if claim.ownership.is_some() || claim.fleet.is_some() {
+                let positions = claim.ownership.as_ref().map(Ownership::positions);
+                journal = WitnessedJournal::around(journal, runner.clone(), positions);
+            }
             let mut worker = Worker::new(journal, registry, claim.clock.clone(), options);
             if let Some(ownership) = &claim.ownership {
                 worker = worker.outlasting_outages(API_LOST, ownership.is_cut_off());

@@ -170,6 +170,17 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
     if let Some(end) = &state.ended {
         return vec![ended(watched, end)];
     }
+    if let Some(hold) = state.paused.as_ref().filter(|_| state.awaits_recovery()) {
+        // The line about the journal would push the lease's out of a short message.
+        let mut lines: Vec<&str> = hold.reason.lines().take(4).collect();
+        lines.sort_by_key(|line| line.starts_with("journal: "));
+        let text = format!("held: {}", lines.join("; "));
+        let next = format!("windlass recover {run:#}");
+        return vec![Need {
+            key: format!("{run}/held/{}", hold.since.as_micros()),
+            notice: Notice::new(NotifyEvent::Parked, watched, &text, &next),
+        }];
+    }
     let mut needs = Vec::new();
     if let Some(why) = &state.parked {
         let text = format!("parked: {}", logbook::park_reason(why));

@@ -30,7 +30,8 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
         refused: None,
     };
     let view = &run.watched.view;
-    let at_gate = view.open_gates().next().is_some();
+    let is_held = run.state().awaits_recovery();
+    let at_gate = view.open_gates().next().is_some() && !is_held;
     html! {
         article id={ "need-" (id) } class={ "card need " (state.colour) } {
             header { (widgets::identity(&run.cluster, run.state())) (state) }
@@ -39,7 +40,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
             } @else if let Some(obstacle) = run.obstacle() {
                 p.obstacle { (text::line(obstacle, EVIDENCE_WIDTH)) }
             }
-            @for gate in view.open_gates() {
+            @for gate in view.open_gates().filter(|_| !is_held) {
                 @if gate.text.len() <= LONGEST_GATE_TEXT {
                     (forms.gate(gate))
                 } @else {

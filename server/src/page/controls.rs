@@ -6,9 +6,9 @@ use maud::{Markup, html};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
-use windlass_runner::Failure;
 use windlass_runner::approval::{ApprovalSubject, FirstApproval, holds_start};
 use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::{Failure, can_only_end};
 use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
@@ -93,6 +93,23 @@ const CANCEL: ControlSpec = ControlSpec {
     needs_text: false,
 };
 
+const CONTINUE_HELD: ControlSpec = ControlSpec {
+    action: "unpause",
+    label: "Continue",
+    effect: "The run goes on from the restored history, unless its cluster knows more by now. A \
+             fleet takes its runs along.",
+    submit: "Continue run",
+    needs_text: false,
+};
+const END_HELD: ControlSpec = ControlSpec {
+    action: "cancel",
+    label: "End",
+    effect: "Ends the run, and a fleet's runs too. Nothing is repeated or reverted. Then start or \
+             apply it again: the new plan takes the cluster as it is.",
+    submit: "End run",
+    needs_text: false,
+};
+
 const SKIP_CLUSTER: ControlSpec = ControlSpec {
     action: "skip",
     label: "Skip a cluster",
@@ -161,11 +178,15 @@ impl RunForms<'_> {
         let state = self.run.state();
         let subject = ApprovalSubject::pause(state);
         let allowed = self.rights.unpause();
-        let is_new = state.paused.as_ref().is_some_and(holds_start);
+        let spec = match &state.paused {
+            Some(pause) if holds_start(pause) => &APPROVE_PLAN,
+            _ if state.awaits_recovery() => &CONTINUE_HELD,
+            _ => &UNPAUSE,
+        };
         html! {
             (self.tally(subject.as_ref()))
             @if allowed.is_ok() {
-                (self.control(if is_new { &APPROVE_PLAN } else { &UNPAUSE }, None))
+                (self.control(spec, None))
             } @else if subject.is_some() {
                 (denial(&allowed))
             }
@@ -186,6 +207,12 @@ impl RunForms<'_> {
             Some((step.command, effect))
         });
         let operating = self.rights.require(Role::Operator);
+        if state.awaits_recovery() {
+            return html! {
+                @if !can_only_end(state) { (self.unpause()) }
+                @if operating.is_ok() { (self.control(&END_HELD, None)) } @else { (denial(&operating)) }
+            };
+        }
         html! {
             @if state.paused.is_some() { (self.unpause()) }
             @if operating.is_ok() {
@@ -205,7 +232,7 @@ impl RunForms<'_> {
             (self.remedies(options))
             @if operates && state.paused.is_none() { (self.control(&PAUSE, None)) }
             @if self.rights.note().is_ok() { (self.control(&NOTE, None)) }
-            @if operates && !state.cancelling { (self.control(&CANCEL, None)) }
+            @if operates && !state.cancelling && !state.awaits_recovery() { (self.control(&CANCEL, None)) }
         }
     }
 
@@ -283,7 +310,7 @@ impl RunForms<'_> {
                     }
                     (self.hidden_fields(digest.as_deref()))
                     @if self.run.fleet.is_some() && spec.action.ends_with(PAUSE.action)
-                        && spec.label != APPROVE_PLAN.label {
+                        && spec.label != APPROVE_PLAN.label && !self.run.state().awaits_recovery() {
                         label.check {
                             input type="checkbox" name="children" value="true";
                             span { "Also the runs of its clusters" }

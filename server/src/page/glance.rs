@@ -28,7 +28,9 @@ impl StateLabel {
         let view = situation.view;
         let state = &view.state;
         let is_retry_due = |state: StepState| matches!(state, StepState::RetryDue { .. });
-        let (word, colour) = if state.ended.is_some() || state.parked.is_some() {
+        let (word, colour) = if state.awaits_recovery() {
+            ("held", "red")
+        } else if state.ended.is_some() || state.parked.is_some() {
             return Self::of_status(view.status());
         } else if state.paused.is_some() {
             ("paused", "grey")

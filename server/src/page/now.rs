@@ -71,11 +71,12 @@ pub(super) fn tab(
 
 fn evidence(run: &TrackedRun, details: &RunDetails<'_>, explanation: &Explanation) -> Markup {
     // The evidence of `explain` would repeat gates, decisions and interference.
-    let lines = if run.state().is_suspended() && details.fleet.is_none() {
-        parked::explain(run.state(), details.hints)
-    } else {
-        details.evidence(usize::MAX)
-    };
+    let lines =
+        if run.state().awaits_recovery() || run.state().is_suspended() && details.fleet.is_none() {
+            parked::explain(run.state(), details.hints)
+        } else {
+            details.evidence(usize::MAX)
+        };
     let obstacle = run.obstacle();
     let obstacle = obstacle.filter(|obstacle| !explanation.headline.contains(*obstacle));
     let lines: Vec<String> = lines

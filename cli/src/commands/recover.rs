@@ -1,0 +1,118 @@
+//! `windlass recover`
+
+use windlass_engine::RunId;
+use windlass_runner::report::format::{PushLine as _, count};
+use windlass_runner::{
+    Delivery, Failure, FailureClass, RunReview, Verdict, current_user, user_request,
+};
+
+use crate::app::App;
+use crate::exit::{Exit, Outcome};
+use crate::output::ui::Format;
+use crate::steer;
+
+/// Continue or end the runs that are held because the journal was restored from a backup. Shows
+/// what the journal, the cluster's lease and the cluster say about each run, then asks.
+///
+/// A run that has lost nothing continues. One that has lost a change to its cluster, a cancellation
+/// or its end is ended, and nothing is repeated or reverted. A fleet and its runs go together.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The run: its id, or a unique prefix or suffix of it [default: all held runs]
+    run: Option<String>,
+    /// Also end the runs that could continue
+    #[arg(long)]
+    end: bool,
+    /// Skip the confirmation
+    #[arg(long)]
+    yes: bool,
+    /// Why, for the record
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+}
+
+pub(crate) async fn run(app: &App, args: Args) -> Outcome {
+    let mut reviews = app.runner.review(selected(app, &args).await?).await?;
+    for review in reviews.iter_mut().filter(|_| args.end) {
+        review.verdict = Verdict::End;
+    }
+    match app.ui.format {
+        Format::Table => app.ui.data(&describe(&reviews))?,
+        Format::Json | Format::Yaml => app.ui.value(&reviews)?,
+    }
+    if reviews.is_empty() {
+        app.ui.info("no run is held");
+        return Ok(Exit::Done);
+    }
+    if !args.yes && !app.ui.asks {
+        return Err(Failure::new(
+            FailureClass::NeedsPerson,
+            format!("{} held; nothing was changed", count(reviews.len(), "run")),
+            "to do what is shown, repeat the command with --yes",
+        ));
+    }
+    if !args.yes && !app.ui.confirm("Go ahead? [y/N]").await {
+        app.ui.info("nothing was changed");
+        return Ok(Exit::NeedsPerson);
+    }
+    for review in &reviews {
+        carry_out(app, review, args.reason.as_deref()).await?;
+    }
+    if reviews.iter().any(|review| review.verdict == Verdict::End) {
+        app.ui.info(
+            "next: `windlass apply` or `windlass start` again; a new plan takes each cluster as it is",
+        );
+    }
+    Ok(Exit::Done)
+}
+
+async fn selected(app: &App, args: &Args) -> Result<Vec<RunId>, Failure> {
+    app.runner.check_leases().await?;
+    let journal = app.runs().await?;
+    if let Some(run) = &args.run {
+        return Ok(vec![journal.resolve(run)?]);
+    }
+    let read = journal.runs();
+    let held = read.runs.iter().filter(|run| run.awaits_recovery());
+    let held = held.map(|run| run.run).collect();
+    read.damage.map_or(Ok(held), |damage| Err(damage.into()))
+}
+
+async fn carry_out(app: &App, review: &RunReview, reason: Option<&str>) -> Result<(), Failure> {
+    let run = review.run;
+    let action = review.action(&current_user(), reason)?;
+    let request = user_request(run, reason.map(str::to_owned), action);
+    let state = app.runner.first_state(run);
+    let clock = state.map_or_else(|| app.clock(), |state| app.runner.clock_of_run(&state));
+    let delivery = app.runner.send(request, &clock).await?;
+    let done = match review.verdict {
+        Verdict::Continue if delivery == Delivery::Worker => "continues".to_owned(),
+        Verdict::Continue => format!("can continue: windlass resume {run:#}"),
+        Verdict::Pause => format!("paused; `windlass unpause {run:#}` lifts the pause"),
+        Verdict::End => "ended".to_owned(),
+    };
+    steer::print_done(app, run, &done);
+    Ok(())
+}
+
+fn describe(reviews: &[RunReview]) -> String {
+    let mut text = String::new();
+    for review in reviews {
+        let verdict = match review.verdict {
+            Verdict::Continue => "will continue",
+            Verdict::Pause => "will be paused, as before the restore",
+            Verdict::End => "will be ended; nothing is repeated or reverted",
+        };
+        let RunReview {
+            name,
+            workflow,
+            run,
+            ..
+        } = review;
+        text.line(format!("{name}, run {run:#} ({workflow}): {verdict}"));
+        for line in review.lines() {
+            text.line(format!("  {line}"));
+        }
+    }
+    text
+}

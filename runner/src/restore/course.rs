@@ -1,0 +1,321 @@
+//! A run's position, and whether its history still leads there.
+//!
+//! Only events that must not be lost count: a step that writes, a person's decision against
+//! something, and the end. To lose any other is no worse than a crash.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::control::RESTORE_CHECK;
+use windlass_engine::{CommandId, Effect, Event, OpenRun, Pause, Record, Timestamp};
+use windlass_workflows::FLEET;
+use windlass_workflows::fleet::CLUSTER_SIGNAL;
+
+/// The author of the pause after a repair.
+const REPAIR: &str = "windlass repair";
+
+/// As it is stored on a lease. The time comes first, so that older ones sort first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct RunPosition {
+    #[serde(flatten)]
+    event: EventMark,
+    what: Milestone,
+    /// How often the run was adopted or repaired. Each starts its history over on purpose.
+    #[serde(default)]
+    era: u32,
+    /// Its last pause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pause: Option<EventMark>,
+}
+
+/// The time tells an event from the one that takes its place after a restore.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+struct EventMark {
+    at: Timestamp,
+    seq: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Milestone {
+    #[default]
+    Started,
+    Wrote,
+    Overridden,
+    Rejected,
+    Cancelled,
+    Completed,
+    Failed,
+    /// Of a newer build.
+    #[serde(other)]
+    Other,
+}
+
+/// What a history lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum LostEvents {
+    /// Only a pause, and what followed it without consequence.
+    Pause,
+    Progress,
+}
+
+/// Folds a history.
+#[derive(Default)]
+pub(super) struct RunCourse {
+    pub(super) position: RunPosition,
+    /// The pause that the run has, or had when it was held.
+    pub(super) pause: Option<Pause>,
+    pub(super) has_steps: bool,
+    is_fleet: bool,
+    writing: BTreeSet<CommandId>,
+    hold: Option<EventMark>,
+    /// What is left of the witness's position: each part goes when the history has it.
+    missing_event: Option<EventMark>,
+    missing_pause: Option<EventMark>,
+    witness_era: u32,
+}
+
+impl RunPosition {
+    /// `None` for a text that windlass did not write.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    pub(super) fn text(&self) -> String {
+        // It has only numbers and names.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// Whether it shows what a person did, which no write to the cluster may follow.
+    pub(super) fn is_decision(&self) -> bool {
+        use Milestone::{Cancelled, Overridden, Rejected};
+        matches!(self.what, Overridden | Rejected | Cancelled)
+            || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
+    }
+}
+
+impl fmt::Display for RunPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self.what {
+            Milestone::Started => "was started",
+            Milestone::Wrote => "began a step that changes the cluster",
+            Milestone::Overridden => "had a step or cluster overridden",
+            Milestone::Rejected => "was rejected",
+            Milestone::Cancelled => "was cancelled",
+            Milestone::Completed => "completed",
+            Milestone::Failed => "failed",
+            Milestone::Other => "went on",
+        };
+        write!(f, "{what} {}", self.event)?;
+        match self.pause.filter(|pause| pause.seq > self.event.seq) {
+            Some(pause) => write!(f, ", and was paused {pause}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for EventMark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let at = self.at.to_datetime().format("%Y-%m-%d %H:%MZ");
+        write!(f, "at event {} ({at})", self.seq)
+    }
+}
+
+/// `at event 12 (2026-03-02 06:00Z)`
+pub(super) fn last_event(run: &OpenRun) -> impl fmt::Display {
+    EventMark {
+        at: run.last_at,
+        seq: run.next_seq - 1,
+    }
+}
+
+impl RunCourse {
+    /// `witness` must have been read before the history.
+    pub(super) fn against(witness: Option<RunPosition>) -> Self {
+        Self {
+            missing_event: witness.map(|it| it.event),
+            missing_pause: witness.and_then(|it| it.pause),
+            witness_era: witness.map_or(0, |it| it.era),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn of(history: &[Record], witness: Option<RunPosition>) -> Self {
+        let mut course = Self::against(witness);
+        for record in history {
+            course.apply(record.seq, record.at, &record.event);
+        }
+        course
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others may be lost")]
+    pub(super) fn apply(&mut self, seq: u64, at: Timestamp, event: &Event) {
+        let mark = EventMark { at, seq };
+        self.missing_event.take_if(|missing| *missing == mark);
+        self.missing_pause.take_if(|missing| *missing == mark);
+        match event {
+            Event::RunStarted { workflow, .. } => self.is_fleet = workflow == FLEET,
+            Event::RunAdopted { .. } => self.position.era += 1,
+            Event::RunPaused { by, .. } if by == RESTORE_CHECK => self.hold = Some(mark),
+            Event::RunPaused { by, reason } => {
+                self.position.era += u32::from(by == REPAIR);
+                self.position.pause = Some(mark);
+                self.pause = Some(Pause {
+                    by: by.clone(),
+                    reason: reason.clone(),
+                    since: at,
+                });
+            }
+            Event::RunUnpaused { .. } | Event::CancelRequested { .. } => self.pause = None,
+            Event::ActivityScheduled { command, class, .. } => {
+                self.has_steps = true;
+                // A fleet's steps show in the positions of its clusters' runs.
+                if *class != Effect::Observe && !self.is_fleet {
+                    self.writing.insert(*command);
+                }
+            }
+            Event::ActivityCompleted { command, .. } | Event::ActivityFailed { command, .. } => {
+                self.writing.remove(command);
+            }
+            _ => {}
+        }
+        if let Some(what) = self.milestone(event) {
+            (self.position.event, self.position.what) = (mark, what);
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others may be lost")]
+    fn milestone(&self, event: &Event) -> Option<Milestone> {
+        Some(match event {
+            Event::RunStarted { .. } => Milestone::Started,
+            Event::ActivityScheduled { command, .. } | Event::ActivityStarted { command, .. }
+                if self.writing.contains(command) =>
+            {
+                Milestone::Wrote
+            }
+            Event::StepSkipped { .. } | Event::StepMarkedDone { .. } => Milestone::Overridden,
+            Event::SignalReceived { signal, .. } if self.is_fleet && signal == CLUSTER_SIGNAL => {
+                Milestone::Overridden
+            }
+            Event::GateRejected { .. } => Milestone::Rejected,
+            Event::CancelRequested { .. } | Event::RunCancelled { .. } => Milestone::Cancelled,
+            Event::RunCompleted { .. } if !self.is_fleet => Milestone::Completed,
+            Event::RunFailed { .. } if !self.is_fleet => Milestone::Failed,
+            _ => return None,
+        })
+    }
+
+    pub(super) fn lost(&self) -> Option<LostEvents> {
+        if self.witness_era < self.position.era {
+            return None;
+        }
+        let pause = self.missing_pause.map(|_| LostEvents::Pause);
+        self.missing_event.map(|_| LostEvents::Progress).or(pause)
+    }
+
+    /// Whether the run must not go on. A lost pause counts until the run has been held for it.
+    pub(super) fn is_stale(&self) -> bool {
+        self.lost().is_some_and(|lost| {
+            lost == LostEvents::Progress
+                || !self.missing_pause.is_some_and(|it| self.held_after(it))
+        })
+    }
+
+    /// Whether the restore that lost these events is known already.
+    pub(super) fn was_held_since(&self, witness: &RunPosition) -> bool {
+        self.held_after(witness.event)
+    }
+
+    /// Whether it was held at event `seq` or later.
+    pub(super) fn was_held_from(&self, seq: u64) -> bool {
+        self.hold.is_some_and(|hold| hold.seq >= seq)
+    }
+
+    fn held_after(&self, event: EventMark) -> bool {
+        self.hold.is_some_and(|hold| hold.at >= event.at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::RunId;
+
+    use super::*;
+
+    /// One letter for each event. A capital one is the same event, an hour later.
+    fn history(letters: &str) -> Vec<Record> {
+        let event = |letter: char| {
+            let step = |class: &str| {
+                serde_json::json!({"ActivityScheduled": {
+                    "command": 1, "activity": "a", "class": class, "input": null, "summary": "",
+                }})
+            };
+            let pause = |by: &str| serde_json::json!({"RunPaused": {"by": by, "reason": "r"}});
+            match letter {
+                's' => serde_json::json!({"RunStarted": {
+                    "workflow": "w", "revision": 1, "build": "1", "input": null, "by": "ana",
+                }}),
+                'w' => step("Once"),
+                'o' => step("Observe"),
+                'r' => serde_json::json!({"ActivityStarted": {"command": 1, "attempt": 2}}),
+                'c' => serde_json::json!({"CancelRequested": {"by": "ana"}}),
+                'p' => pause("ana"),
+                'h' => pause(RESTORE_CHECK),
+                'f' => pause(REPAIR),
+                'a' => serde_json::json!({"RunAdopted": {"from": "m", "host": "h", "by": "ana"}}),
+                _ => serde_json::json!({"NoteAdded": {"by": "ana", "text": "n"}}),
+            }
+        };
+        let record = |(seq, letter): (u8, char)| Record {
+            global: 0,
+            run: RunId::of_key("test", "run"),
+            seq: seq.into(),
+            at: Timestamp::from_micros(
+                i64::from(seq) + i64::from(letter.is_uppercase()) * 3_600_000_000,
+            ),
+            event: serde_json::from_value(event(letter.to_ascii_lowercase())).unwrap(),
+        };
+        (1..).zip(letters.chars()).map(record).collect()
+    }
+
+    #[test]
+    fn a_history_is_stale_only_if_it_lacks_what_matters() {
+        use LostEvents::{Pause, Progress};
+        for (witnessed, journal, lost, is_stale) in [
+            ("swo", "swo", None, false),
+            // A crash between the append and the lease's write.
+            ("sw", "swwc", None, false),
+            ("swnor", "sw", Some(Progress), true),
+            ("sorn", "s", None, false),
+            ("sow", "so", Some(Progress), true),
+            ("swr", "sw", Some(Progress), true),
+            ("soc", "so", Some(Progress), true),
+            ("s", "", Some(Progress), true),
+            // The journal has grown past the position, or has the run a second time.
+            ("sow", "soNNN", Some(Progress), true),
+            ("sw", "SW", Some(Progress), true),
+            ("sow", "soH", Some(Progress), true),
+            ("sop", "so", Some(Pause), true),
+            ("sop", "soH", Some(Pause), false),
+            ("sow", "soF", None, false),
+            ("sow", "soA", None, false),
+            ("soAW", "so", Some(Progress), true),
+            ("soFNW", "soFN", Some(Progress), true),
+        ] {
+            let text = RunCourse::of(&history(witnessed), None).position.text();
+            let course = RunCourse::of(&history(journal), RunPosition::parse(&text));
+            let found = (course.lost(), course.is_stale());
+            assert_eq!(found, (lost, is_stale), "{witnessed} in {journal}");
+        }
+    }
+
+    #[test]
+    fn the_stored_form_begins_with_the_time() {
+        let position = RunCourse::of(&history("swp"), None).position;
+        let stored = r#"{"at":2,"seq":2,"what":"wrote","era":0,"pause":{"at":3,"seq":3}}"#;
+        assert_eq!(position.text(), stored);
+        let newer = RunPosition::parse(r#"{"at":2,"seq":2,"what":"new","more":1}"#);
+        assert_eq!(newer.map(|it| it.event), Some(position.event));
+    }
+}

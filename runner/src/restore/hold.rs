@@ -1,0 +1,98 @@
+//! Holds the runs that the notice of a restore lists.
+
+use windlass_engine::control::{Action, RESTORE_CHECK, Request};
+use windlass_engine::{OpenRun, RunId};
+
+use super::course::RunCourse;
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::runner::{Runner, RunnerFuture};
+
+impl Runner {
+    /// Pauses the runs that were open when a restore was noticed, unless that has been done. In etcd
+    /// it waits for the claims of the snapshot's workers to end.
+    pub fn hold_restored(&self) -> RunnerFuture<'static, ()> {
+        self.aside(|runner| async move {
+            let (sign, runs) = runner.unheld()?;
+            for review in runner.compare(&runs).await? {
+                // Another process may have held it, and a person decided, since the list was read.
+                let Some(state) = runner.still_unheld(review.run)? else {
+                    continue;
+                };
+                let request = Request {
+                    run: review.run,
+                    by: RESTORE_CHECK.to_owned(),
+                    reason: Some(review.hold_reason(&sign)),
+                    what: Action::Pause,
+                };
+                let sent = runner.send(request, &runner.clock_of_run(&state)).await;
+                if sent.is_err() && runner.still_unheld(review.run)?.is_some() {
+                    return sent.map(drop);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// As [`hold_restored`](Self::hold_restored), and also if only the lease of an open run knows of
+    /// the restore. A worker would find that when it claims the cluster.
+    pub fn check_leases(&self) -> RunnerFuture<'static, ()> {
+        self.aside(|runner| async move {
+            runner.hold_restored().await?;
+            let mut open = runner.view()?.runs().runs;
+            open.retain(|run| run.ended.is_none() && !run.awaits_recovery());
+            let reviews = runner.compare(&open).await?;
+            let Some(stale) = reviews.iter().find(|review| review.is_stale) else {
+                return Ok(());
+            };
+            let sign = format!("for run {:#}, {}", stale.run, stale.lease);
+            runner.leave_notice(&sign, None)?;
+            runner.hold_restored().await
+        })
+    }
+
+    /// Holds the runs if `failure` is due to a restore, and returns it.
+    pub(crate) async fn held_for(&self, failure: Failure) -> Failure {
+        let held = match self.start_over(&failure).await {
+            Ok(true) => self.hold_restored().await,
+            outcome => outcome.map(drop),
+        };
+        if let Err(failure) = held {
+            self.report(RunnerEvent::JournalCallFailed(&failure));
+        }
+        failure
+    }
+
+    /// The sign of the last restore, and the runs that must be held for it.
+    pub(crate) fn unheld(&self) -> Result<(String, Vec<OpenRun>), Failure> {
+        let notice = match self.restore_notice() {
+            // There is no journal yet.
+            Err(failure) if failure.kind == FailureClass::NotFound => None,
+            notice => notice?,
+        };
+        let Some(notice) = notice else {
+            return Ok(Default::default());
+        };
+        let mut unheld = Vec::new();
+        for run in self.view()?.runs().runs {
+            if let Some(seq) = notice.runs.get(&run.run).filter(|_| run.ended.is_none()) {
+                unheld.extend(self.unless_held_from(run.run, *seq)?);
+            }
+        }
+        Ok((notice.sign, unheld))
+    }
+
+    fn still_unheld(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
+        match self.restore_notice()?.unwrap_or_default().runs.get(&run) {
+            Some(seq) => self.unless_held_from(run, *seq),
+            None => Ok(None),
+        }
+    }
+
+    fn unless_held_from(&self, run: RunId, seq: u64) -> Result<Option<OpenRun>, Failure> {
+        let history = self.history(run)?;
+        let was_held = RunCourse::of(&history, None).was_held_from(seq);
+        let is_due = |run: &OpenRun| run.ended.is_none() && !was_held && !run.awaits_recovery();
+        Ok(OpenRun::fold(&history).filter(is_due))
+    }
+}

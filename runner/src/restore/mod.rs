@@ -1,0 +1,62 @@
+//! A journal that was restored from a backup.
+//!
+//! Two witnesses outlast a restore: each cluster's lease has the positions of its runs, and each
+//! machine remembers what it has seen of a journal in etcd. A process that learns of a restore
+//! leaves a notice with the journal, which ends all workers. Before a worker drives anything, it
+//! holds the runs that the notice lists. A person then continues or ends each of them.
+
+mod course;
+mod hold;
+mod notice;
+mod review;
+mod witness;
+
+use windlass_engine::OpenRun;
+
+use crate::failure::{Failure, FailureClass};
+use crate::runner::{Runner, RunnerFuture};
+use crate::shared::on_own_thread;
+
+pub(crate) use notice::RestoreSignal;
+pub use review::{RunReview, Verdict, can_only_end};
+pub(crate) use witness::WitnessedJournal;
+
+const RESTORED: &str = "the journal was restored from a backup";
+
+const NEXT: &str = "`windlass recover` shows what each open run has lost, and continues or ends it";
+
+/// The error for a run that is held after a restore of its journal.
+pub fn recovery_needed(run: &OpenRun) -> Option<Failure> {
+    let id = run.run;
+    run.awaits_recovery().then(|| {
+        let message = format!("run {id:#} is held, because {RESTORED}");
+        let next = format!("windlass recover {id:#}");
+        Failure::new(FailureClass::NeedsPerson, message, next)
+    })
+}
+
+/// The error that ends a worker which has learned of a restore.
+pub(crate) fn restored(sign: &str) -> Failure {
+    let message = format!("{RESTORED}: {sign}");
+    Failure::new(FailureClass::NeedsPerson, message, NEXT)
+}
+
+/// The inverse of [`restored`].
+fn sign_in(failure: &Failure) -> Option<&str> {
+    failure.message.strip_prefix(RESTORED)?.strip_prefix(": ")
+}
+
+impl Runner {
+    /// Work that talks to clusters and to the journal in turn must not make the caller's thread
+    /// wait for etcd.
+    fn aside<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        &self,
+        work: impl FnOnce(Self) -> F,
+    ) -> RunnerFuture<'static, T> {
+        let work: RunnerFuture<'static, T> = Box::pin(work(self.clone()));
+        if !self.is_shared() {
+            return work;
+        }
+        Box::pin(async { on_own_thread("restore check", work)?.await })
+    }
+}

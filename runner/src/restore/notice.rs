@@ -1,0 +1,171 @@
+//! The notice of a restore: a key in etcd, or a file in the journal's directory.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write as _};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use windlass_engine::journal::{JournalId, private};
+use windlass_engine::{OpenRun, RunId, WorkerHandle};
+use windlass_etcd::{EtcdError, EtcdStore};
+
+use super::{NEXT, restored, sign_in};
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::runner::{Runner, RunnerFuture};
+
+const FILE: &str = "restored.json";
+
+/// Why this process's worker must end, once it has left a notice.
+pub(crate) type RestoreSignal = Arc<watch::Sender<Option<Failure>>>;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct RestoreNotice {
+    /// How the restore was noticed.
+    pub(super) sign: String,
+    /// The runs to hold, each with its next event at that time.
+    pub(super) runs: BTreeMap<RunId, u64>,
+}
+
+impl RestoreNotice {
+    fn parse(text: Option<String>) -> Result<Option<Self>, Failure> {
+        let notice = text.map(|text| serde_json::from_str(&text)).transpose();
+        notice.map_err(|error| unusable(&error))
+    }
+
+    /// The notice that follows this one. It keeps the runs that may not be held yet.
+    fn next(self, sign: &str, open: &[OpenRun], only: Option<RunId>) -> Result<String, Failure> {
+        let entry = |run: &OpenRun| {
+            let is_new = only.is_none_or(|only| only == run.run) && !run.awaits_recovery();
+            let seq = is_new.then_some(&run.next_seq);
+            Some((run.run, *seq.or(self.runs.get(&run.run))?))
+        };
+        let open = open.iter().filter(|run| run.ended.is_none());
+        let next = Self {
+            sign: sign.to_owned(),
+            runs: open.filter_map(entry).collect(),
+        };
+        serde_json::to_string(&next).map_err(|error| unusable(&error))
+    }
+}
+
+impl Runner {
+    pub(super) fn restore_notice(&self) -> Result<Option<RestoreNotice>, Failure> {
+        RestoreNotice::parse(match self.etcd()? {
+            Some(store) => store.restore_notice()?,
+            None => {
+                let path = self.unchecked_dir()?.join(FILE);
+                match fs::read_to_string(&path) {
+                    Ok(text) => Some(text),
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+                    Err(error) => return Err(Failure::io("reading", &path, &error)),
+                }
+            }
+        })
+    }
+
+    /// Whether a restore was ever noticed.
+    pub(crate) fn was_restored(&self) -> Result<bool, Failure> {
+        Ok(self.restore_notice()?.is_some())
+    }
+
+    /// Leaves a notice for all open runs, or `only` for one, and ends this process's worker.
+    pub(super) fn notice_restore(&self, sign: &str, only: Option<RunId>) -> Failure {
+        let failure = match self.leave_notice(sign, only) {
+            Ok(()) => restored(sign),
+            Err(failure) => failure,
+        };
+        self.restore.send_replace(Some(failure.clone()));
+        failure
+    }
+
+    pub(super) fn leave_notice(&self, sign: &str, only: Option<RunId>) -> Result<(), Failure> {
+        if let Some(store) = self.etcd()? {
+            return notice_in_etcd(&store, sign, only).map(drop);
+        }
+        let last = self.restore_notice()?.unwrap_or_default();
+        let text = last.next(sign, &self.view()?.runs().runs, only)?;
+        let dir = self.unchecked_dir()?;
+        let (path, draft) = (dir.join(FILE), dir.join(FILE).with_extension("new"));
+        let write = || {
+            let mut file = private::create(&draft)?;
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(&draft, &path)?;
+            fs::File::open(dir)?.sync_all()
+        };
+        write().map_err(|error| Failure::io("writing", &path, &error))
+    }
+
+    /// Compares a new connection to etcd with what this machine has seen. A login that can't leave
+    /// the notice may still read, and appends nothing.
+    pub(crate) fn recall(&self, store: &EtcdStore, journal: JournalId) -> Result<(), Failure> {
+        // Whatever needs that directory reports what is wrong with it.
+        let dir = self.journal_dir().ok();
+        while let Some(sign) = store.recall(journal, dir)? {
+            let outcome = notice_in_etcd(store, &sign, None);
+            if outcome != Ok(false) {
+                let next = outcome.map_or_else(|failure| failure.message, |_| NEXT.to_owned());
+                let warning = format!("{}; {next}", restored(&sign));
+                self.report(RunnerEvent::JournalWarning(&warning));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops a worker when this process leaves a notice.
+    pub(crate) fn stop_after_restore(
+        &self,
+        worker: WorkerHandle,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        self.restore.send_replace(None);
+        let mut signal = self.restore.subscribe();
+        async move {
+            if signal.wait_for(Option::is_some).await.is_ok() {
+                worker.stop();
+            }
+        }
+    }
+
+    /// Whether a worker or its server has ended with `failure` because the journal was restored.
+    /// If so, all that this runner knows of the journal is dropped, and it can start another.
+    pub fn start_over(&self, failure: &Failure) -> RunnerFuture<'static, bool> {
+        let sign = sign_in(failure).map(str::to_owned);
+        self.aside(|runner| async move {
+            let is_noticed = runner.restore.send_replace(None).is_some();
+            let Some(store) = runner.etcd.connection() else {
+                return Ok(sign.is_some());
+            };
+            // A restore can also make an append or a watch fail in other ways.
+            let sign = sign.or_else(|| match store.refuse_restored() {
+                Err(EtcdError::Restored(sign)) => Some(sign),
+                Ok(()) | Err(_) => None,
+            });
+            let Some(sign) = sign else { return Ok(false) };
+            if !is_noticed {
+                store.remember_loss(&sign);
+            }
+            runner.etcd.disconnect();
+            Ok(true)
+        })
+    }
+}
+
+/// False if another process has just left one.
+fn notice_in_etcd(store: &EtcdStore, sign: &str, only: Option<RunId>) -> Result<bool, Failure> {
+    let last = RestoreNotice::parse(store.restore_notice()?)?.unwrap_or_default();
+    let runs = store.runs()?.into_iter();
+    let runs: Vec<OpenRun> = runs.filter_map(|run| run.state).collect();
+    Ok(store.record_restore(&last.next(sign, &runs, only)?)?)
+}
+
+fn unusable(error: &serde_json::Error) -> Failure {
+    Failure::new(
+        FailureClass::Failed,
+        format!("the journal's notice of a restore is not valid: {error}"),
+        format!("pause the open runs, then delete its file {FILE}, or its key `restored` in etcd"),
+    )
+}

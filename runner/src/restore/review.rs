@@ -1,0 +1,351 @@
+//! Compares runs with their clusters after a restore, and says what may become of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::resume_unwind;
+
+use serde::Serialize;
+use tokio::task::JoinSet;
+use windlass_cluster::views::{ClusterVersion, MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, Query};
+use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
+use windlass_engine::secrets::scrub;
+use windlass_engine::{Json, OpenRun, Pause, Record, RunId};
+use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
+
+use super::RESTORED;
+use super::course::{LostEvents, RunCourse, RunPosition, last_event};
+use super::witness::{answered, read_positions, unanswered, witness_of};
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::journal::abandoned_error;
+use crate::report::{format, list};
+use crate::runner::{Runner, RunnerFuture};
+
+/// How many clusters are asked at once.
+const AT_ONCE: usize = 32;
+
+/// More turns than a person gives one cluster of a fleet.
+const MOST_TURNS: u32 = 32;
+
+/// Characters of a line that lists clusters or pools.
+const LINE: usize = 600;
+
+const ONLY_ENDS: &str = "so it can only be ended";
+
+/// A run beside what its cluster knows. The JSON form is a public contract.
+#[derive(Clone, Debug, Serialize)]
+pub struct RunReview {
+    pub run: RunId,
+    pub workflow: String,
+    /// Its cluster, or the name of a fleet.
+    pub name: String,
+    pub journal: String,
+    pub lease: String,
+    /// `None` for a fleet.
+    pub cluster: Option<String>,
+    pub verdict: Verdict,
+    /// Whether a lease proves that the journal has lost something of it.
+    #[serde(skip)]
+    pub(super) is_stale: bool,
+    #[serde(skip)]
+    pause: Option<Pause>,
+    #[serde(skip)]
+    children: Vec<RunId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    Continue,
+    /// It was paused before the restore, and is so again.
+    Pause,
+    /// Without its workflow, so nothing is repeated or reverted.
+    End,
+}
+
+/// What a cluster said, or why it said nothing.
+struct ClusterReport {
+    positions: Result<BTreeMap<RunId, RunPosition>, Failure>,
+    state: String,
+}
+
+type ClusterReports = BTreeMap<String, ClusterReport>;
+
+/// Whether a held run was known to be stale when it was held.
+pub fn can_only_end(run: &OpenRun) -> bool {
+    let headline = run.paused.as_ref().and_then(|it| it.reason.lines().next());
+    run.awaits_recovery() && headline.is_some_and(|line| line.ends_with(ONLY_ENDS))
+}
+
+impl RunReview {
+    /// What the journal, the lease and the cluster show.
+    pub fn lines(&self) -> Vec<String> {
+        let cluster = self.cluster.as_ref();
+        [
+            format!("journal: {}", self.journal),
+            format!("lease: {}", self.lease),
+        ]
+        .into_iter()
+        .chain(cluster.map(|state| format!("cluster: {state}")))
+        .collect()
+    }
+
+    /// The request that carries the verdict out.
+    pub fn action(&self, by: &str, reason: Option<&str>) -> Result<Action, Failure> {
+        let reason = reason.map(|reason| format!(": {}", scrub(reason)));
+        let reason = reason.unwrap_or_default();
+        let recovery = match (self.verdict, &self.pause) {
+            (Verdict::End, _) => Recovery::End(abandoned_error(by, &format!("{RESTORED}{reason}"))),
+            (Verdict::Continue, _) => Recovery::Continue,
+            (Verdict::Pause, Some(pause)) => Recovery::Pause {
+                by: pause.by.clone(),
+                reason: format!("{} (kept by {by} after a restore{reason})", pause.reason),
+            },
+            (Verdict::Pause, None) => Recovery::Pause {
+                by: by.to_owned(),
+                reason: format!("it had a pause that the restore has lost{reason}"),
+            },
+        };
+        let payload = Json::of(&recovery).map_err(|error| {
+            let message = format!("the decision can't be recorded: {error}");
+            Failure::new(FailureClass::Failed, message, "retry")
+        })?;
+        Ok(Action::Signal {
+            signal: RECOVERY_SIGNAL.to_owned(),
+            payload,
+        })
+    }
+
+    /// The reason of the pause that holds the run.
+    pub(super) fn hold_reason(&self, sign: &str) -> String {
+        let headline = match self.verdict {
+            Verdict::End => format!("{RESTORED} and is behind this run, {ONLY_ENDS}"),
+            Verdict::Continue | Verdict::Pause => {
+                format!("{RESTORED}; no step of this run is known to be lost")
+            }
+        };
+        let lines = self.lines().join("\n");
+        format!("{headline}\n{lines}\nnoticed: {sign}")
+    }
+}
+
+impl Runner {
+    /// Asks the clusters of held runs again. A fleet brings the held runs of its clusters along, and
+    /// comes after them, which is also the order in which to carry the verdicts out.
+    pub fn review(&self, runs: Vec<RunId>) -> RunnerFuture<'static, Vec<RunReview>> {
+        self.aside(|runner| async move {
+            let mut wanted: BTreeSet<RunId> = runs.iter().copied().collect();
+            for run in runs {
+                wanted.extend(open_children(&runner.history(run)?));
+            }
+            let mut held = runner.view()?.runs().runs;
+            held.retain(|run| wanted.contains(&run.run) && run.awaits_recovery());
+            runner.compare(&held).await
+        })
+    }
+
+    pub(super) async fn compare(&self, runs: &[OpenRun]) -> Result<Vec<RunReview>, Failure> {
+        let reports = self.ask_clusters(runs).await;
+        let mut reviews = Vec::new();
+        for run in runs {
+            reviews.push(self.review_run(run, &reports)?);
+        }
+        reviews.sort_by_key(|review| review.cluster.is_none());
+        // A new plan covers all clusters of a fleet, so its runs end together.
+        let ending = |review: &&RunReview| review.verdict == Verdict::End;
+        let ended: BTreeSet<RunId> = reviews.iter().filter(ending).map(|it| it.run).collect();
+        let fleets = reviews.iter().filter(|review| {
+            ending(review) || review.children.iter().any(|run| ended.contains(run))
+        });
+        let ended: BTreeSet<RunId> = fleets
+            .flat_map(|review| review.children.iter().copied().chain([review.run]))
+            .collect();
+        for review in reviews.iter_mut().filter(|it| ended.contains(&it.run)) {
+            if std::mem::replace(&mut review.verdict, Verdict::End) != Verdict::End {
+                review
+                    .lease
+                    .push_str("; another run of the fleet is behind");
+            }
+        }
+        Ok(reviews)
+    }
+
+    fn review_run(&self, run: &OpenRun, reports: &ClusterReports) -> Result<RunReview, Failure> {
+        let report = witness_of(run).and_then(|cluster| reports.get(&cluster));
+        let positions = report.map(|report| report.positions.as_ref());
+        let witness = positions.and_then(|found| found.ok()?.get(&run.run).copied());
+        let history = self.history(run.run)?;
+        let course = RunCourse::of(&history, witness);
+        let is_fleet = fleet_input(run).is_some();
+        let behind = self.clusters_behind(run, reports)?;
+        let (is_behind, lease) = match (positions, witness, course.lost()) {
+            (_, Some(witness), Some(lost)) if lost == LostEvents::Progress || behind.is_empty() => {
+                (
+                    lost == LostEvents::Progress,
+                    format!("the run {witness}, which the journal lacks"),
+                )
+            }
+            _ if !behind.is_empty() => {
+                let clusters = format::count(behind.len(), "cluster");
+                let text = format!(
+                    "the journal lacks progress on {clusters}: {}",
+                    behind.join(", ")
+                );
+                (true, format::one_line(&text, LINE))
+            }
+            _ if is_fleet => (false, "no cluster that answers knows more".to_owned()),
+            (_, Some(witness), _) => (false, format!("the run {witness}, as in the journal")),
+            (Some(Ok(_)), None, _) if course.has_steps => {
+                let text = "it has no position of this run, so the run may have gone on";
+                (true, text.to_owned())
+            }
+            (Some(Ok(_)) | None, None, _) => (false, "the run has not started".to_owned()),
+            (Some(Err(failure)), None, _) => {
+                let text = format!("it is compared before the run goes on, but now {failure}");
+                (false, format::one_line(&text, LINE))
+            }
+        };
+        let verdict = if is_behind {
+            Verdict::End
+        } else if course.pause.is_some() || course.lost().is_some() {
+            Verdict::Pause
+        } else {
+            Verdict::Continue
+        };
+        Ok(RunReview {
+            run: run.run,
+            workflow: run.workflow.clone(),
+            name: self.run_label(run),
+            journal: journal_line(&history),
+            lease,
+            cluster: report.filter(|_| !is_fleet).map(|it| it.state.clone()),
+            verdict,
+            is_stale: course.is_stale() || !behind.is_empty(),
+            pause: course.pause,
+            children: open_children(&history),
+        })
+    }
+
+    /// The clusters on which a fleet has come further than the journal knows.
+    fn clusters_behind(
+        &self,
+        fleet: &OpenRun,
+        reports: &ClusterReports,
+    ) -> Result<Vec<String>, Failure> {
+        let mut behind = Vec::new();
+        let input = fleet_input(fleet);
+        for (_, member) in input.iter().flat_map(|input| input.members()) {
+            let report = reports.get(&member.id);
+            let Some(positions) = report.and_then(|it| it.positions.as_ref().ok()) else {
+                continue;
+            };
+            for child in (1..=MOST_TURNS).map(|turn| child_id(fleet.run, &member.name, turn)) {
+                let Some(witness) = positions.get(&child).copied() else {
+                    continue;
+                };
+                let course = RunCourse::of(&self.history(child)?, Some(witness));
+                if course.lost() == Some(LostEvents::Progress) {
+                    behind.push(member.name.clone());
+                    break;
+                }
+            }
+        }
+        Ok(behind)
+    }
+
+    async fn ask_clusters(&self, runs: &[OpenRun]) -> ClusterReports {
+        let mut clusters: BTreeSet<String> = runs.iter().filter_map(witness_of).collect();
+        for input in runs.iter().filter_map(fleet_input) {
+            clusters.extend(input.members().map(|(_, member)| member.id.clone()));
+        }
+        let mut reports = ClusterReports::new();
+        let mut asking = JoinSet::new();
+        loop {
+            while asking.len() < AT_ONCE
+                && let Some(id) = clusters.pop_first()
+            {
+                let runner = self.clone();
+                asking.spawn(async move { (runner.ask_cluster(&id).await, id) });
+            }
+            match asking.join_next().await {
+                Some(Ok((report, id))) => drop(reports.insert(id, report)),
+                Some(Err(error)) => resume_unwind(error.into_panic()),
+                None => return reports,
+            }
+        }
+    }
+
+    async fn ask_cluster(&self, id: &str) -> ClusterReport {
+        match answered(self.reach_witness(id)).await {
+            Ok(cluster) => ClusterReport {
+                positions: answered(read_positions(&cluster)).await,
+                state: (answered(describe(&cluster)).await)
+                    .unwrap_or_else(|failure| format!("unknown: {failure}")),
+            },
+            Err(failure) => ClusterReport {
+                positions: Err(failure),
+                state: "unknown".to_owned(),
+            },
+        }
+    }
+}
+
+/// Where the history stood before it was held.
+fn journal_line(history: &[Record]) -> String {
+    let mut state = history.first().and_then(OpenRun::begin);
+    let mut before = state.clone();
+    for record in history.iter().skip(1) {
+        state.iter_mut().for_each(|state| state.apply(record));
+        if state.as_ref().is_some_and(|state| !state.awaits_recovery()) {
+            before.clone_from(&state);
+        }
+    }
+    before.map_or_else(String::new, |run| {
+        let step = list::step(&run).map(|step| format!(": {step}"));
+        format!("it ends {}{}", last_event(&run), step.unwrap_or_default())
+    })
+}
+
+fn open_children(history: &[Record]) -> Vec<RunId> {
+    let Some(mut fleet) = history.first().and_then(FleetHistory::begin) else {
+        return Vec::new();
+    };
+    history
+        .iter()
+        .skip(1)
+        .for_each(|record| fleet.apply(record));
+    let members = fleet.progress.members.iter();
+    members.filter_map(MemberProgress::open_run).collect()
+}
+
+/// `at 4.16.20, updating to 4.17.11; pool worker is paused`
+async fn describe(cluster: &Cluster) -> Result<String, Failure> {
+    let version = cluster.get::<ClusterVersion>(None, "version").await;
+    let Some(version) = version.map_err(|error| unanswered(&error))? else {
+        return Ok("it has no OpenShift version".to_owned());
+    };
+    let completed = version.completed().map_or("no release", |it| &it.version);
+    let mut parts = vec![match version.status.history.first() {
+        Some(last) if last.version != completed => {
+            format!("at {completed}, updating to {}", last.version)
+        }
+        Some(_) | None => format!("at {completed}"),
+    }];
+    // Not every workflow's role may list pools, and not every cluster has them.
+    let pools = cluster.list::<MachineConfigPool>(&Query::default()).await;
+    for pool in pools.unwrap_or_default() {
+        let (updated, all) = (pool.status.updated_machine_count, pool.status.machine_count);
+        if pool.spec.paused || updated < all {
+            let paused = if pool.spec.paused {
+                "is paused and "
+            } else {
+                ""
+            };
+            let name = pool.name();
+            parts.push(format!(
+                "pool {name} {paused}has {updated} of {all} nodes updated"
+            ));
+        }
+    }
+    Ok(format::one_line(&parts.join("; "), LINE))
+}

@@ -1,0 +1,304 @@
+//! Puts the positions of runs on their clusters' leases, and compares histories with them.
+//!
+//! A fleet has no lease. That of its first cluster keeps what a person has decided about it.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{self, RunPositions};
+use windlass_engine::control::RESTORE_CHECK;
+use windlass_engine::journal::{
+    Journal, JournalError, LockOwner, OperationalNote, RecoveryNote, RunHead,
+};
+use windlass_engine::{Clock as _, Event, NewEvent, OpenRun, Record, RunId, SystemClock};
+
+use super::course::{LostEvents, RunCourse, RunPosition};
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::identity::hostname;
+use crate::locate::{ReachedCluster, no_context};
+use crate::runner::{Runner, RunnerFuture};
+
+/// How long a cluster that is not being driven gets to answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// The same for a position, while a command or a worker's exit waits.
+const WRITE_LIMIT: Duration = Duration::from_secs(3);
+
+/// The journal of one cluster's worker, which reads each run's history before it acts.
+pub(crate) struct WitnessedJournal {
+    journal: Box<dyn Journal>,
+    runner: Runner,
+    /// `None` for a fleet.
+    positions: Option<RunPositions>,
+    runs: BTreeMap<RunId, RunCourse>,
+}
+
+impl WitnessedJournal {
+    pub(crate) fn around(
+        journal: Box<dyn Journal>,
+        runner: Runner,
+        positions: Option<RunPositions>,
+    ) -> Box<dyn Journal> {
+        Box::new(Self {
+            journal,
+            runner,
+            positions,
+            runs: BTreeMap::new(),
+        })
+    }
+
+    fn note_position(&self, run: RunId, position: &RunPosition) {
+        match &self.positions {
+            Some(positions) => {
+                positions.note(run, position.text());
+                if position.is_decision() {
+                    positions.publish();
+                }
+            }
+            None if position.is_decision() => drop(tokio::spawn(self.runner.publish(run))),
+            None => {}
+        }
+    }
+}
+
+impl Journal for WitnessedJournal {
+    fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
+        self.journal.append(events)?;
+        for new in events {
+            if matches!(&new.event, Event::RunPaused { by, .. } if by == RESTORE_CHECK) {
+                // No worker may keep a held run. A directory's notice reaches it in no other way.
+                let failure = super::restored("another process has noticed it");
+                self.runner.restore.send_replace(Some(failure));
+            }
+            let Some(course) = self.runs.get_mut(&new.run) else {
+                continue;
+            };
+            let before = course.position;
+            course.apply(new.seq, new.at, &new.event);
+            let position = course.position;
+            if position != before {
+                self.note_position(new.run, &position);
+            }
+            if new.event.ends_run() {
+                self.runs.remove(&new.run);
+            }
+        }
+        Ok(())
+    }
+
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), JournalError> {
+        if self.runs.contains_key(&run) {
+            return self.journal.replay(run, each);
+        }
+        let witness = self.positions.as_ref().and_then(|it| it.on_lease(run));
+        let witness = witness.as_deref().and_then(RunPosition::parse);
+        let mut course = RunCourse::against(witness);
+        let (mut is_open, mut wanted) = (false, ControlFlow::Continue(()));
+        self.journal.replay(run, &mut |record| {
+            course.apply(record.seq, record.at, &record.event);
+            is_open = !record.event.ends_run();
+            if wanted.is_continue() {
+                wanted = each(record);
+            }
+            ControlFlow::Continue(())
+        })?;
+        if !is_open {
+            return Ok(());
+        }
+        if self.runner.refuse_stale(run, &course, witness).is_err() {
+            // To the engine, a run that has gone on without this journal is another writer's.
+            let owner = LockOwner {
+                pid: std::process::id(),
+                host: hostname(),
+                since: SystemClock.now(),
+            };
+            return Err(JournalError::Locked { owner });
+        }
+        self.note_position(run, &course.position);
+        self.runs.insert(run, course);
+        Ok(())
+    }
+
+    fn runs(&mut self) -> Result<Vec<RunHead>, JournalError> {
+        self.journal.runs()
+    }
+
+    fn note(&mut self, note: OperationalNote) {
+        self.journal.note(note);
+    }
+
+    fn notes(&mut self, run: RunId) -> Vec<OperationalNote> {
+        self.journal.notes(run)
+    }
+
+    fn incarnation(&self) -> u64 {
+        self.journal.incarnation()
+    }
+
+    fn recovery(&self) -> &[RecoveryNote] {
+        self.journal.recovery()
+    }
+
+    fn stored_bytes(&self, event: &Event) -> usize {
+        self.journal.stored_bytes(event)
+    }
+
+    fn close(self: Box<Self>) -> Result<(), JournalError> {
+        self.journal.close()
+    }
+}
+
+impl Runner {
+    fn refuse_stale(
+        &self,
+        run: RunId,
+        course: &RunCourse,
+        witness: Option<RunPosition>,
+    ) -> Result<(), Failure> {
+        let Some(witness) = witness.filter(|_| course.is_stale()) else {
+            return Ok(());
+        };
+        let sign = format!("its cluster's lease says that run {run:#} {witness}");
+        Err(self.notice_restore(&sign, course.was_held_since(&witness).then_some(run)))
+    }
+
+    /// Fails if the lease knows more of one of the cluster's open runs than the journal.
+    pub(crate) fn refuse_stale_runs(&self, positions: &RunPositions) -> Result<(), Failure> {
+        for state in self.view()?.runs().runs {
+            let is_due = state.ended.is_none() && !state.awaits_recovery();
+            if let Some(witness) = positions.on_lease(state.run).filter(|_| is_due) {
+                let witness = RunPosition::parse(&witness);
+                let course = RunCourse::of(&self.history(state.run)?, witness);
+                self.refuse_stale(state.run, &course, witness)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a fleet is about to start a run that its cluster has had before.
+    pub(crate) async fn refuse_lost_child(
+        &self,
+        cluster: &Cluster,
+        fleet: RunId,
+        child: RunId,
+    ) -> Result<(), Failure> {
+        // The start reports a lease that can't be read.
+        let positions = read_positions(cluster).await.unwrap_or_default();
+        let Some(witness) = positions.get(&child) else {
+            return Ok(());
+        };
+        if !self.history(child)?.is_empty() {
+            return Ok(());
+        }
+        let sign = format!("its cluster's lease says that run {child:#} {witness}");
+        let is_known = RunCourse::of(&self.history(fleet)?, None).was_held_since(witness);
+        let failure = self.notice_restore(&sign, is_known.then_some(fleet));
+        // Any other kind would count as the cluster's failure.
+        Err(Failure {
+            kind: FailureClass::Unavailable,
+            ..failure
+        })
+    }
+
+    /// Fails if the journal has lost a decision about a fleet. Its first cluster may be away.
+    pub(crate) fn refuse_stale_fleet(&self, fleet: &OpenRun) -> RunnerFuture<'static, ()> {
+        let run = fleet.run;
+        let cluster = witness_of(fleet).filter(|_| !fleet.open.is_empty());
+        self.aside(move |runner| async move {
+            let Some(cluster) = cluster else {
+                return Ok(());
+            };
+            let read = async { read_positions(&*runner.reach_witness(&cluster).await?).await };
+            let positions = within(WRITE_LIMIT, read).await.unwrap_or_default();
+            let witness = positions.get(&run).copied();
+            let course = RunCourse::of(&runner.history(run)?, witness);
+            runner.refuse_stale(run, &course, witness)
+        })
+    }
+
+    /// Puts a person's decision on the lease, for a run whose cluster no worker holds. If the
+    /// cluster does not answer, the run's next worker does it.
+    pub(crate) fn publish(&self, run: RunId) -> impl Future<Output = ()> + Send + use<> {
+        let written = self.aside(move |runner| async move {
+            let history = runner.history(run)?;
+            let position = RunCourse::of(&history, None).position;
+            let cluster = history.first().and_then(OpenRun::begin);
+            let cluster = cluster.as_ref().and_then(witness_of);
+            let is_due = |id: &String| position.is_decision() && runner.known_context(id).is_some();
+            let Some(cluster) = cluster.filter(is_due) else {
+                return Ok(());
+            };
+            let is_ours = |found: &str| {
+                let course = RunCourse::of(&history, RunPosition::parse(found));
+                course.lost() != Some(LostEvents::Progress) && !course.is_stale()
+            };
+            let write = async {
+                let cluster = runner.reach_witness(&cluster).await?;
+                let written =
+                    lease::write_position(&cluster, run, &position.text(), &is_ours).await;
+                written.map_err(|error| unanswered(&error))
+            };
+            within(WRITE_LIMIT, write).await
+        });
+        async move {
+            if let Err(failure) = written.await {
+                tracing::debug!(%run, %failure, "the position is not on the cluster's lease");
+            }
+        }
+    }
+
+    pub(super) async fn reach_witness(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
+        let quiet = self.reporting_to(|_| {});
+        let ReachedCluster { cluster, .. } = quiet.reach(Some(id), self.candidates(id)).await?;
+        cluster.check_identity(id).map_err(|_| no_context(id))?;
+        Ok(cluster)
+    }
+
+    /// Empty for a run that the journal does not have.
+    pub(super) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
+        Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?)
+    }
+}
+
+/// The cluster whose lease has a run's position.
+pub(super) fn witness_of(run: &OpenRun) -> Option<String> {
+    match fleet_input(run) {
+        Some(input) => Some(input.members().next()?.1.id.clone()),
+        None => run.cluster.clone(),
+    }
+}
+
+pub(super) async fn read_positions(
+    cluster: &Cluster,
+) -> Result<BTreeMap<RunId, RunPosition>, Failure> {
+    let positions = lease::read_positions(cluster).await;
+    let positions = positions.map_err(|error| unanswered(&error))?.into_iter();
+    let parse = |(run, text): (RunId, String)| Some((run, RunPosition::parse(&text)?));
+    Ok(positions.filter_map(parse).collect())
+}
+
+pub(super) async fn answered<T>(
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    within(ANSWER_LIMIT, call).await
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let answer = tokio::time::timeout(limit, call).await;
+    answer.unwrap_or_else(|_| Err(unanswered(&"the cluster does not answer")))
+}
+
+pub(super) fn unanswered(cause: &dyn std::fmt::Display) -> Failure {
+    Failure::new(FailureClass::Unavailable, cause.to_string(), "retry")
+}

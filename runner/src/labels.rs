@@ -26,6 +26,7 @@ const ADDRESS: &str = "address";
 const VERSION: &str = "version";
 const TARGET: &str = "target";
 const REASON: &str = "reason";
+const FILE: &str = "file";
 
 /// Labels are part of the summary that etcd rewrites at each step.
 const LONGEST: usize = 200;
@@ -70,6 +71,10 @@ impl RunLabels {
             .and_then(server_name)
             .unwrap_or_else(|| name.to_owned());
         self.on(known).with(CLUSTER, Some(&name))
+    }
+
+    pub(crate) fn for_file(self, name: Option<&str>) -> Self {
+        self.with(FILE, name)
     }
 
     fn with(mut self, key: &'static str, text: Option<&str>) -> Self {
@@ -129,6 +134,14 @@ pub fn cell(run: &OpenRun) -> String {
     let id = || Some(one_line(run.cluster.as_deref()?, ID_WIDTH));
     let name = name(run).map(|name| one_line(&name, NAME_WIDTH));
     name.or_else(id).unwrap_or_else(|| "-".to_owned())
+}
+
+/// The name in the file that a run was started from.
+pub fn file(run: &OpenRun) -> Option<String> {
+    if run.workflow == FLEET {
+        return name(run);
+    }
+    label(run, FILE).map(str::to_owned)
 }
 
 /// `cluster east` or `fleet spring`.

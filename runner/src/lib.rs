@@ -109,7 +109,9 @@ pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};
 pub use session::Session;
-pub use shared::{JournalMember, JournalOutage, UnitClaim, on_own_thread, unblocked};
+pub use shared::{
+    JournalMember, JournalOutage, UnitClaim, on_own_thread, on_own_thread_with, unblocked,
+};
 pub use start::{StartOptions, Started, Starter};
 pub use supervisor::{DrivenRun, MetricSink};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};

@@ -134,6 +134,8 @@ let timer;
 
 function schedule() {
   if (isFetching) return;
+  // No event announces the end of a plan.
+  if ($("[data-busy]")) isChanged = true;
   const pace = document.hidden ? HIDDEN : VISIBLE;
   const wait = isChanged ? Math.max(pace.changed, (1 - credit) * 1000, took) : pace.unchanged;
   clearTimeout(timer);
@@ -252,7 +254,8 @@ function goBack(target) {
     target.blur();
   } else if (!$("#keys").matches(":popover-open") && !hasDraft()) {
     const parts = location.pathname.split("/");
-    if (parts[1]) location.assign(parts.length > 3 ? parts.slice(0, 3).join("/") : "/");
+    const top = parts[1] === "files" && parts[2] ? "/files" : "/";
+    if (parts[1]) location.assign(parts.length > 3 ? parts.slice(0, 3).join("/") : top);
   }
 }
 

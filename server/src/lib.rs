@@ -8,6 +8,7 @@ mod api;
 mod call;
 mod clusters;
 mod drivers;
+mod files;
 mod http;
 mod metrics;
 pub mod notify;
@@ -18,6 +19,9 @@ mod steer;
 mod tracker;
 
 pub use crate::http::{DEFAULT_ADDRESS, HttpOptions, ProxyOptions, TlsFiles};
+pub use files::{
+    ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
+};
 pub use metrics::WorkerMetrics;
 pub use notify::NotifyTargets;
 pub use page::html_export;

@@ -15,6 +15,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_runner::{Failure, FailureClass, JournalMember, Runner};
 
 use crate::drivers::RunDrivers;
+use crate::files::{MaintenanceFiles, ServedFiles};
 use crate::http::{BoundListener, Credentials, HttpOptions, PublicUrl, Site, accept};
 use crate::metrics::WorkerMetrics;
 use crate::notify::{self, NotifyTargets};
@@ -28,6 +29,7 @@ pub struct BoundServer {
     reloads: Arc<Notify>,
     url: PublicUrl,
     address: SocketAddr,
+    files: Option<Arc<ServedFiles>>,
 }
 
 /// The worker that a server shows, and where the server reports.
@@ -67,6 +69,7 @@ impl BoundServer {
             reloads: Arc::default(),
             address,
             url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
+            files: None,
         })
     }
 
@@ -78,6 +81,15 @@ impl BoundServer {
     /// With the port that was chosen, if the options left that open.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Lets people plan and start these files.
+    #[must_use]
+    pub fn with_files(self, files: Option<Arc<dyn MaintenanceFiles>>) -> Self {
+        Self {
+            files: files.map(ServedFiles::new),
+            ..self
+        }
     }
 
     /// Lines for the log, without a secret.
@@ -136,8 +148,14 @@ impl BoundServer {
             own: worker.owner,
             member: worker.member,
         };
-        let (tracker, inbox) =
-            Tracker::load(worker.runner, worker.handle, drivers, worker.log).await?;
+        let (tracker, inbox) = Tracker::load(
+            worker.runner,
+            worker.handle,
+            drivers,
+            self.files,
+            worker.log,
+        )
+        .await?;
         let tracker = Arc::new(tracker);
         let (running, stopping) = watch::channel(());
         let url = self.url.as_str().to_owned();

@@ -29,6 +29,7 @@ use windlass_workflows::fleet::FleetHistory;
 
 use crate::access::Caller;
 use crate::drivers::RunDrivers;
+use crate::files::ServedFiles;
 use crate::redact::RunRedactor;
 
 /// How many log lines of all runs are kept for the first screen.
@@ -67,6 +68,8 @@ pub(crate) struct TrackerState {
     runner: Runner,
     worker: WorkerHandle,
     pub(crate) drivers: RunDrivers,
+    /// `None` if the server was given no maintenance files.
+    pub(crate) files: Option<Arc<ServedFiles>>,
     registry: Registry,
     runs: Mutex<TrackedRuns>,
     changes: broadcast::Sender<RunChange>,
@@ -160,6 +163,7 @@ impl Tracker {
         runner: Runner,
         worker: WorkerHandle,
         drivers: RunDrivers,
+        files: Option<Arc<ServedFiles>>,
         log: LogSink,
     ) -> Result<(Self, TrackerInbox), Failure> {
         // Subscribe first, so that no event falls between the journal and the updates.
@@ -169,6 +173,7 @@ impl Tracker {
             runner,
             worker,
             drivers,
+            files,
             registry: offline_registry(),
             runs: Mutex::default(),
             changes: broadcast::Sender::new(BACKLOG),

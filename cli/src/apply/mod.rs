@@ -5,6 +5,7 @@ mod change;
 mod proposal;
 mod render;
 mod review;
+mod served;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,7 @@ use windlass_runner::{Failure, FailureClass, FileRun, FileRuns};
 
 pub(crate) use change::FileChange;
 pub(crate) use proposal::{ApplyTerms, Proposal, ProposedWork};
+pub(crate) use served::FilesOnDisk;
 
 use crate::app::App;
 use crate::args::config::Config;

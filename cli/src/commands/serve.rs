@@ -9,11 +9,12 @@ use rustix::fs::{FileType, fstat};
 use windlass_cluster::PlainHttp;
 use windlass_runner::{ActiveWorker, Failure, FailureClass, ServeOptions};
 use windlass_server::{
-    BoundServer, DEFAULT_ADDRESS, HttpOptions, NotifyTargets, ProxyOptions, RunningServer,
-    ServedWorker, TlsFiles, WorkerMetrics,
+    BoundServer, DEFAULT_ADDRESS, HttpOptions, MaintenanceFiles, NotifyTargets, ProxyOptions,
+    RunningServer, ServedWorker, TlsFiles, WorkerMetrics,
 };
 
 use crate::app::App;
+use crate::apply::FilesOnDisk;
 use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
@@ -26,6 +27,10 @@ use crate::live::signals::{ServerOrder, ServerSignals};
 /// SIGTERM leaves every run resumable. SIGHUP reloads the tokens, roles and certificate.
 #[derive(clap::Args)]
 pub(crate) struct Args {
+    /// Maintenance files, or directories of them, that people may plan and start on the page and
+    /// through the API
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    files: Vec<PathBuf>,
     /// The IP address and port to listen on; beyond loopback only with TLS
     #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
     listen: SocketAddr,
@@ -117,6 +122,7 @@ async fn serve(
 ) -> Result<Outcome, Failure> {
     let targets = notify_targets(app)?;
     let bound = BoundServer::bind(http, &app.journal()?)?;
+    let bound = bound.with_files(maintenance_files(app, &args.files)?);
     http.listen = bound.address();
     bound.check_rules(&app.runner)?;
     let metrics = WorkerMetrics::default();
@@ -193,7 +199,36 @@ async fn start_server(
         app.ui.info(line);
     }
     app.ui.exact(&format!("{link}\n"))?;
+    report_own_cluster(app);
     Ok(server)
+}
+
+/// A bad file is logged, and stops neither the server nor another file.
+fn maintenance_files(
+    app: &App,
+    paths: &[PathBuf],
+) -> Result<Option<Arc<dyn MaintenanceFiles>>, Failure> {
+    if paths.is_empty() {
+        return Ok(None);
+    }
+    let files = FilesOnDisk::new(app, paths)?;
+    for failure in files.list().into_iter().filter_map(|one| one.summary.err()) {
+        app.ui.notice(&format!("warning: {failure}"));
+    }
+    Ok(Some(Arc::new(files)))
+}
+
+/// In the background, because a pod's API server may be away.
+fn report_own_cluster(app: &App) {
+    let runner = app.runner.clone();
+    let ui = app.ui.clone();
+    tokio::spawn(async move {
+        match runner.own_cluster().await {
+            Ok(None) => {}
+            Ok(Some(id)) => ui.info(&format!("running in cluster {id}, which it won't maintain")),
+            Err(failure) => ui.notice(&format!("warning: {failure}; {}", failure.next)),
+        }
+    });
 }
 
 /// That is how systemd connects a service to the system log.

@@ -20,3 +20,5 @@ pub(crate) use plan::FleetPlan;
 pub(crate) use rehearsal::{FleetRehearsalArgs, rehearse};
 pub(crate) use schema::schema;
 pub(crate) use subject::{CommandTarget, FleetArgs};
+pub(crate) use survey::discover;
+pub(crate) use yaml::is_other_yaml;

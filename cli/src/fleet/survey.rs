@@ -74,7 +74,7 @@ pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, F
     })
 }
 
-async fn discover(
+pub(crate) async fn discover(
     app: &App,
     file: &FleetFile,
 ) -> Result<(Vec<DiscoveredCluster>, Vec<String>), Failure> {

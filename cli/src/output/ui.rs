@@ -81,6 +81,16 @@ impl Ui {
         }
     }
 
+    /// For work in the background: it prints only notices, and never draws or asks.
+    pub(crate) fn unattended(&self) -> Self {
+        Self {
+            detail: Detail::Quiet,
+            draws: false,
+            asks: false,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn verbose(&self) -> bool {
         self.detail == Detail::Verbose
     }

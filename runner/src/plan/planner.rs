@@ -63,6 +63,14 @@ impl Planner {
         &self.cluster
     }
 
+    /// The name that a run would record.
+    pub async fn cluster_name(&self) -> Option<String> {
+        match &self.name {
+            Some(name) => Some(name.clone()),
+            None => cluster_name(&self.cluster).await,
+        }
+    }
+
     pub fn now(&self) -> Timestamp {
         self.clock.now()
     }
@@ -189,10 +197,7 @@ async fn plan_for(
         plan.digest = plan.digest_of_content();
     }
     let outline = Outline {
-        cluster_name: match &planner.name {
-            Some(name) => Some(name.clone()),
-            None => cluster_name(cluster).await,
-        },
+        cluster_name: planner.cluster_name().await,
         ..outline(&found, &plan)
     };
     Ok(PreparedRun {

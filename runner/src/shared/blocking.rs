@@ -39,6 +39,19 @@ where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
 {
+    on_own_thread_with(name, || work)
+}
+
+/// The same for a future that can't be sent: `make` creates it on its thread.
+pub fn on_own_thread_with<T, M, F>(
+    name: &str,
+    make: M,
+) -> Result<impl Future<Output = T> + Send + use<T, M, F>, Failure>
+where
+    T: Send + 'static,
+    M: FnOnce() -> F + Send + 'static,
+    F: Future<Output = T>,
+{
     let failed = |error: std::io::Error| {
         Failure::new(
             FailureClass::Failed,
@@ -50,7 +63,7 @@ where
     let runtime = builder.enable_all().build().map_err(failed)?;
     let (report, outcome) = oneshot::channel();
     let run = move || {
-        let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(work)));
+        let outcome = catch_unwind(AssertUnwindSafe(|| runtime.block_on(make())));
         // A call that still waits for etcd must not delay the exit.
         runtime.shutdown_background();
         // The caller may not wait for the result.

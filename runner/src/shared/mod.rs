@@ -11,7 +11,7 @@ mod reachability;
 mod relay;
 mod sound;
 
-pub use blocking::{on_own_thread, unblocked};
+pub use blocking::{on_own_thread, on_own_thread_with, unblocked};
 pub(crate) use board::JournalBoard;
 pub(crate) use contexts::SharedContexts;
 pub(crate) use deliver::{RequestRules, deliver};

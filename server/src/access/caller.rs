@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use windlass_runner::approval::ApprovalRules;
+use windlass_runner::approval::{ApprovalRule, ApprovalRules};
 use windlass_runner::rollout::NamePattern;
 use windlass_runner::{Failure, FailureClass};
 
@@ -82,6 +82,11 @@ impl Caller {
     /// Also decides who sees what belongs to no cluster.
     pub(crate) fn sees_all(&self) -> bool {
         self.patterns(Role::Viewer).any(|pattern| pattern.0 == "*")
+    }
+
+    /// What applies to approvals on these clusters.
+    pub(crate) fn rule_on(&self, clusters: &[String]) -> ApprovalRule {
+        self.rules.on(clusters)
     }
 
     /// Fails unless it has the role on each of the clusters.

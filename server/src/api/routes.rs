@@ -22,7 +22,7 @@ use crate::clusters;
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
-type ApiResult = Result<HttpReply, HttpError>;
+pub(super) type ApiResult = Result<HttpReply, HttpError>;
 
 /// The header of a status that carries its [`steer::state_digest`].
 const STATE_DIGEST: &str = "windlass-state-digest";
@@ -58,6 +58,9 @@ async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
             Method::GET => json(&clusters::objects(tracker)),
             _ => Ok(only("GET")),
         };
+    }
+    if let ["api", "v1", "files", rest @ ..] = segments.as_slice() {
+        return super::files::route(tracker, call, rest).await;
     }
     let ["api", "v1", "runs", rest @ ..] = segments.as_slice() else {
         return Err(no_route(call));
@@ -185,8 +188,11 @@ async fn act(
 }
 
 /// Refuses unknown fields: a misspelt `digest` must not pass as none.
-fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
-    let next = format!("send a JSON object with the fields {}", known.join(", "));
+pub(super) fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
+    let next = match known {
+        [] => "send an empty JSON object".to_owned(),
+        _ => format!("send a JSON object with the fields {}", known.join(", ")),
+    };
     let body = if body.is_empty() { b"{}" } else { body };
     let object: BTreeMap<String, Value> = serde_json::from_slice(body).map_err(|error| {
         Failure::usage(format!("the body is not a JSON object: {error}"), &next)
@@ -196,7 +202,9 @@ fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
             Err(Failure::usage(format!("there is no field {name}"), &next))
         }
         Value::Number(number) if name == "step" => Ok((name, number.to_string())),
-        Value::Bool(flag) if name == "children" => Ok((name, flag.to_string())),
+        Value::Bool(flag) if ["children", "leave_out_blocked"].contains(&name.as_str()) => {
+            Ok((name, flag.to_string()))
+        }
         // An unset shell variable must not switch the comparison off.
         Value::String(text) if name != "digest" || !text.trim().is_empty() => Ok((name, text)),
         Value::String(_) => Err(Failure::usage("the field digest is empty", &next)),
@@ -219,7 +227,7 @@ fn parameter<T: FromStr>(query: &Params, name: &str, form: &str) -> Result<Optio
     query.get(name).map(parse).transpose()
 }
 
-fn json(value: &impl Serialize) -> ApiResult {
+pub(super) fn json(value: &impl Serialize) -> ApiResult {
     let text = serde_json::to_string(value).map_err(|error| unwritable(&error))?;
     Ok(reply(StatusCode::OK, JSON, text + "\n"))
 }
@@ -233,7 +241,7 @@ fn unwritable(error: &serde_json::Error) -> Failure {
     )
 }
 
-fn only(method: &'static str) -> HttpReply {
+pub(super) fn only(method: &'static str) -> HttpReply {
     let message = format!("this route takes only {method}");
     let mut reply = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
     reply
@@ -242,7 +250,7 @@ fn only(method: &'static str) -> HttpReply {
     reply
 }
 
-fn no_route(call: &HttpCall) -> HttpError {
+pub(super) fn no_route(call: &HttpCall) -> HttpError {
     let message = format!("there is no route /{}", call.path.join("/"));
     Failure::not_found(message, SEE_DOCS).into()
 }

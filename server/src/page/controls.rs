@@ -373,7 +373,7 @@ fn text_field(label: &str, name: &str, typed: Option<&str>, required: bool) -> M
 }
 
 /// The script shows this instead of replacing a form.
-fn stale_notice(text: &str) -> Markup {
+pub(super) fn stale_notice(text: &str) -> Markup {
     html! {
         p.stale role="alert" hidden {
             (text) " " button type="button" data-release { "Show the current state" }

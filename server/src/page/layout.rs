@@ -59,7 +59,7 @@ pub(super) fn page(
         html lang="en" {
             head { (head(&title, icon)) script defer src=(assets::address("page.js")) {} }
             body data-run=[content.run] data-version=(*VERSION) {
-                (top_bar(call, waiting))
+                (top_bar(call, waiting, tracker.files.is_some()))
                 div #away role="alert" hidden {}
                 (content.notice)
                 main #main { (journal_trouble(tracker, content)) (content.body) }
@@ -102,7 +102,7 @@ fn head(title: &str, icon: &str) -> Markup {
     }
 }
 
-fn top_bar(call: &HttpCall, waiting: usize) -> Markup {
+fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Markup {
     let current = |path: &[&str]| (call.segments() == path).then_some("page");
     html! {
         header.top {
@@ -114,6 +114,7 @@ fn top_bar(call: &HttpCall, waiting: usize) -> Markup {
                 }
                 a href="/clusters" aria-current=[current(&["clusters"])] { "Clusters" }
                 a href="/runs" aria-current=[current(&["runs"])] { "Runs" }
+                @if has_files { a href="/files" aria-current=[current(&["files"])] { "Files" } }
             }
             span #pulse hidden { "Live" }
             button #help.quiet type="button" popovertarget="keys" hidden { "Keys" }

@@ -5,6 +5,7 @@ mod attention;
 mod clusters;
 mod controls;
 mod export;
+mod files;
 mod fleet;
 mod forecast;
 mod glance;

@@ -31,6 +31,7 @@ const CONFIRMATIONS: [(&str, &str); 9] = [
 pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
     let answer = match (call.method == Method::POST, call.segments().as_slice()) {
         (false, ["assets", name]) => Ok(assets::asset(name)),
+        (_, ["files", rest @ ..]) => super::files::respond(tracker, call, rest).await,
         (false, _) => show(tracker, call),
         (true, ["runs", run, action]) => submit(tracker, call, run, action).await,
         (true, _) => Err(no_such_page()),
@@ -128,18 +129,18 @@ fn is_plain_name(name: &str) -> bool {
         .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-fn redirect(to: &str) -> Result<HttpReply, Failure> {
+pub(super) fn redirect(to: &str) -> Result<HttpReply, Failure> {
     let location = HeaderValue::from_str(to).map_err(|_| no_such_page())?;
     let mut answer = reply(StatusCode::SEE_OTHER, "text/plain; charset=utf-8", "");
     answer.headers_mut().insert(LOCATION, location);
     Ok(answer)
 }
 
-fn no_such_page() -> Failure {
+pub(super) fn no_such_page() -> Failure {
     Failure::not_found("there is no such page", "check the address")
 }
 
-fn status_of(failure: &Failure) -> StatusCode {
+pub(super) fn status_of(failure: &Failure) -> StatusCode {
     match failure.kind {
         FailureClass::Usage => StatusCode::BAD_REQUEST,
         FailureClass::Forbidden => StatusCode::FORBIDDEN,

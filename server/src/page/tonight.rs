@@ -50,7 +50,7 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
                     }
                 }
                 @if open.is_empty() {
-                    (empty_state())
+                    (empty_state(tracker.files.is_some()))
                 } @else if !rest.is_empty() {
                     section #clusters {
                         h2 { @if cards.is_empty() { "Clusters" } @else { "Other clusters" } }
@@ -93,11 +93,14 @@ fn heading(waiting: usize, open: usize, ended: &[OpenRun]) -> Markup {
     }
 }
 
-fn empty_state() -> Markup {
+fn empty_state(has_files: bool) -> Markup {
     html! {
         section #quiet.card.empty {
             h2 { "No run is open" }
-            p { "Start one in a terminal. It appears here, and this server drives it." }
+            p {
+                "Start one " @if has_files { "from a " a href="/files" { "file" } ", or " }
+                "in a terminal. It appears here, and this server drives it."
+            }
             code.command { "windlass --context CLUSTER start eus-update --to 4.18 --detach" }
             p.muted { code { "windlass start --help" } " lists the workflows." }
         }

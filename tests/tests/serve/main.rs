@@ -3,6 +3,7 @@
 mod api;
 mod browser;
 mod export;
+mod files;
 mod guards;
 mod hand_over;
 mod html;
@@ -13,6 +14,7 @@ mod metrics;
 mod notifications;
 mod notify_config;
 mod pages;
+mod pod;
 mod receiver;
 mod simulated;
 mod storm;

@@ -5,4 +5,5 @@ mod foreign;
 mod hostile;
 mod live;
 mod looks;
+mod starting;
 mod support;

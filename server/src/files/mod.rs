@@ -1,0 +1,56 @@
+//! The maintenance files that the server was given: their state, their plans, and starting them.
+//! The page and the API both go through here.
+
+mod job;
+mod listing;
+mod outcome;
+mod source;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Semaphore;
+
+pub(crate) use job::{PlanConsent, submit};
+pub(crate) use listing::{find, list};
+pub use source::{
+    ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
+};
+pub(crate) use view::{FileStage, FileView};
+
+use listing::KnownClusters;
+use outcome::{FileJob, FileOutcome};
+
+/// The plan of a fleet holds the pods of several clusters in memory.
+const MOST_JOBS: usize = 2;
+
+pub(crate) struct ServedFiles {
+    source: Arc<dyn MaintenanceFiles>,
+    /// By the file's id.
+    work: Mutex<BTreeMap<String, FileWork>>,
+    /// Held while the files are read, so that requests can't pile up threads.
+    clusters: tokio::sync::Mutex<BTreeMap<String, KnownClusters>>,
+    turns: Semaphore,
+}
+
+#[derive(Clone, Default)]
+struct FileWork {
+    job: Option<FileJob>,
+    last: Option<Arc<FileOutcome>>,
+}
+
+impl ServedFiles {
+    pub(crate) fn new(source: Arc<dyn MaintenanceFiles>) -> Arc<Self> {
+        Arc::new(Self {
+            source,
+            work: Mutex::default(),
+            clusters: tokio::sync::Mutex::default(),
+            turns: Semaphore::new(MOST_JOBS),
+        })
+    }
+
+    fn work(&self) -> MutexGuard<'_, BTreeMap<String, FileWork>> {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,265 @@
+//! The maintenance files: their list, and the page on which one is planned and started.
+
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use maud::{Markup, html};
+use windlass_engine::{Clock as _, OpenRun, RunStatus, SystemClock};
+use windlass_runner::Failure;
+use windlass_runner::report::format;
+
+use super::controls::stale_notice;
+use super::layout::{self, PageContent};
+use super::routes::{no_such_page, redirect, status_of};
+use super::text;
+use super::times::ClusterTime;
+use super::widgets::{self, NAME_WIDTH};
+use crate::call::{HttpCall, HttpReply, Params};
+use crate::files::{self, FileAction, FilePlan, FileStage, FileView, PlanConsent};
+use crate::tracker::Tracker;
+
+/// After it, the page follows the job by itself.
+const WAIT: Duration = Duration::from_secs(3);
+
+pub(super) async fn respond(
+    tracker: &Tracker,
+    call: &HttpCall,
+    path: &[&str],
+) -> Result<HttpReply, Failure> {
+    let content = match (call.method == Method::POST, path) {
+        (false, []) => list(&files::list(tracker).await?),
+        (false, [id]) => one(tracker, &files::find(tracker, id).await?, None),
+        (true, [id, action @ ("plan" | "start")]) => {
+            return submit(tracker, call, id, action).await;
+        }
+        _ => return Err(no_such_page()),
+    };
+    Ok(layout::page(tracker, call, StatusCode::OK, &content))
+}
+
+async fn submit(
+    tracker: &Tracker,
+    call: &HttpCall,
+    id: &str,
+    action: &str,
+) -> Result<HttpReply, Failure> {
+    let view = files::find(tracker, id).await?;
+    let form = Params::parse(&call.body);
+    let consent = (action == "start").then(|| PlanConsent::read(&form, &view.file));
+    let sent = async { files::submit(tracker, &view, consent.transpose()?, WAIT).await };
+    let failure = match sent.await {
+        Ok(None) => return redirect(&address(&view)),
+        Ok(Some(outcome)) => match (outcome.started, &outcome.failure) {
+            (Some(run), _) => return redirect(&format!("/runs/{run}")),
+            (None, Some(failure)) if action == "start" => failure.clone(),
+            (None, _) => return redirect(&address(&view)),
+        },
+        Err(failure) => failure,
+    };
+    let view = files::find(tracker, id).await?;
+    let mut content = one(tracker, &view, form.get("reason"));
+    let is_shown = view.failure() == Some(&failure);
+    content.notice = html! {
+        div.refusal role="alert" hidden[is_shown] data-address=(address(&view)) {
+            (explanation(&failure))
+        }
+    };
+    Ok(layout::page(tracker, call, status_of(&failure), &content))
+}
+
+fn address(view: &FileView) -> String {
+    let encoded: String = form_urlencoded::byte_serialize(view.file.id.as_bytes()).collect();
+    format!("/files/{}", encoded.replace('+', "%20"))
+}
+
+fn title(view: &FileView) -> String {
+    let read = view.file.summary.as_ref();
+    text::line(read.map_or(&view.file.id, |read| &read.name), NAME_WIDTH)
+}
+
+fn subtitle(view: &FileView) -> String {
+    let read = view.file.summary.as_ref().ok();
+    let both = read.map(|read| format!("{} · {}", view.file.id, read.workflow));
+    text::line(&both.unwrap_or_default(), NAME_WIDTH)
+}
+
+/// The script fetches a busy page every second.
+fn stage(view: &FileView) -> Markup {
+    let (word, colour) = match view.stage() {
+        FileStage::Invalid => ("invalid", "red"),
+        FileStage::Unplanned => ("not planned", "grey"),
+        FileStage::Planning => ("planning", "blue"),
+        FileStage::Failed => ("no plan", "red"),
+        FileStage::Blocked => ("blocked", "red"),
+        FileStage::Ready => ("ready to start", "violet"),
+        FileStage::Starting => ("starting", "blue"),
+        FileStage::Open => ("run is open", "blue"),
+        FileStage::Changed => ("file has changed", "amber"),
+        FileStage::Done => ("nothing to do", "green"),
+    };
+    html! { span class={ "state " (colour) } data-busy[view.job.is_some()] { (word) } }
+}
+
+fn explanation(failure: &Failure) -> Markup {
+    html! {
+        strong { (text::shown(&failure.message)) }
+        p { "Next: " (text::shown(&failure.next)) }
+    }
+}
+
+fn list(files: &[FileView]) -> PageContent {
+    let body = html! {
+        header.heading { h1 { "Files" } }
+        @if files.is_empty() {
+            section.card.empty { h2 { "There is no maintenance file for your clusters" } }
+        } @else {
+            ul #files.card.rows {
+                @for view in files {
+                    li.line {
+                        div.who {
+                            a href=(address(view)) data-nav { (title(view)) }
+                            small { (subtitle(view)) }
+                        }
+                        (stage(view))
+                        p {
+                            @if let Some(failure) = view.failure() {
+                                (text::shown(&failure.message))
+                            } @else if let Some(run) = &view.run {
+                                a href={ "/runs/" (run.run) } { (format!("run {:#}", run.run)) }
+                                ": " (RunStatus::of(run).as_str())
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    PageContent::new("Files", body)
+}
+
+fn one(tracker: &Tracker, view: &FileView, typed: Option<&str>) -> PageContent {
+    let time = ClusterTime::at(SystemClock.now());
+    let rights = view.require_operator(tracker.caller());
+    let can_plan = rights.is_ok() && view.file.summary.is_ok() && view.job.is_none();
+    let is_fresh = view.plan().is_none() && view.stage() != FileStage::Open;
+    let body = html! {
+        header.heading {
+            div.title { h1 { (title(view)) } (stage(view)) p.muted { (subtitle(view)) } }
+            @if can_plan {
+                form #replan method="post" action={ (address(view)) "/plan" } {
+                    button.primary[is_fresh] { @if view.last.is_some() { "Plan again" } @else { "Plan" } }
+                }
+            }
+        }
+        @if let Some(job) = &view.job {
+            section #job.card role="status" {
+                (text::verbatim(&job.by))
+                @if job.is_start { " is starting it: the plan is made again and compared" }
+                @else { " is planning it" }
+                ". This began " (time.age(job.since)) " ago, and goes on if you leave."
+            }
+        } @else if let Some(failure) = view.failure() {
+            section #failure.refusal role="alert" { (explanation(failure)) }
+        }
+        @if let Some(run) = &view.run {
+            section #latest { h2 { "Latest run" } ul #runs.card.rows { (run_line(tracker, run)) } }
+        }
+        @if let Some((last, plan)) = view.last.as_ref().zip(view.plan()) {
+            // A live update must not swap the plan under its reader.
+            form #plan.columns method="post" action={ (address(view)) "/start" } autocomplete="off"
+                data-guard="gate" data-digest=[&plan.digest] {
+                section {
+                    h2 { "Planned by " (text::verbatim(&last.by)) ", " (time.age(last.at)) " ago" }
+                    (printed(&plan.text))
+                }
+                aside.consent {
+                    (stale_notice("The plan has changed since it was shown."))
+                    @if let Some(obstacle) = &plan.obstacle {
+                        div.obstacle { (explanation(obstacle)) }
+                    } @else if let Some(digest) = &plan.digest {
+                        input type="hidden" name="digest" value=(digest);
+                        @match &rights {
+                            Ok(()) => (consent(tracker, view, plan, typed)),
+                            Err(failure) => p.muted { (text::shown(&failure.message)) },
+                        }
+                    }
+                }
+            }
+        } @else if view.stage() == FileStage::Unplanned {
+            p #hint.muted {
+                @match &rights {
+                    Ok(()) => "A plan reads the clusters and changes nothing. You start it afterwards.",
+                    Err(failure) => (text::shown(&failure.message)),
+                }
+            }
+        }
+    };
+    PageContent::new(title(view), body)
+}
+
+/// The text of `windlass plan`. On a phone each line wraps, and keeps its depth.
+fn printed(plan: &str) -> Markup {
+    let line = |line: &str| {
+        let words = line.trim_start();
+        let depth = (line.len() - words.len()).div_ceil(2).min(2);
+        let is_added = line.starts_with("  + ");
+        let is_grave = line.starts_with("  - ") || line.ends_with("IRREVERSIBLE");
+        let is_warning = words.starts_with("warning: ");
+        html! {
+            p.green[is_added].red[is_grave].amber[is_warning] data-depth=(depth) { (line) }
+        }
+    };
+    html! {
+        div.card.printed tabindex="0" {
+            @for one in text::verbatim(plan).lines() { (line(one)) }
+        }
+    }
+}
+
+fn run_line(tracker: &Tracker, run: &OpenRun) -> Markup {
+    match tracker
+        .open()
+        .iter()
+        .find(|open| open.state().run == run.run)
+    {
+        Some(open) => widgets::open_line(tracker, open),
+        None => widgets::ended_line(tracker, run),
+    }
+}
+
+fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&str>) -> Markup {
+    let own_reason = view.file.summary.as_ref().ok();
+    let own_reason = own_reason.and_then(|read| read.reason.as_deref());
+    let gates = text::shown(&plan.approvals.join(", "));
+    let is_replace = plan.action == FileAction::Replace;
+    html! {
+        div.card {
+            @if !plan.approvals.is_empty() {
+                @if let Some(why) = plan.void_approvals(tracker.caller()) {
+                    p.caution {
+                        b { "The file's approvals in advance will not count: " }
+                        (text::shown(&why)) ". The run will ask at " (gates) "."
+                    }
+                } @else {
+                    p { b { "You also approve these gates in advance: " } (gates) }
+                }
+            }
+            @if !plan.blocked.is_empty() {
+                label.check {
+                    input type="checkbox" name="leave_out_blocked" value="true" required;
+                    "Leave out " (format::count(plan.blocked.len(), "blocked cluster")) ": "
+                    (text::line(&plan.blocked.join(", "), 2 * NAME_WIDTH))
+                }
+            }
+            label {
+                span { "Reason" }
+                textarea name="reason" required[own_reason.is_none()]
+                    placeholder=[own_reason.map(text::shown)] { (typed.unwrap_or_default()) }
+            }
+            button.primary[!is_replace].danger[is_replace] disabled[view.job.is_some()] {
+                @if is_replace { "End the run and plan again" } @else { "Start this plan" }
+            }
+            small { "It is recorded under the name " (text::verbatim(&tracker.caller().name)) "." }
+        }
+    }
+}

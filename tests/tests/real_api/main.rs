@@ -13,5 +13,6 @@ mod hooks;
 mod kubelet;
 mod objects;
 mod olm;
+mod pod;
 mod refusals;
 mod runs;

@@ -68,7 +68,7 @@ impl Runner {
                     .entry(id.clone())
                     .or_insert_with(|| state.clone());
                 if let Some(file) = file_of(&journal, state.run) {
-                    let clusters = [(id.clone(), self.cluster_label(Some(&id)))].into();
+                    let clusters = [(id.clone(), self.run_label(&state))].into();
                     found.runs.push(FileRun {
                         state,
                         file,

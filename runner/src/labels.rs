@@ -260,3 +260,6 @@ fn server_name(known: &KnownContext) -> Option<String> {
         || host.split(':').next() == Some("localhost");
     (!is_address).then_some(host)
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

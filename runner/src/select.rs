@@ -114,3 +114,83 @@ fn ambiguous(problem: &str, runs: &[&OpenRun]) -> Failure {
         "use one of these ids",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_engine::Json;
+
+    use super::*;
+    use crate::journal::no_such_run;
+    use crate::labels::tests::{ended, open};
+
+    /// The number of the run, or the refusal.
+    fn select(name: &str, runs: &[OpenRun]) -> String {
+        match run_named(name, runs) {
+            Ok(run) => run.map_or("none".to_owned(), |run| run.as_bytes()[15].to_string()),
+            Err(failure) => failure.message,
+        }
+    }
+
+    #[test]
+    fn a_name_means_the_open_run_or_else_the_latest() {
+        let mut runs = vec![
+            ended(1, "a", "east"),
+            open(2, "a", "east"),
+            ended(3, "a", "east"),
+        ];
+        assert_eq!(select("east", &runs), "2");
+        runs.remove(1);
+        assert_eq!(select("east", &runs), "3");
+        assert_eq!(select("a", &runs), "3");
+        assert_eq!(select("eas", &runs), "none");
+    }
+
+    /// Catches: `cancel east` takes the one that happens to be open.
+    #[test]
+    fn two_clusters_with_one_name_are_refused_unless_one_replaced_the_other() {
+        let mut runs = [ended(1, "a", "east"), open(2, "b", "east")];
+        let refusal = "2 clusters or fleets are named east: 02020202 (eus-update, running, \
+                       cluster b), 01010101 (eus-update, cancelled, cluster a)";
+        assert_eq!(select("east", &runs), refusal);
+        for run in &mut runs {
+            run.labels.insert("address".to_owned(), "same".to_owned());
+        }
+        assert_eq!(select("east", &runs), "2");
+        runs[0].ended = None;
+        assert!(select("east", &runs).starts_with("2 clusters"));
+    }
+
+    #[test]
+    fn a_hosted_cluster_is_selected_by_its_own_name() {
+        let hosted = |number, name: &str| {
+            let mut run = open(number, "a", "hub");
+            run.workflow = "hosted-restart".to_owned();
+            run.input = Json::of(&json!({"terms": {"cluster": name}})).expect("it is JSON");
+            run
+        };
+        let runs = [
+            hosted(1, "eu/shop"),
+            hosted(2, "us/shop"),
+            hosted(3, "eu/bank"),
+        ];
+        assert_eq!(select("bank", &runs), "3");
+        assert_eq!(select("us/shop", &runs), "2");
+        assert!(select("shop", &runs).starts_with("2 clusters"));
+        assert!(
+            select("hub", &runs)
+                .starts_with("hub has 3 open runs: 03030303 (hosted-restart of eu/bank")
+        );
+    }
+
+    #[test]
+    fn a_name_that_is_also_part_of_an_id_is_refused() {
+        let runs = [open(1, "a", "0202"), open(2, "b", "west")];
+        let select = |by_id| or_by_name("0202", by_id, || Ok(runs.to_vec()));
+        let refusal = select(Ok(runs[1].run))
+            .expect_err("it has two meanings")
+            .message;
+        assert!(refusal.contains("01010101 (") && refusal.contains("02020202 ("));
+        assert_eq!(select(Err(no_such_run("0202"))), Ok(runs[0].run));
+    }
+}

@@ -138,7 +138,7 @@ fn add_members(clusters: &mut KnownClusters, fleet: &OpenRun, input: &FleetInput
     for (_, member) in input.members() {
         let hosted = hosted_cluster(&member.input).map(String::from);
         let cluster = entry(clusters, (member.id.clone(), hosted));
-        cluster.name = Some(member.name.clone());
+        cluster.name.get_or_insert_with(|| member.name.clone());
         cluster.learn_input(&member.input, fleet.started_at);
     }
 }

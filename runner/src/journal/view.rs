@@ -28,7 +28,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::identity::is_fleet_child;
 use crate::labels;
 use crate::runner::Runner;
-use crate::select::or_by_name;
+use crate::select::{is_named, or_by_name};
 use crate::shared::JournalBoard;
 
 /// A journal that exists, open for reading.
@@ -326,7 +326,9 @@ impl JournalView {
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
         self.in_scope(or_by_name(text, self.find(text, None), || {
             let ReadRuns { runs, damage } = self.named_runs();
-            // An unreadable run may be the one that is meant.
+            // Unless the name has an open run, an unreadable one may be meant.
+            let is_meant = |run: &OpenRun| run.ended.is_none() && is_named(run, text.trim());
+            let damage = damage.filter(|_| !runs.iter().any(is_meant));
             damage.map_or(Ok(runs), |damage| Err(damage.into()))
         })?)
     }

@@ -376,7 +376,9 @@ impl NotifyDispatcher {
         let Some(need) = need else { return };
         let message = Notification::new(&self.tracker, run, &need, &self.public_url);
         for target in self.targets.clone() {
-            if target.wants(run, need.notice.event) && !self.newcomers.contains(&target.name) {
+            if target.wants(&self.tracker, run, need.notice.event)
+                && !self.newcomers.contains(&target.name)
+            {
                 self.queue(&target, &message, None);
             }
         }
@@ -424,7 +426,7 @@ impl NotifyDispatcher {
                 let Some(outbox) = outbox.filter(|outbox| !outbox.knows(&need.key)) else {
                     continue;
                 };
-                if target.wants(run, need.notice.event) {
+                if target.wants(&self.tracker, run, need.notice.event) {
                     outbox.remember(&need.key);
                     let message = Notification::new(&self.tracker, run, need, &self.public_url);
                     self.queue(&target, &message, Some(need.key.clone()));

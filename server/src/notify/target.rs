@@ -1,6 +1,7 @@
 //! Where notifications go, and in which format.
 
 use std::time::Duration;
+use windlass_runner::is_named;
 
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use super::message::Notification;
 use super::notice::NotifyEvent;
 use super::post::{SendError, WebhookAddress};
 use super::sign::WebhookKeys;
-use crate::tracker::TrackedRun;
+use crate::tracker::{TrackedRun, Tracker};
 
 /// The default timeout of one attempt; sending a message takes seconds.
 pub const SEND_LIMIT: Duration = Duration::from_secs(15);
@@ -44,9 +45,14 @@ pub enum Destination {
 }
 
 impl NotifyTarget {
-    pub(super) fn wants(&self, run: &TrackedRun, event: NotifyEvent) -> bool {
-        let is_its =
-            |name: &String| *name == run.cluster || Some(name) == run.state().cluster.as_ref();
+    /// A cluster's context counts too, where a fleet has given it another name.
+    pub(super) fn wants(&self, tracker: &Tracker, run: &TrackedRun, event: NotifyEvent) -> bool {
+        let context = || {
+            tracker
+                .runner()
+                .cluster_label(run.state().cluster.as_deref())
+        };
+        let is_its = |name: &String| is_named(run.state(), name) || *name == context();
         self.events.contains(&event)
             && (self.clusters.is_empty() || self.clusters.iter().any(is_its))
     }

@@ -56,12 +56,6 @@ pub(super) fn tab(
                 section #options {
                     h2 { "In a terminal" }
                     div.card { (widgets::commands(explanation.options.iter())) }
-                    @if details.fleet.is_none() {
-                        p.more {
-                            "A command that talks to the cluster needs the context of "
-                            b { (text::line(&run.cluster, widgets::NAME_WIDTH)) } "."
-                        }
-                    }
                 }
             }
             aside #aside { (side_notes(run, time)) (facts(run, time, details)) }

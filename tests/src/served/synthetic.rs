@@ -89,14 +89,14 @@ pub fn hostile(journal: &Path) -> RunId {
     write(journal, [events])[0]
 }
 
-/// Writes each history as a run of its own cluster, with its last event now.
+/// Writes each history as a run with its last event now, by default on a cluster of its own.
 pub fn write(journal: &Path, histories: impl IntoIterator<Item = Vec<Event>>) -> Vec<RunId> {
     let mut journal = open(journal);
     let mut runs = Vec::new();
     for mut events in histories {
         let run = RunId::generate(SystemClock.now());
         if let Some(Event::RunStarted { cluster, .. }) = events.first_mut() {
-            *cluster = Some(format!("{run:#}-7f5e-406b-8935-511eb534ed92"));
+            cluster.get_or_insert(format!("{run:#}-7f5e-406b-8935-511eb534ed92"));
         }
         append(&mut journal, run, 1, events);
         runs.push(run);

@@ -2,6 +2,7 @@
 
 mod api;
 mod browser;
+mod clusters;
 mod export;
 mod files;
 mod guards;
@@ -11,6 +12,7 @@ mod interference;
 mod laptop;
 mod lifecycle;
 mod metrics;
+mod names;
 mod notifications;
 mod notify_config;
 mod pages;

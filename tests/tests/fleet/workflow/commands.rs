@@ -53,6 +53,46 @@ fn plan(served: &Served, file: &str) -> String {
     plan["digest"].as_str().unwrap().to_owned()
 }
 
+#[test]
+fn a_fleet_names_its_clusters_and_passes_its_reason_on() {
+    let mut served = Served::new();
+    served.simulate(2, &["--nodes", "3+2", "--speed", "1000"]);
+    served.serve(&[]);
+    let file = FILE
+        .replace("sim-*", "sim-*\n    prefix: eu-")
+        .replace("[sim-1]", "[eu-sim-1]");
+    let digest = plan(&served, &file);
+    let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
+    served.succeed(&[&start[..], &["--digest", &digest, "--reason", "CHG-4711"]].concat());
+    let fleet = served.runs()[0];
+    await_states(&served, fleet, "waiting pending");
+    assert_eq!(status(&served, "patch-night")["reason"], "CHG-4711");
+    let child = status(&served, "eu-sim-1");
+    assert_eq!(
+        [&child["cluster_name"], &child["reason"]],
+        ["eu-sim-1", "CHG-4711"]
+    );
+    assert!(
+        served
+            .succeed(&["history", "eu-sim-1"])
+            .contains("CHG-4711")
+    );
+
+    let clusters = served.get("/api/v1/clusters").json();
+    assert_eq!(clusters[0]["open_run"]["run"], child["run"]);
+    assert_eq!(
+        [&clusters[1]["cluster_name"], &clusters[1]["fleet"]["state"]],
+        ["eu-sim-2", "pending"]
+    );
+    assert!(clusters[1]["version"].is_string() && clusters[1]["version"] == clusters[0]["version"]);
+
+    let export = served.get("/runs/patch-night/export").body;
+    for part in ["CHG-4711", ">eu-sim-1</th>", ">eu-sim-2</th>"] {
+        assert!(export.contains(part), "{part}");
+    }
+    assert!(!export.contains(" href="));
+}
+
 fn status(served: &Served, run: &str) -> Value {
     serde_json::from_str(&served.succeed(&["-o", "json", "status", run])).unwrap()
 }

@@ -93,6 +93,7 @@ fn every_page_fits_a_phone_and_is_legible_in_light_and_dark() {
         return;
     };
     synthetic::parked(&served.journal(), 1);
+    crate::clusters::three_clusters(&served);
     // Its text has long words.
     let hostile = synthetic::hostile(&served.journal());
     served.simulate(1, &["--nodes", "3+2"]);
@@ -100,9 +101,10 @@ fn every_page_fits_a_phone_and_is_legible_in_light_and_dark() {
     let run = served.start_gated(0);
     log_in(&browser, &served);
     served.await_gate(run);
-    let pages = pages_of(&served, run);
+    let mut pages = pages_of(&served, run);
+    pages.push(served.url("/clusters"));
     let names = [
-        "tonight", "runs", "now", "timeline", "report", "logbook", "plan", "json",
+        "tonight", "runs", "now", "timeline", "report", "logbook", "plan", "json", "clusters",
     ];
     let mut problems = Vec::new();
 

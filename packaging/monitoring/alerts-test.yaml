@@ -125,6 +125,50 @@ tests:
       - {alertname: WindlassNobodyDrives, eval_time: 10m, exp_alerts: []}
       - {alertname: WindlassNobodyDrives, eval_time: 30m, exp_alerts: []}
 
+  - name: etcd is away, and has a damaged run
+    interval: 1m
+    input_series:
+      - series: windlass_journal_writable
+        values: 1 0x10
+      - series: windlass_journal_damaged_runs
+        values: 0 0 0 1x8
+    alert_rule_test:
+      - {alertname: WindlassJournalAway, eval_time: 2m, exp_alerts: []}
+      - {alertname: WindlassRunDamaged, eval_time: 2m, exp_alerts: []}
+      - alertname: WindlassJournalAway
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "The journal's etcd is away or full, so this server begins no step"
+              description: "Run `etcdctl endpoint health` and `etcdctl alarm list`."
+      - alertname: WindlassRunDamaged
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "A run can't be read to its end, so it can't continue"
+              description: "Run `windlass verify`."
+
+  - name: a database nears the default quota; another has a larger one
+    interval: 1m
+    input_series:
+      - series: windlass_journal_database_bytes{instance="a"}
+        values: 1500000000 1700000000
+      - series: windlass_journal_database_bytes{instance="b"}
+        values: 1700000000x1
+      - series: windlass_journal_quota_bytes{instance="b"}
+        values: 8000000000x1
+    alert_rule_test:
+      - {alertname: WindlassJournalLarge, eval_time: 0m, exp_alerts: []}
+      - alertname: WindlassJournalLarge
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "The journal's etcd has used three quarters of its quota"
+              description: "Run `windlass journal prune`, `etcdctl compact` and `etcdctl defrag`."
+
   - name: the mirror stays behind
     interval: 1m
     input_series:

@@ -51,6 +51,31 @@ groups:
           summary: "{{ $labels.cluster }} is unreachable or taken, so its runs can't continue"
           description: "Run `windlass list`, then `windlass explain RUN`."
 
+      - alert: WindlassJournalAway
+        expr: windlass_journal_writable == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The journal's etcd is away or full, so this server begins no step"
+          description: "Run `etcdctl endpoint health` and `etcdctl alarm list`."
+
+      # etcd reports its quota from 3.6 on. For an older one with another quota, change the number.
+      - alert: WindlassJournalLarge
+        expr: >-
+          windlass_journal_database_bytes
+          > 0.75 * (windlass_journal_quota_bytes or 0 * windlass_journal_database_bytes + 2 ^ 31)
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal's etcd has used three quarters of its quota"
+          description: "Run `windlass journal prune`, `etcdctl compact` and `etcdctl defrag`."
+
+      - alert: WindlassRunDamaged
+        expr: max(windlass_journal_damaged_runs) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A run can't be read to its end, so it can't continue"
+          description: "Run `windlass verify`."
+
       - alert: WindlassMirrorBehind
         expr: windlass_mirror_behind_events > 0
         for: 15m

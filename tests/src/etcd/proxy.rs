@@ -1,4 +1,4 @@
-//! A relay in front of a member, which can lose an answer.
+//! A relay in front of a member, or of any other server. It can lose an answer, or be cut.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -24,6 +24,10 @@ struct ProxyOrders {
     texts: Mutex<Vec<String>>,
     swallowed: AtomicUsize,
     is_closed: AtomicBool,
+    /// The first request with this text sets `is_cut`.
+    cut_at: Mutex<Option<String>>,
+    is_cut: AtomicBool,
+    dropped: AtomicUsize,
 }
 
 impl EtcdProxy {
@@ -56,6 +60,25 @@ impl EtcdProxy {
 
     pub fn swallowed(&self) -> usize {
         self.orders.swallowed.load(Ordering::SeqCst)
+    }
+
+    /// Until [`heal`](Self::heal), a connection closes as soon as its client sends anything.
+    pub fn cut(&self) {
+        self.orders.is_cut.store(true, Ordering::SeqCst);
+    }
+
+    /// Cuts just before the next request that contains `text`. This needs plain HTTP.
+    pub fn cut_at(&self, text: &str) {
+        *self.orders.cut_at.lock().expect("no thread panicked") = Some(text.to_owned());
+    }
+
+    pub fn heal(&self) {
+        self.orders.is_cut.store(false, Ordering::SeqCst);
+    }
+
+    /// How many connections a cut has closed.
+    pub fn dropped(&self) -> usize {
+        self.orders.dropped.load(Ordering::SeqCst)
     }
 
     fn listen(
@@ -92,6 +115,15 @@ impl Drop for EtcdProxy {
 }
 
 impl ProxyOrders {
+    fn passes(&self, request: &[u8]) -> bool {
+        let mut cut_at = self.cut_at.lock().expect("no thread panicked");
+        let is_due = |text: &mut String| String::from_utf8_lossy(request).contains(&*text);
+        let is_due = cut_at.take_if(is_due).is_some();
+        let is_cut = self.is_cut.fetch_or(is_due, Ordering::SeqCst) || is_due;
+        self.dropped.fetch_add(is_cut.into(), Ordering::SeqCst);
+        !is_cut
+    }
+
     fn take_match(&self, request: &[u8]) -> bool {
         let mut texts = self.texts.lock().expect("no thread panicked");
         let found = texts.iter().position(|text| {
@@ -118,7 +150,7 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
                 if !is_doomed.load(Ordering::SeqCst) && orders.take_match(&request) {
                     is_doomed.store(true, Ordering::SeqCst);
                 }
-                true
+                orders.passes(&request)
             });
         });
         pump(member, client, |_| {

@@ -2,7 +2,9 @@
 #![cfg(test)]
 
 mod commands;
+mod damaged;
 mod members;
+mod outages;
 mod store;
 mod storm;
 mod workers;

@@ -1,5 +1,8 @@
 //! The real command on several machines that share a journal in etcd. Each has its own home.
 
+mod cut_off;
+mod own_contexts;
+
 use std::ffi::OsString;
 use std::process::Stdio;
 
@@ -149,6 +152,32 @@ impl SharedSite {
             let status = self.laptop.succeed(&["status", &run.to_string()]);
             status.contains(&pid).then_some(()).ok_or(status)
         });
+    }
+
+    /// A request of another actor to the cluster.
+    fn call(&self, method: &str, path: &str, body: &Value) -> Value {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        runtime.enable_all().build().unwrap().block_on(async {
+            let file = kube::config::Kubeconfig::read_from(&self.kubeconfig).unwrap();
+            let options = kube::config::KubeConfigOptions::default();
+            let config = kube::Config::from_custom_kubeconfig(file, &options).await;
+            let client = kube::Client::try_from(config.unwrap()).unwrap();
+            let body = (!body.is_null()).then(|| body.to_string().into_bytes());
+            let request = http::Request::builder().method(method).uri(path);
+            let request = request.header("content-type", "application/merge-patch+json");
+            let request = request.body(body.unwrap_or_default()).unwrap();
+            client.request(request).await.unwrap()
+        })
+    }
+
+    /// Gives a machine a changed copy of the kubeconfig, under a path that means another file on
+    /// each machine.
+    fn give_kubeconfig(&self, machine: &mut Served, change: impl FnOnce(&mut Value)) {
+        let text = std::fs::read_to_string(&self.kubeconfig).unwrap();
+        let mut file: Value = serde_saphyr::from_str(&text).unwrap();
+        change(&mut file);
+        std::fs::write(machine.path("kubeconfig"), file.to_string()).unwrap();
+        machine.env("KUBECONFIG", "/proc/self/cwd/kubeconfig");
     }
 
     fn resumptions(&self, run: RunId) -> usize {
@@ -384,53 +413,16 @@ fn a_server_says_that_etcd_is_away_and_still_stops() {
 }
 
 #[test]
-fn a_server_that_waited_for_etcd_until_it_lost_its_claim_ends() {
-    if std::env::var_os("WINDLASS_SOAK").is_none() {
-        return;
-    }
-    let Some(mut site) = SharedSite::start() else {
-        return;
-    };
-    let server = site.server();
-    let run = site.start_detached();
-    site.await_view(run, |view| !view.steps.is_empty());
-
-    site.etcd.freeze(0);
-    // The length of the outage is the input.
-    std::thread::sleep(std::time::Duration::from_secs(45));
-    signal(&server, Signal::STOP);
-    site.etcd.thaw(0);
-    poll("the claim to expire", || {
-        site.store.claims().ok()?.is_empty().then_some(())
-    });
-    signal(&server, Signal::CONT);
-    await_text("none of its writes reaches a cluster late", || server.log());
-}
-
-#[test]
 fn an_etcd_on_a_node_of_the_cluster_is_refused() {
     let Some(site) = SharedSite::start() else {
         return;
     };
     let args = site.start_args();
     let address = site.etcd.addresses()[0].ip().to_string();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime.unwrap().block_on(async {
-        let file = kube::config::Kubeconfig::read_from(&site.kubeconfig).unwrap();
-        let options = kube::config::KubeConfigOptions::default();
-        let config = kube::Config::from_custom_kubeconfig(file, &options).await;
-        let client = kube::Client::try_from(config.unwrap()).unwrap();
-        let list = http::Request::get("/api/v1/nodes").body(Vec::new());
-        let nodes: Value = client.request(list.unwrap()).await.unwrap();
-        let name = nodes["items"][0]["metadata"]["name"].as_str().unwrap();
-        let status = json!({"status": {"addresses": [{"type": "InternalIP", "address": address}]}});
-        let patch = http::Request::patch(format!("/api/v1/nodes/{name}/status"))
-            .header("content-type", "application/merge-patch+json")
-            .body(status.to_string().into_bytes());
-        client.request::<Value>(patch.unwrap()).await.unwrap();
-    });
+    let nodes = site.call("GET", "/api/v1/nodes", &Value::Null);
+    let name = nodes["items"][0]["metadata"]["name"].as_str().unwrap();
+    let status = json!({"status": {"addresses": [{"type": "InternalIP", "address": address}]}});
+    site.call("PATCH", &format!("/api/v1/nodes/{name}/status"), &status);
 
     let refused = site.laptop.command(&[]).args(args).output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr);

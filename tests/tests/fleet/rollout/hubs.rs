@@ -142,6 +142,47 @@ fn a_server_finds_a_cluster_through_its_hub_and_stores_no_login() {
     assert!(!served.log().contains(token(&login)));
 }
 
+#[test]
+fn a_cluster_is_reached_where_hive_reaches_it() {
+    let served = simulated(1);
+    let direct = login(&served, "sim");
+    let server = direct["clusters"][0]["cluster"]["server"].as_str().unwrap();
+    let port = server.rsplit(':').next().unwrap();
+    let hub = MockHub::start("the-hub");
+    write(&served, "hub.yaml", &hub.kubeconfig(&direct));
+    let sources = "clusters: {hive: hub, kubeconfig: hub.yaml}";
+    write(&served, "fleet.yaml", &format!("{UPDATE}{sources}"));
+    let deploy = |login: &Value, overrides: Value, active: &str| {
+        let object = json!({
+            "metadata": {"namespace": "sites", "name": "cove"},
+            "spec": {
+                "installed": true,
+                "clusterMetadata": {"adminKubeconfigSecretRef": {"name": "admin"}},
+                "controlPlaneConfig": overrides,
+            },
+            "status": {"conditions": [{"type": "ActiveAPIURLOverride", "status": active}]},
+        });
+        hub.put(HIVE, "clusterdeployments", object);
+        hub.secret("sites", "admin", "kubeconfig", &login.to_string());
+    };
+    let mut outdated = direct.clone();
+    outdated["clusters"][0]["cluster"]["server"] = "https://".into();
+
+    deploy(&direct, json!({"apiURLOverride": "https://"}), "False");
+    plan_with(&served, 0);
+    let url = format!("localhost:{port}");
+    let both = json!({"apiURLOverride": url, "apiServerIPOverride": "127.0.0.1"});
+    deploy(&outdated, both, "True");
+    plan_with(&served, 0);
+
+    // The address is dialled, and the certificate must still name the host.
+    let url = format!("cove.invalid:{port}");
+    let both = json!({"apiURLOverride": url, "apiServerIPOverride": "127.0.0.1"});
+    deploy(&outdated, both, "True");
+    let blocked = plan_with(&served, 1)["blocked"].to_string();
+    assert!(blocked.contains("certificate"), "{blocked}");
+}
+
 #[tokio::test]
 async fn a_rotated_token_is_read_from_the_hub_again() {
     let served = simulated(1);

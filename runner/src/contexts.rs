@@ -126,9 +126,7 @@ impl KnownContext {
         if let Some(login) = &self.hub {
             return Some(&login.name);
         }
-        let is_generated = ["admin", "default"].contains(&self.context.as_str())
-            || self.context.contains(['/', '@']);
-        (!is_generated).then_some(&self.context)
+        (!is_generated(&self.context)).then_some(&self.context)
     }
 
     /// `prod.example.com` for `https://api.prod.example.com:6443`.
@@ -162,6 +160,11 @@ impl KnownContext {
         file.sync_all()?;
         fs::rename(&new, path)
     }
+}
+
+/// Whether the installer or `oc login` chose a context's name.
+pub(crate) fn is_generated(context: &str) -> bool {
+    ["admin", "default"].contains(&context) || context.contains(['/', '@'])
 }
 
 /// The id comes from the cluster, so it is hashed before it names a file.

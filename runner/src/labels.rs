@@ -64,13 +64,9 @@ impl RunLabels {
         self.with(ADDRESS, Some(&digest[..8]))
     }
 
-    /// A fleet that lists the contexts of `oc login` has not named its clusters.
     pub(crate) fn in_fleet(self, name: &str, known: Option<&KnownContext>) -> Self {
-        let unnamed = known.filter(|known| known.context == name && known.given_name().is_none());
-        let name = unnamed
-            .and_then(server_name)
-            .unwrap_or_else(|| name.to_owned());
-        self.on(known).with(CLUSTER, Some(&name))
+        self.on(known)
+            .with(CLUSTER, Some(&name_in_fleet(name, known)))
     }
 
     pub(crate) fn for_file(self, name: Option<&str>) -> Self {
@@ -89,6 +85,14 @@ impl Serialize for RunLabels {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map((!self.0.is_empty()).then_some((LABELS_FIELD, &self.0)))
     }
+}
+
+/// A fleet that lists the contexts of `oc login` has not named its clusters.
+pub(crate) fn name_in_fleet(name: &str, known: Option<&KnownContext>) -> String {
+    let unnamed = known.filter(|known| known.context == name && known.given_name().is_none());
+    unnamed
+        .and_then(server_name)
+        .unwrap_or_else(|| name.to_owned())
 }
 
 pub(crate) fn reason_signal(reason: &str) -> Action {

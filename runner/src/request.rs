@@ -63,6 +63,7 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
+            self.refuse_unverified(&request)?;
             let run = request.run;
             let is_decision = match &request.what {
                 Action::Signal { signal, .. } => {

@@ -116,6 +116,9 @@ impl Resumption<'_> {
             return Ok(Resumed::NothingOpen { unreverted });
         };
         self.close_open_pools(&open).await?;
+        for request in open.iter().flat_map(|run| self.unpark_and_approve(run)) {
+            self.runner.refuse_unverified(&request)?;
+        }
         if self.only.is_some()
             && let Some(failure) = paused(first)
         {

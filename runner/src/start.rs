@@ -13,6 +13,7 @@ use windlass_workflows::fleet::AppliedFile;
 use windlass_workflows::local::LocalUse;
 
 use crate::access::ClusterAccess;
+use crate::approval::hold_request;
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
 use crate::contexts::KnownContext;
@@ -188,7 +189,11 @@ impl Starter {
             self.refuse_plain_http(prepared)?;
             let Planner { cluster, clock, .. } = &self.planner;
             let run = RunId::generate(clock.now());
-            let requests = self.requests(run, prepared, &options)?;
+            let name = prepared.outline.cluster_name.clone();
+            let names = [name.unwrap_or_else(|| cluster.id().to_string())];
+            let run = (self.runner).id_under_rules(run, &names, !options.approvals.is_empty())?;
+            let mut requests = Vec::from(self.requests(run, prepared, &options)?);
+            requests.splice(1..1, hold_request(run));
             let dir = self.runner.journal_dir()?;
             let session = match self.runner.worker().await {
                 None => {
@@ -221,7 +226,7 @@ impl Starter {
         })
     }
 
-    async fn hand_over(&self, requests: [Request; 2]) -> Result<Started, Failure> {
+    async fn hand_over(&self, requests: Vec<Request>) -> Result<Started, Failure> {
         let mut started = Started::HandedOver;
         for request in requests {
             if self.runner.send(request, &self.planner.clock).await? == Delivery::Offline {

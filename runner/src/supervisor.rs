@@ -20,6 +20,7 @@ use windlass_engine::{
     GroupEvent, Metric, OpenRun, RunId, Until, WorkerError, WorkerGroup, WorkerHandle,
 };
 
+use crate::approval::awaits_hold;
 use crate::claim::ClusterClaim;
 use crate::failure::Failure;
 use crate::fleet::{awaits_plan, fleet_key};
@@ -330,6 +331,7 @@ impl Supervisor {
                 && wanted.run.failure.is_none()
                 && !awaits_plan(&wanted.run.state)
                 && !wanted.run.state.awaits_recovery()
+                && !awaits_hold(&wanted.run.state)
         })
     }
 

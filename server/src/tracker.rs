@@ -327,6 +327,7 @@ impl Tracker {
             planned: &run.watched.planned,
             interference: &run.watched.interference,
             alerts: &run.watched.alerts,
+            first_approvals: &run.watched.first_approvals,
             registry: &self.registry,
             replica: None,
             fleet: self.fleet_table(run),

@@ -3,6 +3,7 @@
 use windlass_activities::alerts::AlertNote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
+use windlass_runner::approval::FirstApproval;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::hints::Hints;
@@ -75,6 +76,7 @@ pub(crate) struct StatusSources {
     planned: Vec<PlannedStep>,
     interference: Vec<Interference>,
     alerts: Vec<AlertNote>,
+    first_approvals: Vec<FirstApproval>,
     registry: Registry,
     replica: Option<ReplicaStatus>,
     fleet: Option<FleetTable>,
@@ -101,10 +103,12 @@ impl StatusSources {
             .unwrap_or_default();
         let mut interference = Vec::new();
         let mut alerts = Vec::new();
+        let mut first_approvals = Vec::new();
         // `read` has the damage, if there is any.
         for record in journal.records_of(run).map_while(Result::ok) {
             Interference::collect(&mut interference, &record);
             AlertNote::collect(&mut alerts, &record.event);
+            FirstApproval::collect(&mut first_approvals, &record.event, &read.view.state);
         }
         let registry = offline_registry();
         let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
@@ -116,6 +120,7 @@ impl StatusSources {
             planned,
             interference,
             alerts,
+            first_approvals,
             registry,
             replica,
             obstacle: undriven.flatten(),
@@ -133,6 +138,7 @@ impl StatusSources {
             planned: &self.planned,
             interference: &self.interference,
             alerts: &self.alerts,
+            first_approvals: &self.first_approvals,
             registry: &self.registry,
             replica: self.replica.as_ref(),
             fleet: self.fleet.clone(),

@@ -3,6 +3,7 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_runner::approval::{START_HOLD, starts_held};
 use windlass_runner::report::format;
 use windlass_runner::report::result::{
     alerts, follow_up, interference, result, split_next_command,
@@ -133,6 +134,9 @@ pub(crate) async fn follow_started(
     detach: bool,
 ) -> Outcome {
     app.ui.info(&format!("run {run:#}"));
+    if starts_held(run) {
+        app.ui.notice(&format!("it waits: {START_HOLD}"));
+    }
     Ok(match driver {
         Started::Here(session) => {
             unattended::print_hint(app)?;

@@ -1,5 +1,7 @@
 //! The first of two approvals. It is a signal that no workflow awaits, so it opens nothing.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Timestamp};
@@ -18,8 +20,6 @@ pub enum ApprovalSubject {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FirstApproval {
-    /// The signal's sender.
-    #[serde(skip)]
     pub by: String,
     pub subject: ApprovalSubject,
     /// The digest of the gate's text.
@@ -66,32 +66,30 @@ impl ApprovalSubject {
     }
 }
 
+impl fmt::Display for ApprovalSubject {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gate { name, .. } => write!(formatter, "gate {name}"),
+            Self::Pause { .. } => formatter.write_str("the end of the pause"),
+        }
+    }
+}
+
 impl FirstApproval {
     pub fn of(event: &Event) -> Option<Self> {
         let Event::SignalReceived {
-            signal,
-            payload,
-            by,
+            signal, payload, ..
         } = event
         else {
             return None;
         };
-        Some(Self {
-            by: by.clone(),
-            ..(signal == SIGNAL).then(|| payload.to().ok())??
-        })
+        (signal == SIGNAL).then(|| payload.to().ok())?
     }
 
-    /// Keeps those whose question is still open in `run`, the state after the event.
+    /// Keeps those whose question is still open in `run`, the state after the event or later.
     pub fn collect(found: &mut Vec<Self>, event: &Event, run: &OpenRun) {
         found.extend(Self::of(event));
         found.retain(|first| first.subject.is_open(run));
-    }
-
-    /// `1 of 2: ana`, if someone has approved.
-    pub fn tally(all: &[Self], subject: Option<&ApprovalSubject>) -> Option<String> {
-        let first = all.iter().find(|first| Some(&first.subject) == subject)?;
-        Some(format!("1 of 2: {}", first.by))
     }
 
     pub fn action(&self) -> Result<Action, Failure> {

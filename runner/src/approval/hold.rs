@@ -1,22 +1,102 @@
 //! Pauses that only an approver lifts.
+//!
+//! A start alone allows a first hop. So under a rule a new run is paused until its plan is approved.
 
-use windlass_engine::Pause;
+use windlass_engine::control::{Action, Request};
+use windlass_engine::{OpenRun, Pause, RunId};
 
+use super::ApprovalSubject;
 use crate::adopt;
+use crate::failure::{Failure, FailureClass};
+use crate::runner::Runner;
 
-/// The author of the pause in which a new run waits for the approval of its plan.
-const START: &str = "windlass start";
+/// Why a new run is paused. It is stored, and identifies that pause.
+pub const START_HOLD: &str = "its plan needs approval on the page of windlass serve";
 
-/// As in `windlass repair`.
+/// Begins the author of each pause that windlass makes, as in `windlass repair`.
 const OWN_PREFIX: &str = "windlass ";
 
-/// Whether the run has not begun, because its plan is not approved yet.
+/// The variant bits of a UUID, and those that mark the id of a run that starts with a hold.
+const VARIANT: u8 = 0b1110_0000;
+const HELD: u8 = 0b1100_0000;
+
+/// Whether the run has done nothing, because its plan is not approved yet.
 pub fn holds_start(pause: &Pause) -> bool {
-    pause.by == START
+    pause.reason.contains(START_HOLD)
 }
 
 /// Whether windlass made the pause to ask a person: about a new plan, or a history that may lack
 /// steps. Lifting it amounts to an approval.
 pub fn needs_approver(pause: &Pause) -> bool {
-    pause.by.starts_with(OWN_PREFIX) || pause.reason.starts_with(adopt::PAUSE_REASON)
+    holds_start(pause)
+        || pause.by.starts_with(OWN_PREFIX)
+        || pause.reason.starts_with(adopt::PAUSE_REASON)
+}
+
+/// Whether the run starts with a hold. Its id says so, because its pause is a second request.
+pub fn starts_held(run: RunId) -> bool {
+    let bytes = run.as_bytes();
+    bytes[6] >> 4 == 7 && bytes[8] & VARIANT == HELD
+}
+
+/// Whether that second request is missing. No worker may drive the run then.
+pub fn awaits_hold(run: &OpenRun) -> bool {
+    starts_held(run.run) && run.next_seq == 2
+}
+
+/// The request that must follow the start of a run, if it starts with a hold.
+pub(crate) fn hold_request(run: RunId) -> Option<Request> {
+    starts_held(run).then(|| Request {
+        run,
+        by: format!("{OWN_PREFIX}start"),
+        reason: Some(START_HOLD.to_owned()),
+        what: Action::Pause,
+    })
+}
+
+impl Runner {
+    /// Marks a new id if a rule applies to one of the clusters.
+    pub(crate) fn id_under_rules(
+        &self,
+        run: RunId,
+        clusters: &[String],
+        approves_in_advance: bool,
+    ) -> Result<RunId, Failure> {
+        let Some(rule) = self.approval_rules()?.describe(clusters) else {
+            return Ok(run);
+        };
+        if approves_in_advance {
+            return Err(Failure::new(
+                FailureClass::Forbidden,
+                format!("{rule}, so no gate can be approved in advance"),
+                "leave out --approve and the file's `approve`; give `start` --digest instead of --yes",
+            ));
+        }
+        let mut bytes = *run.as_bytes();
+        bytes[8] = bytes[8] & !VARIANT | HELD;
+        Ok(RunId::from_bytes(bytes))
+    }
+
+    /// Refuses an approval from the command line where a rule applies.
+    pub fn refuse_unverified(&self, request: &Request) -> Result<(), Failure> {
+        let is_approval = matches!(request.what, Action::Approve { .. });
+        if !is_approval && !matches!(request.what, Action::Unpause) {
+            return Ok(());
+        }
+        let rules = self.approval_rules()?;
+        if rules.is_empty() {
+            return Ok(());
+        }
+        let run = self.view()?.run(request.run)?.view.state;
+        match rules.describe(&self.cluster_names(&run)) {
+            Some(rule) if is_approval || ApprovalSubject::pause(&run).is_some() => {
+                Err(Failure::new(
+                    FailureClass::Forbidden,
+                    format!("{rule}, and the command line can't prove who you are"),
+                    "approve on the page of `windlass serve`, or through its API",
+                ))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
 }

@@ -8,5 +8,6 @@ mod hold;
 mod rules;
 
 pub use first::{ApprovalSubject, FirstApproval, is_same_person};
-pub use hold::{holds_start, needs_approver};
+pub(crate) use hold::hold_request;
+pub use hold::{START_HOLD, awaits_hold, holds_start, needs_approver, starts_held};
 pub use rules::{ApprovalRule, ApprovalRules};

@@ -6,9 +6,12 @@ use std::io::{self, Write as _};
 use serde::{Deserialize, Serialize};
 use windlass_engine::OpenRun;
 use windlass_engine::journal::private;
+use windlass_workflows::fleet::{FleetInput, FleetMember};
 
+use crate::contexts::is_generated;
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
+use crate::labels::name_in_fleet;
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 
@@ -46,6 +49,20 @@ impl ApprovalRules {
             two_approvers: covers(&self.two_approvers),
         }
     }
+
+    /// A sentence about the first of the clusters that has a rule.
+    pub(super) fn describe(&self, clusters: &[String]) -> Option<String> {
+        clusters.iter().find_map(|cluster| {
+            let rule = self.on(std::slice::from_ref(cluster));
+            let who = if rule.two_approvers {
+                "two approvers"
+            } else {
+                "an approver other than the starter"
+            };
+            rule.applies()
+                .then(|| format!("cluster {cluster} needs {who}"))
+        })
+    }
 }
 
 impl ApprovalRule {
@@ -63,9 +80,18 @@ impl Runner {
     /// The names that roles and rules are matched against: a run's cluster, or all of a fleet's.
     pub fn cluster_names(&self, run: &OpenRun) -> Vec<String> {
         match fleet_input(run) {
-            Some(input) => input.members().map(|(_, one)| one.name.clone()).collect(),
-            None => vec![self.cluster_label(run.cluster.as_deref())],
+            Some(input) => self.member_names(&input),
+            None => vec![self.run_label(run)],
         }
+    }
+
+    /// The names that the runs of a fleet's clusters get.
+    pub(crate) fn member_names(&self, fleet: &FleetInput) -> Vec<String> {
+        let name = |member: &FleetMember| {
+            let known = is_generated(&member.name).then(|| self.known_context(&member.id));
+            name_in_fleet(&member.name, known.flatten().as_ref())
+        };
+        fleet.members().map(|(_, member)| name(member)).collect()
     }
 
     /// What a server last recorded. A journal that does not exist has none.

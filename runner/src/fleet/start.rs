@@ -8,6 +8,7 @@ use windlass_engine::journal::{MAX_PAYLOAD_BYTES, private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
+use crate::approval::hold_request;
 use crate::failure::Failure;
 use crate::identity::BUILD;
 use crate::labels::reason_signal;
@@ -44,6 +45,13 @@ impl Runner {
                 replica,
                 ..
             } = start.options;
+            let mut members = start.input.members();
+            let in_advance = members.any(|(_, member)| !member.approvals.is_empty());
+            let run = self.id_under_rules(
+                RunId::generate(clock.now()),
+                &self.member_names(&start.input),
+                in_advance || !approvals.is_empty(),
+            )?;
             let action = Action::Start {
                 workflow: FLEET.to_owned(),
                 revision: REVISION,
@@ -53,9 +61,9 @@ impl Runner {
                 approvals,
                 plan: Some(start.digest),
             };
-            let run = RunId::generate(clock.now());
             let labels = reason.as_deref().map(reason_signal);
             let labels = labels.map(|signal| user_request(run, None, signal));
+            let mut others = hold_request(run).into_iter().chain(labels);
             let request = Request {
                 by,
                 ..user_request(run, reason, action)
@@ -67,17 +75,15 @@ impl Runner {
                 let mut session = Session::open(self, clock, Some(run), &replica)?;
                 session.replicas.attach_directory(clock).await?;
                 session.record(&request)?;
-                labels
-                    .iter()
-                    .try_for_each(|labels| session.record(labels))?;
+                others.try_for_each(|request| session.record(&request))?;
                 return Ok((run, Started::Here(Box::new(session))));
             }
             if replica.changes_anything() {
                 return Err(mirror_is_taken());
             }
             let mut delivery = self.send(request, clock).await?;
-            if let Some(labels) = labels {
-                delivery = self.send(labels, clock).await?;
+            for request in others {
+                delivery = self.send(request, clock).await?;
             }
             Ok(match delivery {
                 Delivery::Worker => (run, Started::HandedOver),

@@ -10,6 +10,7 @@ use windlass_engine::{Activity as _, ActivityError, Progress, RunEnd, Timestamp}
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
+use crate::approval::holds_start;
 use crate::report::format;
 
 /// A run's state at one moment.
@@ -261,7 +262,9 @@ impl<'a> Situation<'a> {
     pub fn needs_person(&self) -> Option<String> {
         let state = &self.view.state;
         if state.ended.is_some() || state.paused.is_some() {
-            return super::parked::hold(state).map(|why| format!("held: {why}"));
+            let start = state.paused.as_ref().filter(|pause| holds_start(pause));
+            let held = super::parked::hold(state).map(|why| format!("held: {why}"));
+            return held.or(start.map(|_| "waiting for approval of its plan".to_owned()));
         }
         if let Some(why) = &state.parked {
             return Some(format!(

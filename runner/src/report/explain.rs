@@ -5,6 +5,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{Activity as _, OpenRun, RunEnd, Timestamp};
 
+use crate::approval::holds_start;
 use crate::labels;
 use crate::local_time;
 use crate::report::cause::rough;
@@ -227,6 +228,12 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
             let why = parked::hold(state).unwrap_or_default();
             format!("Held{}: {why}", lasted(details, Some(pause.since)))
         }
+        (_, Some(pause)) if holds_start(pause) => {
+            format!(
+                "Waiting for approval{}: its plan",
+                lasted(details, Some(pause.since))
+            )
+        }
         (Some(why), _) => {
             let why = details.hints.complete(&park_reason(why));
             format!(
@@ -244,7 +251,11 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
     };
     Explanation {
         headline,
-        evidence: parked::explain(state, details.hints),
+        evidence: [
+            parked::explain(state, details.hints),
+            details.approval_lines(),
+        ]
+        .concat(),
         options: options::of_run(details),
     }
 }
@@ -273,6 +284,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
             quote(&gate.name)
         ));
     }
+    evidence.extend(details.approval_lines());
     evidence.extend(decisions(details));
     if details.worker.is_none() {
         options.push(format!(

@@ -16,6 +16,7 @@ use windlass_engine::{
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
+use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::change;
 use crate::report::cluster_history::finished_unseen;
@@ -670,6 +671,15 @@ fn effect_label(class: Effect, approval: Option<&str>) -> String {
 }
 
 fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
+    if let Some(FirstApproval {
+        subject, reason, ..
+    }) = FirstApproval::of(&record.event)
+    {
+        return format!(
+            "{by} approved {subject}, 1 of 2{}",
+            because(reason.as_ref())
+        );
+    }
     match plan_in(&record.event) {
         Some(plan) => format!(
             "{by} approved plan {} ({}){}{}",

@@ -5,6 +5,7 @@ use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
+use crate::approval::holds_start;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::wrap::wrap;
@@ -57,7 +58,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         return vec![option(&format!("windlass recover {run:#}"), effect)];
     }
     let mut options = remedies(details);
-    if state.paused.is_some() {
+    if state.paused.as_ref().is_some_and(|it| !holds_start(it)) {
         options.push(option(
             &format!("windlass unpause {run:#}"),
             "lets new steps start again",

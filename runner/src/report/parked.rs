@@ -2,6 +2,7 @@
 
 use windlass_engine::{OpenRun, ParkReason};
 
+use crate::approval::{START_HOLD, holds_start};
 use crate::local_time;
 use crate::report::hints::Hints;
 
@@ -17,7 +18,9 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     if let Some(hold) = run.paused.as_ref().filter(|_| run.awaits_recovery()) {
         return hold.reason.lines().skip(1).map(str::to_owned).collect();
     }
-    if let Some(pause) = &run.paused {
+    if run.paused.as_ref().is_some_and(holds_start) {
+        lines.push(format!("The run has done nothing yet; {START_HOLD}."));
+    } else if let Some(pause) = &run.paused {
         lines.push(format!(
             "paused by {} at {}: {}",
             pause.by,

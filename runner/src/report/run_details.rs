@@ -7,6 +7,7 @@ use windlass_engine::{Progress, Registry, Timestamp};
 use windlass_workflows::PlannedStep;
 
 use crate::ReplicaStatus;
+use crate::approval::FirstApproval;
 use crate::report::fleet::FleetTable;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
@@ -23,6 +24,8 @@ pub struct RunDetails<'a> {
     /// The latest first.
     pub interference: &'a [Interference],
     pub alerts: &'a [AlertNote],
+    /// Those that still wait for a second one.
+    pub first_approvals: &'a [FirstApproval],
     pub registry: &'a Registry,
     pub replica: Option<&'a ReplicaStatus>,
     /// The clusters, if the run is a fleet.
@@ -32,6 +35,17 @@ pub struct RunDetails<'a> {
 }
 
 impl RunDetails<'_> {
+    /// One line for each question that has one of its two approvals.
+    pub fn approval_lines(&self) -> Vec<String> {
+        let line = |first: &FirstApproval| {
+            let FirstApproval { subject, by, .. } = first;
+            format!(
+                "{subject} has 1 of 2: {by}; the second is given on the page or through the API"
+            )
+        };
+        self.first_approvals.iter().map(line).collect()
+    }
+
     /// One line for each temporary change that another actor has undone.
     pub fn interference_lines(&self) -> Vec<String> {
         let line = |one: &Interference| format!("interference: {}", one.line(&self.view.state));

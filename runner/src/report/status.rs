@@ -70,6 +70,7 @@ impl RunDetails<'_> {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
         section("gates", self.gates());
+        section("approvals", self.approval_lines());
         let alerts = self.alerts.iter().map(|note| note.0.replace('\n', " "));
         section("alerts", alerts.collect());
         let schedule = RunSchedule::of(self.view);

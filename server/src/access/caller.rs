@@ -104,11 +104,12 @@ impl Caller {
             0 => String::new(),
             count => format!(" and {count} more"),
         };
-        let (name, first) = (&self.name, first.as_ref());
+        let name = &self.name;
+        let first = first.as_ref();
         Err(Failure::new(
             FailureClass::Forbidden,
             format!("{name} lacks the role {role} on cluster {first}{more}"),
-            "ask someone who has it, or whoever runs this server",
+            "ask someone who has it, or the administrator of this server",
         ))
     }
 

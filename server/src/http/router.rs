@@ -158,7 +158,7 @@ impl<'a> Visit<'a> {
         if !self.call.caller.may_somewhere(Role::Viewer) {
             return Err(forbidden(
                 &format!("{} has no role on any cluster", visitor.name),
-                "ask whoever runs this server for a line in its roles file",
+                "ask the administrator of this server for a line in its roles file",
             ));
         }
         if is_post {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_engine::Timestamp;
 use windlass_engine::view::{RunStatus, StepKind, StepView};
+use windlass_runner::approval::holds_start;
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::{Failure, ReplicaStatus};
 
@@ -58,6 +59,8 @@ impl<'a> MeasuredRun<'a> {
         let schedule = RunSchedule::of(view);
         let state = if view.state.parked.is_some() {
             PARKED
+        } else if view.state.paused.as_ref().is_some_and(holds_start) {
+            WAITING_FOR_PERSON
         } else if view.state.paused.is_some() {
             PAUSED
         } else if tracked.obstacle().is_some() {

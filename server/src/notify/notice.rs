@@ -5,6 +5,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, OpenRun, RunEnd, Timestamp};
+use windlass_runner::approval::{START_HOLD, holds_start};
 use windlass_runner::labels;
 use windlass_runner::report::printable::visible;
 use windlass_runner::report::watched::WatchedRun;
@@ -189,6 +190,17 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
         needs.push(Need {
             key: format!("{run}/parked/{}", at.as_micros()),
             notice: Notice::new(NotifyEvent::Parked, watched, &text, &explain_command(state)),
+        });
+    }
+    if state.paused.as_ref().is_some_and(holds_start) {
+        needs.push(Need {
+            key: format!("{run}/gate/start"),
+            notice: Notice::new(
+                NotifyEvent::Gate,
+                watched,
+                START_HOLD,
+                &explain_command(state),
+            ),
         });
     }
     for gate in watched.view.open_gates() {

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
-use windlass_runner::approval::{ApprovalSubject, FirstApproval, holds_start};
+use windlass_runner::approval::{ApprovalSubject, holds_start};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::{Failure, can_only_end};
 use windlass_workflows::fleet::ClusterAction;
@@ -165,10 +165,16 @@ impl RunForms<'_> {
 
     /// How far a question that takes two approvals has come.
     fn tally(&self, subject: Option<&ApprovalSubject>) -> Markup {
-        let tally = FirstApproval::tally(&self.run.watched.first_approvals, subject);
+        let mut given = self.run.watched.first_approvals.iter();
+        let first = given.find(|first| Some(&first.subject) == subject);
         html! {
             @if subject.is_some() && self.rights.rule.two_approvers {
-                p.tally { "Approvals: " (text::shown(tally.as_deref().unwrap_or("0 of 2"))) }
+                p.tally {
+                    @match first {
+                        Some(first) => { "Approvals: 1 of 2: " (text::shown(&first.by)) }
+                        None => { "Approvals: 0 of 2" }
+                    }
+                }
             }
         }
     }

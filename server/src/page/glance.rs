@@ -3,6 +3,7 @@
 use maud::{Markup, Render, html};
 use windlass_engine::RunStatus;
 use windlass_engine::view::StepState;
+use windlass_runner::approval::holds_start;
 use windlass_runner::report::cause::Situation;
 use windlass_runner::report::schedule::RunSchedule;
 
@@ -32,6 +33,8 @@ impl StateLabel {
             ("held", "red")
         } else if state.ended.is_some() || state.parked.is_some() {
             return Self::of_status(view.status());
+        } else if state.paused.as_ref().is_some_and(holds_start) {
+            ("waiting for approval", "amber")
         } else if state.paused.is_some() {
             ("paused", "grey")
         } else if view.open_gates().next().is_some() {

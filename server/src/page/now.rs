@@ -35,6 +35,10 @@ pub(super) fn tab(
     let expected = Forecast::of(&run.watched, time.now).steps();
     let is_open = run.state().ended.is_none();
     let colour = StateLabel::of(run).colour;
+    let has_rule = forms.rights.rule.applies();
+    let works = |option: &&String| {
+        !(has_rule && option.starts_with("windlass ") && option.contains(" approve "))
+    };
     html! {
         div #columns.columns {
             div #primary {
@@ -55,7 +59,7 @@ pub(super) fn tab(
                 @if !expected.is_empty() { (next_steps(run, &expected)) }
                 section #options {
                     h2 { "In a terminal" }
-                    div.card { (widgets::commands(explanation.options.iter())) }
+                    div.card { (widgets::commands(explanation.options.iter().filter(works))) }
                 }
             }
             aside #aside { (side_notes(run, time)) (facts(run, time, details)) }

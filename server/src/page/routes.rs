@@ -80,11 +80,15 @@ async fn submit(
     let is_complete = steering.is_ok();
     let seen = form.get("digest");
     let sent = async { steer::send(tracker, run, reason, seen, steering?).await };
+    let sent = sent.await;
+    let is_paused = || tracker.run(run).is_ok_and(|it| it.state().paused.is_some());
     let done = match form.get("gate").filter(|gate| is_plain_name(gate)) {
         Some(gate) => format!("done={action}&gate={gate}"),
+        // It was the first of two approvals.
+        None if action == "unpause" && is_paused() => "done=approve".to_owned(),
         None => format!("done={action}"),
     };
-    match sent.await {
+    match sent {
         Ok(()) if form.get("back") == Some("tonight") => redirect(&format!("/?{done}")),
         Ok(()) => redirect(&format!("/runs/{run}?{done}")),
         Err(failure) => {

@@ -3,7 +3,7 @@
 use windlass_engine::control::{Action, Refusal};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{OpenRun, RunId};
-use windlass_runner::approval::{ApprovalSubject, FirstApproval};
+use windlass_runner::approval::{ApprovalSubject, FirstApproval, awaits_hold};
 use windlass_runner::{Failure, user_request};
 
 use super::to_worker;
@@ -23,6 +23,13 @@ pub(super) async fn submit(
         request.by.clone_from(name);
         to_worker(tracker, request)
     };
+    if awaits_hold(state) && !matches!(action, Action::Cancel) {
+        let message = format!("the start of run {:#} is not complete", state.run);
+        return Err(Failure::usage(
+            message,
+            "retry; if this lasts, cancel the run and start it again",
+        ));
+    }
     let Some(subject) = ApprovalSubject::of(state, &action) else {
         return send(action).await;
     };

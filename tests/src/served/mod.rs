@@ -5,6 +5,7 @@ mod client;
 mod daemon;
 mod fixture;
 pub mod synthetic;
+pub mod team;
 mod wait;
 
 pub use client::{EventStream, HttpAnswer, HttpRequest};

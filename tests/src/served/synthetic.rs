@@ -95,7 +95,11 @@ pub fn write(journal: &Path, histories: impl IntoIterator<Item = Vec<Event>>) ->
     let mut runs = Vec::new();
     for mut events in histories {
         let run = RunId::generate(SystemClock.now());
-        if let Some(Event::RunStarted { cluster, .. }) = events.first_mut() {
+        if let Some(Event::RunStarted {
+            cluster, workflow, ..
+        }) = events.first_mut()
+            && workflow != "fleet"
+        {
             cluster.get_or_insert(format!("{run:#}-7f5e-406b-8935-511eb534ed92"));
         }
         append(&mut journal, run, 1, events);

@@ -12,7 +12,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, RunId};
 use windlass_etcd::{EtcdOptions, EtcdStore};
 use windlass_tests::etcd::EtcdMembers;
-use windlass_tests::served::{Daemon, Served, poll, try_until};
+use windlass_tests::served::{Daemon, Served, poll, team, try_until};
 
 const UPDATE: [&str; 3] = ["eus-update", "--to", "4.18"];
 const FIRST_GATE: &str = "ack-hop-2";
@@ -429,4 +429,56 @@ fn an_etcd_on_a_node_of_the_cluster_is_refused() {
     assert_eq!(refused.status.code(), Some(2), "{said}");
     assert!(said.contains("has the address of node"), "{said}");
     assert_eq!(site.etcd.keys("/"), [""; 0]);
+}
+
+#[test]
+fn two_approvers_may_use_two_servers_at_the_same_moment() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let without_rules = site.server();
+    let servers = [(); 2].map(|()| {
+        let mut server = site.machine();
+        team::serve(&mut server, "* approver *\nrequire two-approvers *\n", &[]);
+        server
+    });
+    let run = site.start_detached();
+    let path = format!("/api/v1/runs/{run}");
+    for server in &servers {
+        poll("the held run", || {
+            let status = team::request(server, "ana", "GET", &path).send();
+            status
+                .body
+                .contains("its plan needs approval")
+                .then_some(())
+        });
+    }
+    poll("the refusal by a server without the rules", || {
+        let answer = without_rules.post(&format!("{path}/unpause"), &json!({}));
+        answer
+            .body
+            .contains("this server was not given")
+            .then_some(())
+    });
+    let output = site.laptop.run(&["unpause", &run.to_string()]);
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+
+    std::thread::scope(|scope| {
+        for (server, name) in servers.iter().zip(["ben", "cy"]) {
+            scope.spawn(move || {
+                let answer = team::act(server, name, run, "unpause", &json!({}));
+                assert_eq!(answer.status, 200, "{}", answer.body);
+            });
+        }
+    });
+    let history = site.history(run);
+    let text = format!("{history:?}");
+    assert!(
+        RunView::fold(&history).unwrap().state.paused.is_none(),
+        "{text}"
+    );
+    assert!(
+        text.contains("by: \"ben\"") && text.contains("by: \"cy\""),
+        "{text}"
+    );
 }

@@ -25,7 +25,7 @@ pub(crate) fn write_with_mode(served: &Served, name: &str, text: &str, mode: u32
     std::fs::set_permissions(served.path(name), mode).expect("it is ours");
 }
 
-fn proxy_address(served: &Served) -> SocketAddr {
+pub(crate) fn proxy_address(served: &Served) -> SocketAddr {
     let log = served.log();
     let found = log
         .lines()
@@ -51,12 +51,12 @@ fn note_authors(served: &Served, run: RunId) -> Vec<String> {
     authors
 }
 
-fn cookie_of(answer: &HttpAnswer) -> String {
+pub(crate) fn cookie_of(answer: &HttpAnswer) -> String {
     let cookie = answer.header("set-cookie").expect("it sets a cookie");
     cookie.split(';').next().unwrap_or_default().to_owned()
 }
 
-fn curl(served: &Served, args: &[&str]) -> std::process::Output {
+pub(crate) fn curl(served: &Served, args: &[&str]) -> std::process::Output {
     let mut curl = Command::new("/usr/bin/curl");
     curl.env_clear().current_dir(served.path("."));
     curl.args(["--silent", "--show-error", "--include", "--max-time", "60"]);

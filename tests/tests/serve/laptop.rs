@@ -289,7 +289,7 @@ fn the_printed_command_keeps_a_run_going_without_a_terminal() {
     let log = || fs::read_to_string(site.laptop.journal().join("serve.log")).unwrap();
     await_text("listening on", log);
     let pid = Pid::from_raw(pid.cast_signed()).unwrap();
-    kill_process(pid, Signal::HUP).unwrap();
+    kill_process(pid, Signal::TERM).unwrap();
     await_text("continues the open runs", log);
     let stopped = format!(
         "stopped: no worker drives this run; resume before {}\n",

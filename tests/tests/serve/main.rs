@@ -18,5 +18,7 @@ mod notify_config;
 mod pages;
 mod pod;
 mod receiver;
+mod reload;
+mod roles;
 mod simulated;
 mod storm;

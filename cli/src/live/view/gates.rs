@@ -169,7 +169,12 @@ impl LiveView<'_> {
             }
         };
         self.withdraw();
-        deliver(sink, user_request(run, reason, what)).await?;
+        let request = user_request(run, reason, what);
+        if let Some(Err(refusal)) = self.runner.map(|it| it.refuse_unverified(&request)) {
+            self.info_wrapped(&format!("{refusal}; {}", refusal.next));
+            return Ok(true);
+        }
+        deliver(sink, request).await?;
         // The event has not arrived yet; without this the prompt would repeat.
         self.catch_up();
         Ok(false)

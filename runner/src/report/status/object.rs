@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{RunEnd, RunId};
 
+use crate::approval::FirstApproval;
 use crate::report::fleet::FleetTable;
 use crate::report::interference::Interference;
 use crate::report::list::ListedRun;
@@ -25,6 +26,8 @@ pub struct Object {
     obstacle: Option<String>,
     waiting_on: Vec<Value>,
     gates: Vec<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    first_approvals: Vec<FirstApproval>,
     windows: Vec<Value>,
     deadlines: Vec<Value>,
     held: Vec<Value>,
@@ -83,6 +86,7 @@ impl RunDetails<'_> {
             obstacle: self.obstacle.map(str::to_owned),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view.gates.iter().map(gate_object).collect(),
+            first_approvals: self.first_approvals.to_vec(),
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),

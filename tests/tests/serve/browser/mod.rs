@@ -5,5 +5,6 @@ mod foreign;
 mod hostile;
 mod live;
 mod looks;
+mod roles;
 mod starting;
 mod support;

@@ -192,6 +192,9 @@ impl FileRuns {
 }
 
 fn stop_in(event: &Event, clusters: &[&String]) -> Option<String> {
+    if crate::restore::ends_for_lost_stop(event) {
+        return Some("a person had stopped it before the journal was restored".to_owned());
+    }
     let (what, by, reason) = if let Event::CancelRequested { by, reason } = event {
         ("cancelled".to_owned(), by.clone(), reason.clone())
     } else if let Event::GateRejected {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use windlass_engine::OpenRun;
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, ResumeOptions, current_user};
+use windlass_runner::{Failure, FailureClass, ResumeOptions, current_user, recovery_needed};
 
 use crate::app::App;
 use crate::apply::{Application, ApplyTerms, FileChange, Proposal, ProposedWork};
@@ -74,6 +74,7 @@ async fn apply(app: &App, args: &Args, path: &Path) -> Outcome {
     if args.detach {
         require_worker(app).await?;
     }
+    app.runner.hold_restored().await?;
     let mut digest = args.digest.as_deref();
     loop {
         let application = Application::of(app, &file).await?;
@@ -108,6 +109,9 @@ async fn apply(app: &App, args: &Args, path: &Path) -> Outcome {
 
 /// Only a person lifts a pause or unparks a run.
 async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
+    if let Some(held) = recovery_needed(run) {
+        return Err(held);
+    }
     if run.is_suspended() {
         return Ok(conclude(app, std::slice::from_ref(run), WatchEnd::Settled));
     }

@@ -1,6 +1,6 @@
 //! `windlass recover`
 
-use windlass_engine::RunId;
+use windlass_engine::{OpenRun, RunId};
 use windlass_runner::report::format::{PushLine as _, count};
 use windlass_runner::{
     Delivery, Failure, FailureClass, RunReview, Verdict, current_user, user_request,
@@ -72,10 +72,12 @@ async fn selected(app: &App, args: &Args) -> Result<Vec<RunId>, Failure> {
     if let Some(run) = &args.run {
         return Ok(vec![journal.resolve(run)?]);
     }
-    let read = journal.runs();
-    let held = read.runs.iter().filter(|run| run.awaits_recovery());
-    let held = held.map(|run| run.run).collect();
-    read.damage.map_or(Ok(held), |damage| Err(damage.into()))
+    let held = journal
+        .runs()
+        .runs
+        .into_iter()
+        .filter(OpenRun::awaits_recovery);
+    Ok(held.map(|run| run.run).collect())
 }
 
 async fn carry_out(app: &App, review: &RunReview, reason: Option<&str>) -> Result<(), Failure> {

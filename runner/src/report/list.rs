@@ -28,9 +28,9 @@ pub struct ListedRun {
     reason: Option<String>,
     started_at: String,
     step: Option<String>,
-    /// After a restore of the journal.
+    /// Whether it is held after a restore of the journal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    held: bool,
+    awaits_recovery: bool,
 }
 
 impl ListedRun {
@@ -46,7 +46,7 @@ impl ListedRun {
             hosted_cluster: hosted_cluster(&run.input).map(String::from),
             started_at: format::rfc3339(run.started_at),
             step: step(run),
-            held: run.awaits_recovery(),
+            awaits_recovery: run.awaits_recovery(),
         }
     }
 }

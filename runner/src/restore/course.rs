@@ -68,6 +68,7 @@ pub(super) struct RunCourse {
     pub(super) pause: Option<Pause>,
     pub(super) has_steps: bool,
     is_fleet: bool,
+    was_rejected: bool,
     writing: BTreeSet<CommandId>,
     hold: Option<EventMark>,
     /// What is left of the witness's position: each part goes when the history has it.
@@ -89,9 +90,13 @@ impl RunPosition {
 
     /// Whether it shows what a person did, which no write to the cluster may follow.
     pub(super) fn is_decision(&self) -> bool {
+        self.is_stop() || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
+    }
+
+    /// Whether a person has said no to the run, or to a part of it.
+    pub(super) fn is_stop(&self) -> bool {
         use Milestone::{Cancelled, Overridden, Rejected};
         matches!(self.what, Overridden | Rejected | Cancelled)
-            || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
     }
 }
 
@@ -99,7 +104,7 @@ impl fmt::Display for RunPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.what {
             Milestone::Started => "was started",
-            Milestone::Wrote => "began a step that changes the cluster",
+            Milestone::Wrote => "started a step that changes the cluster",
             Milestone::Overridden => "had a step or cluster overridden",
             Milestone::Rejected => "was rejected",
             Milestone::Cancelled => "was cancelled",
@@ -156,6 +161,7 @@ impl RunCourse {
         self.missing_pause.take_if(|missing| *missing == mark);
         match event {
             Event::RunStarted { workflow, .. } => self.is_fleet = workflow == FLEET,
+            Event::GateRejected { .. } => self.was_rejected = true,
             Event::RunAdopted { .. } => self.position.era += 1,
             Event::RunPaused { by, .. } if by == RESTORE_CHECK => self.hold = Some(mark),
             Event::RunPaused { by, reason } => {
@@ -201,6 +207,7 @@ impl RunCourse {
             Event::GateRejected { .. } => Milestone::Rejected,
             Event::CancelRequested { .. } | Event::RunCancelled { .. } => Milestone::Cancelled,
             Event::RunCompleted { .. } if !self.is_fleet => Milestone::Completed,
+            Event::RunFailed { .. } if self.was_rejected => Milestone::Rejected,
             Event::RunFailed { .. } if !self.is_fleet => Milestone::Failed,
             _ => return None,
         })

@@ -90,7 +90,7 @@ impl Runner {
     }
 
     fn unless_held_from(&self, run: RunId, seq: u64) -> Result<Option<OpenRun>, Failure> {
-        let history = self.history(run)?;
+        let history = self.sound_history(run)?.unwrap_or_default();
         let was_held = RunCourse::of(&history, None).was_held_from(seq);
         let is_due = |run: &OpenRun| run.ended.is_none() && !was_held && !run.awaits_recovery();
         Ok(OpenRun::fold(&history).filter(is_due))

@@ -18,6 +18,7 @@ use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
 pub(crate) use notice::RestoreSignal;
+pub(crate) use review::ends_for_lost_stop;
 pub use review::{RunReview, Verdict, can_only_end};
 pub(crate) use witness::WitnessedJournal;
 

@@ -9,7 +9,7 @@ use windlass_cluster::views::{ClusterVersion, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
-use windlass_engine::{Json, OpenRun, Pause, Record, RunId};
+use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
 use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
 
 use super::RESTORED;
@@ -32,6 +32,8 @@ const LINE: usize = 600;
 
 const ONLY_ENDS: &str = "so it can only be ended";
 
+const LOST_STOP: &str = ", and has lost a person's decision against this run";
+
 /// A run beside what its cluster knows. The JSON form is a public contract.
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReview {
@@ -47,6 +49,8 @@ pub struct RunReview {
     /// Whether a lease proves that the journal has lost something of it.
     #[serde(skip)]
     pub(super) is_stale: bool,
+    #[serde(skip)]
+    has_lost_stop: bool,
     #[serde(skip)]
     pause: Option<Pause>,
     #[serde(skip)]
@@ -77,6 +81,16 @@ pub fn can_only_end(run: &OpenRun) -> bool {
     run.awaits_recovery() && headline.is_some_and(|line| line.ends_with(ONLY_ENDS))
 }
 
+/// Whether the event ends a run whose cancellation, rejection or skip a restore has lost.
+pub(crate) fn ends_for_lost_stop(event: &Event) -> bool {
+    matches!(event, Event::RunCancelled { error } if error.contains(&format!("{RESTORED}{LOST_STOP}")))
+}
+
+/// An ended run is whole in any backup. If it lacks events, they were damaged and set aside.
+fn ends_without_recovery(event: &Event) -> bool {
+    event.ends_run() && !matches!(event, Event::RunCancelled { error } if error.contains(RESTORED))
+}
+
 impl RunReview {
     /// What the journal, the lease and the cluster show.
     pub fn lines(&self) -> Vec<String> {
@@ -95,7 +109,10 @@ impl RunReview {
         let reason = reason.map(|reason| format!(": {}", scrub(reason)));
         let reason = reason.unwrap_or_default();
         let recovery = match (self.verdict, &self.pause) {
-            (Verdict::End, _) => Recovery::End(abandoned_error(by, &format!("{RESTORED}{reason}"))),
+            (Verdict::End, _) => {
+                let stop = if self.has_lost_stop { LOST_STOP } else { "" };
+                Recovery::End(abandoned_error(by, &format!("{RESTORED}{stop}{reason}")))
+            }
             (Verdict::Continue, _) => Recovery::Continue,
             (Verdict::Pause, Some(pause)) => Recovery::Pause {
                 by: pause.by.clone(),
@@ -136,7 +153,9 @@ impl Runner {
         self.aside(|runner| async move {
             let mut wanted: BTreeSet<RunId> = runs.iter().copied().collect();
             for run in runs {
-                wanted.extend(open_children(&runner.history(run)?));
+                wanted.extend(open_children(
+                    &runner.sound_history(run)?.unwrap_or_default(),
+                ));
             }
             let mut held = runner.view()?.runs().runs;
             held.retain(|run| wanted.contains(&run.run) && run.awaits_recovery());
@@ -148,7 +167,9 @@ impl Runner {
         let reports = self.ask_clusters(runs).await;
         let mut reviews = Vec::new();
         for run in runs {
-            reviews.push(self.review_run(run, &reports)?);
+            if let Some(history) = self.sound_history(run.run)? {
+                reviews.push(self.review_run(run, &history, &reports)?);
+            }
         }
         reviews.sort_by_key(|review| review.cluster.is_none());
         // A new plan covers all clusters of a fleet, so its runs end together.
@@ -170,14 +191,20 @@ impl Runner {
         Ok(reviews)
     }
 
-    fn review_run(&self, run: &OpenRun, reports: &ClusterReports) -> Result<RunReview, Failure> {
+    fn review_run(
+        &self,
+        run: &OpenRun,
+        history: &[Record],
+        reports: &ClusterReports,
+    ) -> Result<RunReview, Failure> {
         let report = witness_of(run).and_then(|cluster| reports.get(&cluster));
         let positions = report.map(|report| report.positions.as_ref());
         let witness = positions.and_then(|found| found.ok()?.get(&run.run).copied());
-        let history = self.history(run.run)?;
-        let course = RunCourse::of(&history, witness);
+        let course = RunCourse::of(history, witness);
         let is_fleet = fleet_input(run).is_some();
-        let behind = self.clusters_behind(run, reports)?;
+        let (behind, mut lost): (Vec<_>, Vec<_>) =
+            self.clusters_behind(run, reports)?.into_iter().unzip();
+        lost.extend(witness.filter(|_| course.lost() == Some(LostEvents::Progress)));
         let (is_behind, lease) = match (positions, witness, course.lost()) {
             (_, Some(witness), Some(lost)) if lost == LostEvents::Progress || behind.is_empty() => {
                 (
@@ -216,13 +243,14 @@ impl Runner {
             run: run.run,
             workflow: run.workflow.clone(),
             name: self.run_label(run),
-            journal: journal_line(&history),
+            journal: journal_line(history),
             lease,
             cluster: report.filter(|_| !is_fleet).map(|it| it.state.clone()),
             verdict,
             is_stale: course.is_stale() || !behind.is_empty(),
+            has_lost_stop: lost.iter().any(RunPosition::is_stop),
             pause: course.pause,
-            children: open_children(&history),
+            children: open_children(history),
         })
     }
 
@@ -231,7 +259,7 @@ impl Runner {
         &self,
         fleet: &OpenRun,
         reports: &ClusterReports,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<(String, RunPosition)>, Failure> {
         let mut behind = Vec::new();
         let input = fleet_input(fleet);
         for (_, member) in input.iter().flat_map(|input| input.members()) {
@@ -243,9 +271,16 @@ impl Runner {
                 let Some(witness) = positions.get(&child).copied() else {
                     continue;
                 };
-                let course = RunCourse::of(&self.history(child)?, Some(witness));
-                if course.lost() == Some(LostEvents::Progress) {
-                    behind.push(member.name.clone());
+                let history = self.sound_history(child)?;
+                let is_lost = |history: Vec<Record>| {
+                    let is_over = history
+                        .last()
+                        .is_some_and(|it| ends_without_recovery(&it.event));
+                    let lost = RunCourse::of(&history, Some(witness)).lost();
+                    lost == Some(LostEvents::Progress) && !is_over
+                };
+                if history.is_some_and(is_lost) {
+                    behind.push((member.name.clone(), witness));
                     break;
                 }
             }

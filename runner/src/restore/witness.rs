@@ -19,6 +19,7 @@ use super::course::{LostEvents, RunCourse, RunPosition};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::identity::hostname;
+use crate::journal::is_of_one_run;
 use crate::locate::{ReachedCluster, no_context};
 use crate::runner::{Runner, RunnerFuture};
 
@@ -195,7 +196,7 @@ impl Runner {
         let Some(witness) = positions.get(&child) else {
             return Ok(());
         };
-        if !self.history(child)?.is_empty() {
+        if !self.sound_history(child)?.is_some_and(|it| it.is_empty()) {
             return Ok(());
         }
         let sign = format!("its cluster's lease says that run {child:#} {witness}");
@@ -265,6 +266,14 @@ impl Runner {
     /// Empty for a run that the journal does not have.
     pub(super) fn history(&self, run: RunId) -> Result<Vec<Record>, Failure> {
         Ok(self.view()?.records_of(run).collect::<Result<_, _>>()?)
+    }
+
+    /// `None` for a damaged run. No worker drives it, and it must hold up no other.
+    pub(super) fn sound_history(&self, run: RunId) -> Result<Option<Vec<Record>>, Failure> {
+        match self.view()?.records_of(run).collect() {
+            Err(error) if is_of_one_run(&error) => Ok(None),
+            history => Ok(Some(history?)),
+        }
     }
 }
 

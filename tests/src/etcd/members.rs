@@ -141,20 +141,40 @@ impl EtcdMembers {
         newer.unwrap_or_else(|| program("etcdctl"))
     }
 
-    /// Replaces the data of the only member.
+    /// Saves a snapshot of an undisturbed member, which has applied all earlier writes.
+    pub fn save(&self, snapshot: &Path) {
+        try_until("a snapshot", || {
+            let (_, url) = self
+                .undisturbed()
+                .pop()
+                .ok_or("all members are disturbed")?;
+            output(self.etcdctl_at(&url).args(["get", "no-such-key"]))?;
+            output(
+                self.etcdctl_at(&url)
+                    .args(["snapshot", "save"])
+                    .arg(snapshot),
+            )
+        });
+    }
+
+    /// Replaces the data of all members, which must run.
     pub fn restore(&mut self, snapshot: &Path) {
-        self.kill(0);
-        let data = self.home(0).join("data");
-        std::fs::remove_dir_all(&data).expect("the old data can be removed");
-        let peer = format!("http://{}", self.members[0].peer);
-        let mut restore = Command::new(Self::snapshot_tool());
-        restore
-            .args(["snapshot", "restore", "--name", "m0", "--data-dir"])
-            .args([&data, snapshot])
-            .args(["--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("m0={peer}")]);
-        output(&mut restore).expect("etcd accepts the snapshot");
-        self.restart(0);
+        let all = 0..self.members.len();
+        all.clone().for_each(|member| self.kill(member));
+        for member in all.clone() {
+            let data = self.home(member).join("data");
+            std::fs::remove_dir_all(&data).expect("the old data can be removed");
+            let peer = format!("http://{}", self.members[member].peer);
+            let mut restore = Command::new(Self::snapshot_tool());
+            restore
+                .args(["snapshot", "restore", "--name", &format!("m{member}")])
+                .arg("--data-dir")
+                .args([&data, snapshot])
+                .args(["--initial-advertise-peer-urls", &peer])
+                .args(["--initial-cluster", &self.peers()]);
+            output(&mut restore).expect("etcd accepts the snapshot");
+        }
+        all.for_each(|member| self.restart(member));
         self.await_healthy();
     }
 
@@ -292,10 +312,6 @@ impl EtcdMembers {
             (Some(_), false) => format!("unix://{CLIENT_SOCKET}"),
             (None, _) => self.url(member.client),
         };
-        let peers = self.members.iter().enumerate();
-        let peers: Vec<String> = peers
-            .map(|(index, member)| format!("m{index}=http://{}", member.peer))
-            .collect();
         let peer = format!("http://{}", member.peer);
         // etcd takes ETCD_* variables as options.
         command
@@ -306,7 +322,7 @@ impl EtcdMembers {
             .args(["--advertise-client-urls", &self.url(member.client)])
             .args(["--listen-peer-urls", &peer])
             .args(["--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &peers.join(",")])
+            .args(["--initial-cluster", &self.peers()])
             .args(["--logger", "zap", "--log-level", "warn"])
             .args(["--bcrypt-cost", "4"]);
         if let Some(bytes) = self.setup.quota_bytes {
@@ -321,6 +337,14 @@ impl EtcdMembers {
         }
         let log = self.home(index).join("etcd");
         self.members[index].process = Some(Daemon::spawn(command, &log));
+    }
+
+    fn peers(&self) -> String {
+        let peers = self.members.iter().enumerate();
+        let peers: Vec<String> = peers
+            .map(|(index, member)| format!("m{index}=http://{}", member.peer))
+            .collect();
+        peers.join(",")
     }
 
     fn process(&self, member: usize) -> &Daemon {

@@ -1,4 +1,4 @@
-//! A relay in front of a member, or of any other server. It can lose an answer, or be cut.
+//! A relay in front of a member, or of any other server. It can lose an answer, be cut, or stall.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
 /// A request's text is found across reads if it is no longer than this.
@@ -28,6 +28,8 @@ struct ProxyOrders {
     cut_at: Mutex<Option<String>>,
     is_cut: AtomicBool,
     dropped: AtomicUsize,
+    is_stalled: Mutex<bool>,
+    healed: Condvar,
 }
 
 impl EtcdProxy {
@@ -56,6 +58,12 @@ impl EtcdProxy {
         assert!((1..=LONGEST_TEXT).contains(&text.len()), "{text:?}");
         let mut texts = self.orders.texts.lock().expect("no thread panicked");
         texts.push(text.to_owned());
+    }
+
+    /// A cut that closes no connection: what was sent arrives afterwards, as TCP would deliver it.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        *self.orders.is_stalled.lock().expect("no thread panicked") = is_stalled;
+        self.orders.healed.notify_all();
     }
 
     pub fn swallowed(&self) -> usize {
@@ -108,6 +116,7 @@ impl EtcdProxy {
 
 impl Drop for EtcdProxy {
     fn drop(&mut self) {
+        self.set_stalled(false);
         self.orders.is_closed.store(true, Ordering::SeqCst);
         // Wakes the thread that accepts.
         drop(TcpStream::connect(self.address));
@@ -122,6 +131,11 @@ impl ProxyOrders {
         let is_cut = self.is_cut.fetch_or(is_due, Ordering::SeqCst) || is_due;
         self.dropped.fetch_add(is_cut.into(), Ordering::SeqCst);
         !is_cut
+    }
+
+    fn outwait_stall(&self) {
+        let is_stalled = self.is_stalled.lock().expect("no thread panicked");
+        drop(self.healed.wait_while(is_stalled, |is_stalled| *is_stalled));
     }
 
     fn take_match(&self, request: &[u8]) -> bool {
@@ -142,6 +156,7 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
         scope.spawn(|| {
             let mut request = Vec::new();
             pump(client, member, |bytes| {
+                orders.outwait_stall();
                 if has_answered.swap(false, Ordering::SeqCst) {
                     request.clear();
                 }
@@ -154,6 +169,7 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
             });
         });
         pump(member, client, |_| {
+            orders.outwait_stall();
             has_answered.store(true, Ordering::SeqCst);
             let swallows = is_doomed.load(Ordering::SeqCst);
             orders

@@ -5,6 +5,7 @@ mod commands;
 mod damaged;
 mod members;
 mod outages;
+mod restore;
 mod store;
 mod storm;
 mod workers;

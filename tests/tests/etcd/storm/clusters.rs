@@ -115,6 +115,16 @@ pub(super) fn new_holder(record: &AuditRecord) -> Option<u32> {
 }
 
 impl StormCluster {
+    /// How many updates were requested.
+    pub(super) fn requests(&self) -> usize {
+        let is_request = |r: &&AuditRecord| {
+            r.code < 300
+                && r.path.contains("clusterversions")
+                && r.body.to_string().contains("/spec/desiredUpdate\"")
+        };
+        self.sim.audit().records().iter().filter(is_request).count()
+    }
+
     pub(super) fn holder(&self) -> Option<u32> {
         self.sim.audit().records().iter().rev().find_map(new_holder)
     }

@@ -1,6 +1,7 @@
-//! Every run completed with a whole history, and every effect took place once.
+//! Every run completed or was ended by the recovery, and every effect took place once.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use serde_json::Value;
 use windlass_tests::served::try_until;
@@ -18,9 +19,11 @@ pub(super) type PrintedHistories = BTreeMap<String, Vec<Value>>;
 pub(super) fn histories(machine: &StormMachine, tally: &mut StormTally) -> PrintedHistories {
     let runs = try_until("the list", || machine.json(&["list", "--all"]));
     let runs = runs.as_array().expect("it is a list");
-    let updates = runs.iter().filter(|run| run["workflow"] == "eus-update");
-    let updates = updates.count();
-    if updates as u64 != CLUSTERS {
+    let completed = runs
+        .iter()
+        .filter(|run| run["workflow"] == "eus-update" && run["state"] == "completed");
+    let updates = completed.count();
+    if updates as u64 > CLUSTERS {
         tally.find(format!("{CLUSTERS} clusters have {updates} updates"));
     }
     let mut histories = PrintedHistories::new();
@@ -30,7 +33,11 @@ pub(super) fn histories(machine: &StormMachine, tally: &mut StormTally) -> Print
             tally.add("runs completed", 1);
         } else {
             let status = machine.run(&["status", run]).unwrap_or_else(|error| error);
-            tally.find(format!("run {run} has not completed:\n{status}"));
+            if row["state"] == "cancelled" && status.contains("restored from a backup") {
+                tally.add("runs ended after the restore", 1);
+            } else {
+                tally.find(format!("run {run} has not completed:\n{status}"));
+            }
         }
         let printed = try_until("a history", || machine.run(&["history", run, "-o", "json"]));
         std::fs::write(machine.path(&format!("{run}.jsonl")), &printed).unwrap();
@@ -51,13 +58,19 @@ pub(super) fn histories(machine: &StormMachine, tally: &mut StormTally) -> Print
     histories
 }
 
-/// A note whose command failed may be there or not, but never twice.
-pub(super) fn notes(histories: &PrintedHistories, notes: &[SentNote], tally: &mut StormTally) {
+/// A note whose command failed, or came before the restore, may be there or not, but never twice.
+pub(super) fn notes(
+    histories: &PrintedHistories,
+    notes: &[SentNote],
+    restore: Option<Instant>,
+    tally: &mut StormTally,
+) {
     for note in notes {
-        let events = histories[&note.run].iter();
+        let events = histories.get(&note.run).into_iter().flatten();
         match events.filter(|event| event["text"] == note.text).count() {
             1 if note.is_acknowledged => tally.add("notes", 1),
             0 | 1 if !note.is_acknowledged => tally.add("notes not acknowledged", 1),
+            0 if restore.is_some_and(|at| note.sent_at < at) => tally.add("notes lost", 1),
             times => tally.find(format!(
                 "run {} has {:?} {times} times",
                 note.run, note.text
@@ -68,11 +81,7 @@ pub(super) fn notes(histories: &PrintedHistories, notes: &[SentNote], tally: &mu
 
 pub(super) fn cluster(cluster: &StormCluster, tally: &mut StormTally) {
     let context = &cluster.context;
-    let audit = cluster.sim.audit().records();
-    let requests = audit
-        .iter()
-        .filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\""))
-        .count();
+    let requests = cluster.requests();
     tally.add("updates requested", requests);
     if requests != HOPS.len() {
         tally.find(format!("{context} got {requests} requests for {HOPS:?}"));

@@ -1,4 +1,5 @@
 //! Three workers update five clusters while they and three etcd members are disturbed at random.
+//! Once in each round etcd is restored from a snapshot, and a person recovers.
 //!
 //! `WINDLASS_STORM_SECONDS=3600` repeats rounds for an hour; `WINDLASS_SEED=N` is the first round's
 //! seed. A failed round keeps its files, and the next one begins. Odd seeds start the updates as

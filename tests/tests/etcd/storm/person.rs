@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -23,11 +24,15 @@ strategy: {maxConcurrency: 5, softFailureLimit: true}
 
 const PLANNED_GATES: [&str; 2] = ["ack-hop-2", "release-pool-worker"];
 
+pub(super) const RECOVERIES: &str = "recoveries from a restore";
+
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct StormPerson<'a> {
     machine: &'a StormMachine,
     log: File,
+    /// When the restore of etcd was over.
+    pub(super) restore: Arc<OnceLock<Instant>>,
     pub(super) notes: Vec<SentNote>,
     pub(super) tally: StormTally,
 }
@@ -35,13 +40,16 @@ pub(super) struct StormPerson<'a> {
 pub(super) struct SentNote {
     pub(super) run: String,
     pub(super) text: String,
+    pub(super) sent_at: Instant,
     pub(super) is_acknowledged: bool,
 }
 
 impl<'a> StormPerson<'a> {
     pub(super) fn at(machine: &'a StormMachine) -> Self {
+        std::fs::write(machine.path("fleet.yaml"), FLEET).unwrap();
         Self {
             machine,
+            restore: Arc::default(),
             log: File::create(machine.path("failed-commands")).unwrap(),
             notes: Vec::new(),
             tally: StormTally::default(),
@@ -50,7 +58,6 @@ impl<'a> StormPerson<'a> {
 
     /// The fleet's run starts the updates, so that is disturbed too.
     pub(super) fn start_fleet(&self) {
-        std::fs::write(self.machine.path("fleet.yaml"), FLEET).unwrap();
         self.start(&[], &["fleet", "--file", "fleet.yaml"]);
     }
 
@@ -62,7 +69,7 @@ impl<'a> StormPerson<'a> {
         });
     }
 
-    /// Returns when no run is open, or after `limit`.
+    /// Returns when all clusters are updated, or after `limit`.
     pub(super) fn attend(&mut self, limit: Duration) {
         let began = Instant::now();
         while began.elapsed() < limit {
@@ -72,13 +79,41 @@ impl<'a> StormPerson<'a> {
             };
             let open = open.as_array().expect("it is a list");
             if open.is_empty() {
-                return;
+                if self.restore.get().is_some() && self.apply() == Some(false) {
+                    return;
+                }
+                continue;
+            }
+            if open.iter().any(|run| run["awaits_recovery"] == true) {
+                let recovered = self.outcome(self.machine.run(&["recover", "--yes"]));
+                self.tally.add(RECOVERIES, recovered.is_some().into());
+                continue;
             }
             self.note(text(&open[self.notes.len() % open.len()], "run"));
             for run in open.iter().filter(|run| run["state"] != "running") {
                 self.answer(text(run, "run"));
             }
         }
+    }
+
+    /// Finishes what the recovery has ended. Returns whether there was work; `None` while a cluster
+    /// is in the middle of a hop.
+    fn apply(&mut self) -> Option<bool> {
+        let plan = self.outcome(self.machine.json(&["plan", "-f", "fleet.yaml"]))?;
+        if plan["action"] == "none" {
+            return Some(false);
+        }
+        let apply = [
+            "apply",
+            "-f",
+            "fleet.yaml",
+            "--detach",
+            "--digest",
+            text(&plan, "digest"),
+        ];
+        self.outcome(self.machine.run(&apply))?;
+        self.tally.add("applications", 1);
+        Some(true)
     }
 
     /// A new cluster has blockers until its operators have reported.
@@ -93,10 +128,12 @@ impl<'a> StormPerson<'a> {
 
     fn note(&mut self, run: &str) {
         let text = format!("note {} of the storm", self.notes.len());
+        let sent_at = Instant::now();
         let outcome = self.outcome(self.machine.run(&["note", run, &text]));
         self.notes.push(SentNote {
             run: run.to_owned(),
             text,
+            sent_at,
             is_acknowledged: outcome.is_some(),
         });
     }

@@ -9,7 +9,7 @@ use windlass_tests::etcd::EtcdMembers;
 
 use super::clusters::{self, WorkerPids};
 use super::judge;
-use super::person::StormPerson;
+use super::person::{RECOVERIES, StormPerson};
 use super::stale::{self, PREFIX};
 use super::tally::StormTally;
 use super::weather::StormWeather;
@@ -24,7 +24,7 @@ pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duratio
     let runtime = tokio::runtime::Runtime::new().expect("a runtime starts");
     let clusters = runtime.block_on(clusters::start(dir, seed, &pids));
     let mut workers = ["worker-0", "worker-1", "worker-2"]
-        .map(|name| StormWorker::new(StormMachine::new(dir, name, &journal), &pids));
+        .map(|name| StormWorker::new(dir, name, &etcd.addresses(), &pids));
     workers.iter_mut().for_each(StormWorker::await_serving);
     let laptop = StormMachine::new(dir, "laptop", &journal);
     let mut person = StormPerson::at(&laptop);
@@ -33,7 +33,12 @@ pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duratio
     } else {
         person.start_each(&clusters);
     }
+    let restore = person.restore.clone();
     let storm = StormWeather {
+        snapshot: dir.join("snapshot.db"),
+        // A late restore keeps the takeovers on record, and an early one meets more disturbances.
+        snapshot_after: if seed % 4 < 2 { 2 * clusters.len() } else { 1 },
+        restore: &restore,
         etcd: &mut etcd,
         workers: &mut workers,
         clusters: &clusters,
@@ -47,18 +52,23 @@ pub(super) fn run(mut etcd: EtcdMembers, dir: &Path, seed: u64, weather: Duratio
     });
     etcd.await_healthy();
     let histories = judge::histories(&laptop, &mut tally);
-    judge::notes(&histories, &person.notes, &mut tally);
+    judge::notes(
+        &histories,
+        &person.notes,
+        restore.get().copied(),
+        &mut tally,
+    );
     let changes = stale::revisions(&etcd, dir);
     stale::appends(&changes, &histories, &mut tally);
     for cluster in &clusters {
         judge::cluster(cluster, &mut tally);
         stale::writes(&cluster.sim.audit().records(), &mut tally);
     }
-    for evidence in [stale::CHECKED_APPENDS, stale::CHECKED_WRITES] {
+    tally.absorb(person.tally);
+    for evidence in [stale::CHECKED_APPENDS, stale::CHECKED_WRITES, RECOVERIES] {
         if tally.count(evidence) == 0 {
             tally.find(format!("there are no {evidence}"));
         }
     }
-    tally.absorb(person.tally);
     tally
 }

@@ -1,13 +1,16 @@
 //! The machines that share the journal: three with `windlass serve`, and a person's.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use windlass_tests::etcd::{EtcdProxy, journal_at};
 use windlass_tests::served::Daemon;
 
 use super::clusters::{WorkerPids, kubeconfig};
+use super::stale::PREFIX;
 use super::tally::StormTally;
 
 /// No command may wait this long, whatever happens to etcd and the workers.
@@ -24,6 +27,8 @@ pub(super) struct StormWorker {
     machine: StormMachine,
     process: Option<Daemon>,
     pids: WorkerPids,
+    /// Its own way to each member.
+    links: Vec<EtcdProxy>,
 }
 
 impl StormMachine {
@@ -75,9 +80,12 @@ impl StormMachine {
 }
 
 impl StormWorker {
-    pub(super) fn new(machine: StormMachine, pids: &WorkerPids) -> Self {
+    pub(super) fn new(dir: &Path, name: &str, members: &[SocketAddr], pids: &WorkerPids) -> Self {
+        let links: Vec<EtcdProxy> = members.iter().copied().map(EtcdProxy::to).collect();
+        let addresses: Vec<SocketAddr> = links.iter().map(EtcdProxy::address).collect();
         let mut worker = Self {
-            machine,
+            machine: StormMachine::new(dir, name, &journal_at(&addresses, PREFIX)),
+            links,
             process: None,
             pids: pids.clone(),
         };
@@ -107,6 +115,11 @@ impl StormWorker {
 
     pub(super) fn signal(&self, signal: Signal) {
         self.process.as_ref().expect("it runs").signal(signal);
+    }
+
+    /// From etcd alone: it still reaches its clusters.
+    pub(super) fn set_cut(&self, is_cut: bool) {
+        self.links.iter().for_each(|link| link.set_stalled(is_cut));
     }
 
     pub(super) fn pid(&self) -> Option<u32> {

@@ -87,7 +87,7 @@ pub use contexts::KnownContext;
 pub use elsewhere::RunElsewhere;
 pub use event::RunnerEvent;
 pub use failure::{Failure, FailureClass};
-pub use fleet::FleetStart;
+pub use fleet::{EarlierFleet, FleetStart, MemberStanding};
 pub use identity::current_user;
 pub use journal::{
     EtcdLocation, JournalLocation, JournalRecords, JournalView, JournalWorkers, LATEST,
@@ -96,8 +96,8 @@ pub use journal::{
 };
 pub use open_pool::open_pool_warning;
 pub use plan::{
-    BlockingRun, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun, WorkflowInput,
-    refuse_missing_programs,
+    BlockingRun, ClusterStanding, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun,
+    WorkflowInput, refuse_missing_programs,
 };
 pub use replica::{
     IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica, is_replica_chosen,

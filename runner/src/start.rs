@@ -91,10 +91,24 @@ impl Runner {
     /// Fails if an open run excludes all others, or if another journal's worker holds the lease.
     pub fn starter<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Starter> {
         Box::pin(async move {
-            let dir = self.journal_dir()?;
-            refuse_newer(dir)?;
-            private::check(dir)?;
-            let planner = self.planner(access).await?;
+            self.check_journal_dir()?;
+            self.starter_with(self.planner(access).await?, access).await
+        })
+    }
+
+    pub(crate) fn check_journal_dir(&self) -> Result<(), Failure> {
+        let dir = self.journal_dir()?;
+        refuse_newer(dir)?;
+        private::check(dir)?;
+        Ok(())
+    }
+
+    pub(crate) fn starter_with<'a>(
+        &'a self,
+        planner: Planner,
+        access: &'a ClusterAccess,
+    ) -> RunnerFuture<'a, Starter> {
+        Box::pin(async move {
             if let Some(blocking) = planner.open.iter().find(|run| !run.allows_any()) {
                 return Err(blocking.refusal());
             }

@@ -2,19 +2,25 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId, Timestamp,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, Json, RunId, Timestamp,
 };
 
-use super::port::{ChildEnd, ChildStart, FleetPort, MemberHealth, Withdrawal};
+use super::port::{ChildCancel, ChildEnd, ChildStart, FleetPort, MemberHealth, Withdrawal};
 
 type PortContext = ActivityContext<Arc<dyn FleetPort>>;
 
-/// Plans a cluster's run again, and starts it if the plan is the approved one.
+/// Plans a cluster's run again, and starts it if the approval covers the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StartChild {
     pub cluster: String,
     /// Derived from the fleet's run, so a repeat finds the child.
     pub run: RunId,
+    /// The cluster's run before this one, which may have left work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<RunId>,
+    /// What a person has approved in place of the plan that the fleet started with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Json>,
 }
 
 impl Activity for StartChild {
@@ -28,7 +34,7 @@ impl Activity for StartChild {
     }
 
     async fn run(self, cx: PortContext) -> Result<ChildStart, ActivityError> {
-        cx.world().start(&self.cluster, self.run).await
+        cx.world().start(&self).await
     }
 }
 
@@ -104,7 +110,7 @@ impl Activity for CheckMember {
     }
 }
 
-/// Cancels a cluster's run. The result says whether that run exists.
+/// Cancels a cluster's run. A fleet that is handed over only withdraws it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CancelChild {
     pub cluster: String,
@@ -115,14 +121,19 @@ impl Activity for CancelChild {
     const NAME: ActivityName = ActivityName::new("cancel-child");
     const EFFECT: Effect = Effect::Declare;
     type World = Arc<dyn FleetPort>;
-    type Output = bool;
+    type Output = ChildCancel;
 
     fn summary(&self) -> String {
         format!("cancel run {:#} on {}", self.run, self.cluster)
     }
 
-    async fn run(self, cx: PortContext) -> Result<bool, ActivityError> {
-        cx.world().cancel(self.run).await
+    async fn run(self, cx: PortContext) -> Result<ChildCancel, ActivityError> {
+        let port = cx.world();
+        if port.is_handed_over().await? {
+            port.withdraw(self.run).await.map(ChildCancel::HandedOver)
+        } else {
+            port.cancel(self.run).await.map(ChildCancel::Exists)
+        }
     }
 }
 

@@ -5,4 +5,7 @@ mod children;
 mod port;
 
 pub use children::{AwaitChild, CancelChild, CheckMember, StartChild, WithdrawChild};
-pub use port::{ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PortFuture, Withdrawal};
+pub use port::{
+    Adoption, ChildCancel, ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PlanChange,
+    PortFuture, Withdrawal,
+};

@@ -1,15 +1,17 @@
 use std::pin::Pin;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::{ActivityError, RunId};
+use windlass_engine::{ActivityError, Json, RunId};
+
+use super::children::StartChild;
 
 pub type PortFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, ActivityError>> + Send + 'a>>;
 
 /// What one fleet needs from the program that drives it. Clusters go by their names in the fleet.
 /// Every call is safe to repeat.
 pub trait FleetPort: Send + Sync {
-    /// Starts a cluster's run under this id, unless it exists.
-    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart>;
+    /// Starts a cluster's run under the given id, unless it exists or none is needed.
+    fn start<'a>(&'a self, child: &'a StartChild) -> PortFuture<'a, ChildStart>;
 
     /// Waits until a run has ended. Ready at once if it has.
     fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd>;
@@ -27,6 +29,11 @@ pub trait FleetPort: Send + Sync {
 
     /// Cancels a run if it has changed nothing. It can't begin a change in between.
     fn withdraw(&self, run: RunId) -> PortFuture<'_, Withdrawal>;
+
+    /// Whether the fleet was cancelled so that another one can take its place.
+    fn is_handed_over(&self) -> PortFuture<'_, bool> {
+        Box::pin(async { Ok(false) })
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -46,6 +53,40 @@ pub enum ChildStart {
     Started,
     /// With the reason. The cluster was not changed.
     Refused(String),
+    /// The cluster needs no run; with the evidence.
+    AtTarget(String),
+    Adopted(Adoption),
+    /// Nothing was started, because a person must see the change first.
+    Changed(Box<PlanChange>),
+}
+
+/// A run that the fleet did not start, but waits for as for its own.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Adoption {
+    pub run: RunId,
+    /// Whether it has other terms, so that the cluster gets another turn after it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_outdated: bool,
+}
+
+/// What the approval of a cluster's plan does not cover.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PlanChange {
+    /// Of the new plan.
+    pub digest: String,
+    /// As in a diff.
+    pub lines: Vec<String>,
+    /// For [`StartChild::plan`], once it is approved.
+    pub plan: Json,
+}
+
+/// What the end of a fleet has done to one of its runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum ChildCancel {
+    /// The run was asked to end, if it exists.
+    Exists(bool),
+    HandedOver(Withdrawal),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -70,7 +111,7 @@ pub enum MemberHealth {
 pub struct NoFleet;
 
 impl FleetPort for NoFleet {
-    fn start<'a>(&'a self, _: &'a str, _: RunId) -> PortFuture<'a, ChildStart> {
+    fn start<'a>(&'a self, _: &'a StartChild) -> PortFuture<'a, ChildStart> {
         unavailable()
     }
 

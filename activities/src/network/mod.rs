@@ -8,6 +8,7 @@
 pub mod backup;
 pub mod check;
 pub mod egress;
+pub mod goal;
 pub mod infer;
 pub mod live;
 mod machines;

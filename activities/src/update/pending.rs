@@ -72,15 +72,16 @@ pub(crate) fn open_request(version: &ClusterVersion) -> Option<String> {
     is_open.then(|| format!("an update to {} is requested", to.trim()))
 }
 
+pub(super) fn is_rolling(pool: &MachineConfigPool) -> bool {
+    !pool.spec.paused
+        && pool.status.machine_count > 0
+        && pool.spec.configuration.name != pool.status.configuration.name
+}
+
 fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String> {
-    let rolls = |pool: &&MachineConfigPool| {
-        !pool.spec.paused
-            && pool.status.machine_count > 0
-            && pool.spec.configuration.name != pool.status.configuration.name
-    };
     // A node that was chosen goes on, also in a paused pool.
     let moves = |node: &&Node| node.current_config() != node.desired_config();
-    let pool = pools.iter().find(rolls);
+    let pool = pools.iter().find(|pool| is_rolling(pool));
     pool.map(|pool| format!("pool {} goes on rolling out", pool.name()))
         .or_else(|| {
             Some(format!(

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde_json::json;
 use windlass_activities::fleet::Withdrawal;
-use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::{Failure, FailureClass, FileRun, ResumeOptions, Resumed};
 use windlass_workflows::FLEET;
@@ -49,17 +48,12 @@ impl FileChange {
     /// Ends the run, so that the file can be applied anew. What has changed a cluster goes on.
     pub(crate) async fn replace(&self, app: &App, by: &str) -> Result<(), Failure> {
         let run = self.run.run;
+        if self.run.workflow == FLEET {
+            return app.runner.hand_over_fleet(run, by, REASON).await;
+        }
         let clock = app.runner.clock_of_run(&self.run);
         let send = |request| async { app.runner.send(request, &clock).await.map(drop) };
-        if self.run.workflow == FLEET {
-            send(Request {
-                run,
-                by: by.to_owned(),
-                reason: Some(REASON.to_owned()),
-                what: Action::Cancel,
-            })
-            .await?;
-        } else if app.runner.withdraw(run, by, REASON, send).await? == Withdrawal::GoesOn {
+        if app.runner.withdraw(run, by, REASON, send).await? == Withdrawal::GoesOn {
             return Err(under_way(run));
         }
         await_end(app, run).await

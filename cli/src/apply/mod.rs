@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_engine::OpenRun;
 use windlass_runner::rollout::Labels;
-use windlass_runner::{Failure, FailureClass, FileRun, FileRuns};
+use windlass_runner::{ClusterStanding, Failure, FailureClass, FileRun, FileRuns};
 
 pub(crate) use change::FileChange;
 pub(crate) use proposal::{ApplyTerms, Proposal, ProposedWork};
@@ -66,7 +66,13 @@ impl Application {
         let starter = app.runner.starter(&access).await?;
         starter.refuse_open_run(&input)?;
         let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
-        let prepared = procedure.prepare(starter.planner()).await?;
+        let prepared = match procedure.standing(starter.planner()).await? {
+            ClusterStanding::Work(prepared) => *prepared,
+            ClusterStanding::Done(why) => {
+                let name = app.runner.cluster_label(Some(&id));
+                return Ok(Self::Nothing([(name, why)].into()));
+            }
+        };
         starter.refuse_plain_http(&prepared)?;
         let work = ProposedWork::One { starter, prepared };
         Self::of_work(file, &runs, &[id.as_str()].into(), work)

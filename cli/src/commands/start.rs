@@ -188,7 +188,7 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
 /// An approval is for one digest.
 fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
     match &args.consent.digest {
-        Some(digest) if *digest != plan.digest => {
+        Some(digest) if !plan.is_approved_by(digest) => {
             let message = format!(
                 "you approved plan {digest}, but the plan for this cluster is now {}",
                 plan.digest

@@ -1,27 +1,35 @@
 //! The plan of a fleet, made of the plans of its clusters.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::json;
+use windlass_activities::fleet::Adoption;
 use windlass_engine::Timestamp;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{
     WaveCandidate, WaveEstimate, WaveRule, WorkProfile, assign_waves, estimate_waves,
 };
-use windlass_runner::{ClusterEndpoint, Failure, FailureClass, PreparedRun};
-use windlass_workflows::fleet::{FleetInput, FleetMember, FleetWave, wave_gate};
+use windlass_runner::{ClusterEndpoint, Failure, FailureClass, MemberStanding, PreparedRun};
+use windlass_workflows::fleet::{
+    ApprovedScope, DoneCluster, FleetInput, FleetMember, FleetWave, MemberForecast, wave_gate,
+};
 
 use super::file::FleetFile;
 use super::survey::{FleetSurvey, SurveyedCluster, survey};
 use crate::app::{App, access_to};
 use crate::procedure::typed;
 
+/// Characters of a cluster's blockers that the fleet's run records.
+const LONGEST_BLOCKER: usize = 300;
+
 pub(crate) struct FleetPlan {
     /// Without approvals.
     pub(crate) input: FleetInput,
     /// By cluster id.
     pub(crate) members: BTreeMap<String, PlannedMember>,
+    /// The clusters at the target. They are no members, but count in their waves.
+    pub(crate) done: Vec<DoneCluster>,
     pub(crate) blocked: Vec<BlockedCluster>,
     /// One for each wave.
     pub(crate) estimates: Vec<WaveEstimate>,
@@ -32,6 +40,16 @@ pub(crate) struct PlannedMember {
     pub(crate) endpoint: ClusterEndpoint,
     pub(crate) prepared: PreparedRun,
     pub(crate) candidate: WaveCandidate,
+    /// The run that the fleet waits for. `prepared` then has its plan, and starts nothing.
+    pub(crate) adopts: Option<Adoption>,
+}
+
+/// A cluster that is not blocked.
+struct FoundCluster {
+    id: String,
+    endpoint: ClusterEndpoint,
+    standing: MemberStanding,
+    candidate: WaveCandidate,
     login: String,
     words: Vec<String>,
 }
@@ -39,49 +57,96 @@ pub(crate) struct PlannedMember {
 #[derive(Serialize)]
 pub(crate) struct BlockedCluster {
     pub(crate) name: String,
-    /// Known if it could be planned.
-    id: Option<String>,
+    /// Known if it has answered.
+    pub(crate) id: Option<String>,
     pub(crate) login: String,
     pub(crate) blockers: Vec<String>,
 }
 
 impl FleetPlan {
     pub(crate) async fn of(app: &App, file: &FleetFile) -> Result<Self, Failure> {
-        let (members, blocked) = sorted_out(survey(app, file).await?)?;
+        let (found, blocked) = sorted_out(survey(app, file).await?)?;
         // Simulated clusters have a clock of their own.
-        let first = members.first().map(|first| first.endpoint.clone());
+        let first = found.first().map(|first| first.endpoint.clone());
         let clock = first.map_or_else(|| app.clock(), |one| access_to(one, &[]).settings.clock);
         let rules: Vec<WaveRule> = file.waves.iter().map(|(_, rule)| rule.clone()).collect();
-        let candidates: Vec<_> = members.iter().map(|one| one.candidate.clone()).collect();
-        let waves = assign_waves(&rules, &candidates).into_iter();
-        let waves = waves.map(|(rule, taken)| FleetWave {
-            name: rule.name,
-            canary: rule.canary,
-            clusters: taken.iter().map(|at| members[*at].member()).collect(),
-        });
-        let (waves, empty): (Vec<_>, Vec<_>) = waves.partition(|wave| !wave.clusters.is_empty());
+        let candidates: Vec<_> = found.iter().map(|one| one.candidate.clone()).collect();
+        let has_work = found
+            .iter()
+            .any(|one| matches!(one.standing, MemberStanding::Work(..)));
+        let mut found: Vec<_> = found.into_iter().map(Some).collect();
         let mut plan = Self {
             input: FleetInput {
                 name: file.name.clone(),
                 workflow: file.procedure.name().to_owned(),
                 strategy: file.strategy.clone(),
-                waves,
                 file: Some(file.applied.clone()),
+                ..FleetInput::default()
             },
-            members: members.into_iter().map(|one| (one.id(), one)).collect(),
+            members: BTreeMap::new(),
+            done: Vec::new(),
             blocked,
             estimates: Vec::new(),
             warnings: Vec::new(),
         };
-        for wave in empty {
-            if wave.canary && !plan.members.is_empty() {
-                return Err(plan.no_canary(&wave.name));
+        for (WaveRule { name, canary, .. }, taken) in assign_waves(&rules, &candidates) {
+            if taken.is_empty() && canary && has_work {
+                return Err(plan.no_canary(&name));
+            } else if taken.is_empty() {
+                plan.warnings.push(format!("wave {name} has no cluster"));
+                continue;
             }
-            plan.warnings
-                .push(format!("wave {} has no cluster", wave.name));
+            let mut wave = FleetWave {
+                name,
+                canary,
+                ..FleetWave::default()
+            };
+            for cluster in taken.iter().filter_map(|at| found[*at].take()) {
+                plan.add(cluster, &mut wave);
+            }
+            plan.input.waves.push(wave);
         }
+        plan.done = plan.input.done().cloned().collect();
         plan.estimate(clock.now());
+        let left_out = plan.blocked.iter().map(|one| {
+            let why = format::one_line(&one.blockers.join(" | "), LONGEST_BLOCKER);
+            format!("{} is left out: {why}", one.name)
+        });
+        plan.input.warnings = plan.warnings.iter().cloned().chain(left_out).collect();
         Ok(plan)
+    }
+
+    fn add(&mut self, found: FoundCluster, wave: &mut FleetWave) {
+        let (name, id) = (found.candidate.names[0].clone(), found.id);
+        let (prepared, adopts) = match found.standing {
+            MemberStanding::Done(why) => return wave.done.push(DoneCluster { name, id, why }),
+            MemberStanding::Work(prepared, adopts) => (*prepared, adopts),
+        };
+        let PreparedRun { plan, outline, .. } = &prepared;
+        wave.clusters.push(FleetMember {
+            name,
+            id: id.clone(),
+            login: found.login,
+            input: prepared.input.clone(),
+            plan: plan.digest.clone(),
+            expected_seconds: outline.p50_seconds,
+            approvals: Vec::new(),
+            approved: Some(ApprovedScope::of(&plan.scope, &mut self.input.covered)),
+            forecast: Some(MemberForecast {
+                from: outline.from.clone(),
+                to: outline.updates.last().cloned(),
+                windows: plan.calendar.as_ref().map(super::render::windows),
+                ..MemberForecast::default()
+            }),
+            adopts,
+        });
+        let member = PlannedMember {
+            endpoint: found.endpoint,
+            prepared,
+            candidate: found.candidate,
+            adopts,
+        };
+        self.members.insert(id, member);
     }
 
     fn no_canary(&self, wave: &str) -> Failure {
@@ -99,12 +164,24 @@ impl FleetPlan {
 
     fn estimate(&mut self, now: Timestamp) {
         self.estimates = estimate_waves(&self.input, now, |member, turn| {
-            let profile = WorkProfile::of(&self.members[&member.id].prepared.plan);
-            profile.end(turn, Duration::from_secs(member.expected_seconds))
+            let planned = &self.members[&member.id];
+            let profile = WorkProfile::of(&planned.prepared.plan);
+            match planned.adopts {
+                Some(_) if member.expected_seconds == 0 => Some(turn),
+                Some(_) => profile.planned_end().max(Some(turn)),
+                None => profile.expected_end(turn),
+            }
         });
         let deadline = self.input.strategy.progress_deadline_seconds;
         let runs = self.estimates.iter().flat_map(|wave| &wave.runs);
-        for ((_, member), (turn, ends)) in self.input.members().zip(runs) {
+        let members = self
+            .input
+            .waves
+            .iter_mut()
+            .flat_map(|wave| &mut wave.clusters);
+        for (member, (turn, ends)) in members.zip(runs) {
+            let forecast = member.forecast.get_or_insert_default();
+            (forecast.turn, forecast.ends) = (Some(*turn), *ends);
             let name = &member.name;
             match ends.map(|ends| ends.since(*turn)) {
                 None => self
@@ -121,21 +198,42 @@ impl FleetPlan {
         }
     }
 
-    /// Covers the strategy, the waves, each cluster's plan, and which clusters are left out.
+    /// Covers the strategy, the waves, each cluster's plan, which clusters are left out, and the
+    /// file's approvals in advance.
     pub(crate) fn digest(&self) -> String {
+        self.digest_with(|member| member.plan.clone())
+    }
+
+    /// Whether the approval of this digest covers the plan, also if an earlier build printed it.
+    pub(crate) fn is_approved_by(&self, digest: &str) -> bool {
+        let exact = |member: &FleetMember| self.members[&member.id].prepared.plan.exact_digest();
+        self.digest() == digest || self.digest_with(exact) == digest
+    }
+
+    fn digest_with(&self, plan_of: impl Fn(&FleetMember) -> String) -> String {
         let input = &self.input;
         let members = input.members();
-        let members = members.map(|(wave, one)| (&wave.name, wave.canary, &one.name, &one.plan));
+        let members = members.map(|(wave, one)| (&wave.name, wave.canary, &one.name, plan_of(one)));
         let members: Vec<_> = members.collect();
         let blocked: Vec<_> = self.blocked.iter().map(|one| &one.name).collect();
-        let content = serde_json::json!([input.name, input.strategy, members, blocked]);
+        let mut content = vec![
+            json!(input.name),
+            json!(input.strategy),
+            json!(members),
+            json!(blocked),
+        ];
+        let stated = input.file.iter().flat_map(|file| &file.lines);
+        let approvals = stated.filter(|line| line.starts_with("approve"));
+        content.extend(approvals.map(|line| json!(line)));
+        let content = json!(content);
         blake3::hash(content.to_string().as_bytes()).to_hex()[..16].to_owned()
     }
 
     /// The gates of the fleet's own run.
     pub(crate) fn wave_gates(&self) -> Vec<String> {
         let later = self.input.waves.iter().skip(1);
-        let gated = later.filter(|_| self.input.strategy.approve_waves);
+        let gated =
+            later.filter(|wave| self.input.strategy.approve_waves && !wave.clusters.is_empty());
         gated.map(|wave| wave_gate(&wave.name)).collect()
     }
 
@@ -155,8 +253,9 @@ impl FleetPlan {
     pub(crate) fn refuse_blocked(&self, leave_out: bool) -> Result<(), Failure> {
         let count = format::count(self.blocked.len(), "cluster");
         let next = match self.members.len() {
-            0 => "resolve the blockers, then plan again".to_owned(),
-            _ if leave_out || self.blocked.is_empty() => return Ok(()),
+            _ if self.blocked.is_empty() => return Ok(()),
+            0 if self.done.is_empty() => "resolve the blockers, then plan again".to_owned(),
+            _ if leave_out => return Ok(()),
             _ => typed(std::env::args().chain(["--leave-out-blocked".to_owned()])),
         };
         let message = format!(
@@ -167,23 +266,7 @@ impl FleetPlan {
     }
 }
 
-impl PlannedMember {
-    fn id(&self) -> String {
-        self.prepared.plan.cluster.clone()
-    }
-
-    fn member(&self) -> FleetMember {
-        FleetMember {
-            name: self.candidate.names[0].clone(),
-            id: self.id(),
-            login: self.login.clone(),
-            input: self.prepared.input.clone(),
-            plan: self.prepared.plan.digest.clone(),
-            expected_seconds: self.prepared.outline.p50_seconds,
-            approvals: Vec::new(),
-        }
-    }
-
+impl FoundCluster {
     /// Takes on a second name of the same cluster.
     fn absorb(&mut self, other: Self) -> Result<(), Failure> {
         let WaveCandidate { names, labels, .. } = &mut self.candidate;
@@ -206,31 +289,39 @@ impl PlannedMember {
     }
 }
 
-/// The clusters that can start, each once, and those that can't.
-fn sorted_out(survey: FleetSurvey) -> Result<(Vec<PlannedMember>, Vec<BlockedCluster>), Failure> {
-    let mut members: Vec<PlannedMember> = Vec::new();
+/// The clusters that are not blocked, each once, and those that are.
+fn sorted_out(survey: FleetSurvey) -> Result<(Vec<FoundCluster>, Vec<BlockedCluster>), Failure> {
+    let mut members: Vec<FoundCluster> = Vec::new();
     let mut blocked = Vec::new();
-    for SurveyedCluster { found, words, plan } in survey.clusters {
-        let prepared = match plan {
-            Ok(prepared) if prepared.plan.blockers.is_empty() => prepared,
+    for SurveyedCluster {
+        found,
+        words,
+        id,
+        standing,
+    } in survey.clusters
+    {
+        let standing = match standing {
+            Ok(MemberStanding::Work(prepared, _)) if !prepared.plan.blockers.is_empty() => {
+                Err(prepared.plan.blockers)
+            }
             other => {
-                let described = |f: Failure| vec![format!("{}; {}", f.message, f.next)];
+                other.map_err(|failure| vec![format!("{}; {}", failure.message, failure.next)])
+            }
+        };
+        let (id, standing) = match (id, standing) {
+            (Some(id), Ok(standing)) => (id, standing),
+            (id, standing) => {
                 blocked.push(BlockedCluster {
                     name: found.name,
-                    id: other.as_ref().ok().map(|one| one.plan.cluster.clone()),
+                    id,
                     login: found.login,
-                    blockers: other.map_or_else(described, |prepared| prepared.plan.blockers),
+                    blockers: standing.err().unwrap_or_default(),
                 });
                 continue;
             }
         };
-        let id = prepared.plan.cluster.clone();
-        let is_namesake = |one: &&PlannedMember| one.candidate.names.contains(&found.name);
-        if let Some(other) = members
-            .iter()
-            .filter(is_namesake)
-            .find(|one| one.id() != id)
-        {
+        let is_namesake = |one: &&FoundCluster| one.candidate.names.contains(&found.name);
+        if let Some(other) = members.iter().filter(is_namesake).find(|one| one.id != id) {
             let logins = format!("{} and {}", other.login, found.login);
             let message = format!("two clusters are named {}: {logins}", found.name);
             return Err(Failure::usage(
@@ -238,18 +329,19 @@ fn sorted_out(survey: FleetSurvey) -> Result<(Vec<PlannedMember>, Vec<BlockedClu
                 "give one of their sources a prefix",
             ));
         }
-        let member = PlannedMember {
+        let member = FoundCluster {
+            id: id.clone(),
             endpoint: found.endpoint,
             candidate: WaveCandidate {
                 names: vec![found.name],
                 labels: found.labels,
                 is_hub: survey.hubs.contains(&id),
             },
-            prepared,
+            standing,
             login: found.login,
             words,
         };
-        match members.iter_mut().find(|one| one.id() == id) {
+        match members.iter_mut().find(|one| one.id == id) {
             Some(same) => same.absorb(member)?,
             None => members.push(member),
         }
@@ -264,11 +356,14 @@ fn sorted_out(survey: FleetSurvey) -> Result<(Vec<PlannedMember>, Vec<BlockedClu
 
 /// A cluster that the plan lists as left out must not be changed under another name.
 fn refuse_blocked_twins(
-    members: &[PlannedMember],
+    members: &[FoundCluster],
     blocked: &[BlockedCluster],
 ) -> Result<(), Failure> {
     for cluster in blocked {
-        if let Some(twin) = members.iter().find(|one| Some(one.id()) == cluster.id) {
+        if let Some(twin) = members
+            .iter()
+            .find(|one| Some(&one.id) == cluster.id.as_ref())
+        {
             let BlockedCluster { name, blockers, .. } = cluster;
             let message = format!(
                 "{} and {name} are the same cluster, but {name} is blocked: {}",

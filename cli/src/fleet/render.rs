@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use windlass_activities::fleet::Adoption;
 use windlass_activities::windows::Calendar;
 use windlass_runner::local_time;
 use windlass_runner::report::columns::columns;
+pub(crate) use windlass_runner::report::fleet_plan::strategy;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::rollout::WaveEstimate;
 use windlass_workflows::Plan;
-use windlass_workflows::fleet::{FleetInput, FleetWave};
+use windlass_workflows::fleet::{DoneCluster, FleetInput, FleetWave};
 
 use super::plan::FleetPlan;
 
@@ -23,15 +25,20 @@ pub(crate) fn time(seconds: u64) -> String {
 
 pub(crate) fn text(plan: &FleetPlan) -> String {
     let input = &plan.input;
-    if plan.members.is_empty() {
-        return blocked(plan).trim_start().to_owned();
-    }
     let mut text = String::new();
+    if plan.members.is_empty() {
+        let done = plan
+            .done
+            .iter()
+            .map(|one| format!("{}: {}", one.name, one.why));
+        section(&mut text, "done, with nothing to do", done);
+        return (text + &blocked(plan)).trim_start().to_owned();
+    }
     text.line(format!(
         "fleet {}: {} on {} in {}",
         input.name,
         input.workflow,
-        format::count(plan.members.len(), "cluster"),
+        format::count(input.size(), "cluster"),
         format::count(input.waves.len(), "wave"),
     ));
     for line in strategy(input) {
@@ -48,7 +55,17 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
     for (wave, estimate) in input.waves.iter().zip(&plan.estimates) {
         text.push('\n');
         text.line(wave_title(input, wave, estimate));
-        text += &wave_table(plan, wave, estimate);
+        if !wave.clusters.is_empty() {
+            text += &wave_table(plan, wave, estimate);
+        }
+        for DoneCluster { name, why, .. } in &wave.done {
+            text.line(format!("  {name} is done: {why}"));
+        }
+        for member in &wave.clusters {
+            if let Some(Adoption { run, .. }) = member.adopts {
+                text.line(format!("  {} goes on with run {run:#}", member.name));
+            }
+        }
     }
     let gates = plan.cluster_gates().into_iter();
     let gates = gates.map(|(gate, count)| format!("{gate} on {}", format::count(count, "cluster")));
@@ -84,35 +101,10 @@ pub(crate) fn blocked(plan: &FleetPlan) -> String {
     text
 }
 
-pub(crate) fn strategy(input: &FleetInput) -> Vec<String> {
-    let strategy = &input.strategy;
-    let most = input.max_concurrency();
-    let failures = input.max_failures();
-    let at_once = if strategy.soft_failure_limit || most <= failures + 1 {
-        format!("at most {most} at once")
-    } else {
-        format!(
-            "at most {} at once: the failures still allowed, plus one (softFailureLimit: true \
-             allows {most})",
-            failures + 1
-        )
-    };
-    let stop = match failures {
-        0 => "stops at the first failure".to_owned(),
-        _ => format!("stops at failure number {}", failures + 1),
-    };
-    let soak = Some(strategy.min_success_seconds).filter(|seconds| *seconds > 0);
-    let soak = soak.map(|soak| format!("each is checked again after a soak of {}", time(soak)));
-    let deadline = strategy.progress_deadline_seconds;
-    let deadline = deadline.map(|limit| format!("each must finish within {}", time(limit)));
-    [at_once, stop]
-        .into_iter()
-        .chain(soak)
-        .chain(deadline)
-        .collect()
-}
-
 fn wave_title(input: &FleetInput, wave: &FleetWave, estimate: &WaveEstimate) -> String {
+    if wave.clusters.is_empty() {
+        return format!("wave {}: done", wave.name);
+    }
     let canary = if wave.canary { ", none may fail" } else { "" };
     let windows = match estimate.stretch.as_secs() {
         0 => String::new(),
@@ -195,6 +187,8 @@ pub(crate) fn value(plan: &FleetPlan) -> Value {
                     "digest": member.plan,
                     "from": planned.prepared.outline.from,
                     "to": planned.prepared.outline.updates.last(),
+                    "covers": planned.prepared.plan.scope.lines,
+                    "adopts": member.adopts.map(|adoption| adoption.run),
                     "gates": planned.prepared.plan.gates(),
                     "calendar": planned.prepared.plan.calendar,
                     "local": planned.prepared.plan.local,
@@ -212,6 +206,7 @@ pub(crate) fn value(plan: &FleetPlan) -> Value {
                 "ends": format::rfc3339(estimate.ends),
                 "added_by_windows_seconds": estimate.stretch.as_secs(),
                 "clusters": clusters.collect::<Vec<_>>(),
+                "done": wave.done,
             })
         });
     json!({
@@ -221,6 +216,7 @@ pub(crate) fn value(plan: &FleetPlan) -> Value {
         "waves": waves.collect::<Vec<_>>(),
         "gates": plan.wave_gates(),
         "warnings": plan.warnings,
+        "done": plan.done,
         "blocked": plan.blocked,
         "digest": plan.digest(),
     })

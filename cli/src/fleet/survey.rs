@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use tokio::sync::Semaphore;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{ClusterSelection, DiscoveredCluster, MOST_CLUSTERS, NamePattern};
-use windlass_runner::{Failure, FailureClass, PreparedRun};
+use windlass_runner::{EarlierFleet, Failure, FailureClass, MemberStanding};
 
 use super::file::FleetFile;
 use super::yaml::{FilePlace, suggestion};
@@ -37,7 +37,9 @@ pub(crate) struct SurveyedCluster {
     pub(crate) found: DiscoveredCluster,
     /// Its options as a command line.
     pub(crate) words: Vec<String>,
-    pub(crate) plan: Result<PreparedRun, Failure>,
+    /// Known if it has answered.
+    pub(crate) id: Option<String>,
+    pub(crate) standing: Result<MemberStanding, Failure>,
 }
 
 pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, Failure> {
@@ -58,13 +60,27 @@ pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, F
     }
     let count = format::count(wanted.len(), "cluster");
     app.ui.info(&format!("planning {count}"));
+    let soaks = file.strategy.min_success_seconds > 0;
+    let earlier = app.runner.earlier_fleet(&file.name, soaks)?;
     let turns = Semaphore::new(PLANNING);
     let planned = wanted
         .into_iter()
         .enumerate()
         .map(async |(index, (found, words))| {
-            let plan = plan_one(app, &found, &procedures[&words], &turns).await;
-            (index, SurveyedCluster { found, words, plan })
+            let planned = plan_one(app, &found, &procedures[&words], &earlier, &turns).await;
+            let (id, standing) = match planned {
+                Ok((id, standing)) => (Some(id), standing),
+                Err(failure) => (None, Err(failure)),
+            };
+            (
+                index,
+                SurveyedCluster {
+                    found,
+                    words,
+                    id,
+                    standing,
+                },
+            )
         });
     let planned = futures::stream::iter(planned).buffer_unordered(CONNECTING);
     let planned: BTreeMap<usize, SurveyedCluster> = planned.collect().await;
@@ -141,25 +157,25 @@ fn refuse_unmatched(
     }
 }
 
-/// Makes the checks of `windlass start`.
+/// The id of a cluster that answers, and where it stands.
 async fn plan_one(
     app: &App,
     cluster: &DiscoveredCluster,
     procedure: &Procedure,
+    earlier: &EarlierFleet,
     turns: &Semaphore,
-) -> Result<PreparedRun, Failure> {
+) -> Result<(String, Result<MemberStanding, Failure>), Failure> {
     if let Some(obstacle) = &cluster.obstacle {
         let next = format!("check its {}", cluster.login);
         return Err(Failure::new(FailureClass::Unavailable, obstacle, next));
     }
     let access = crate::app::access_to(cluster.endpoint.clone(), &app.global.allow_http);
-    let starter = within(CONNECT_LIMIT, app.runner.starter(&access)).await?;
-    starter.refuse_open_run(&procedure.input()?)?;
+    let planner = within(CONNECT_LIMIT, app.runner.planner(&access)).await?;
+    let id = planner.cluster().id().to_string();
     // The semaphore is never closed.
     let _turn = turns.acquire().await;
-    let prepared = within(PLAN_LIMIT, procedure.prepare(starter.planner())).await?;
-    starter.refuse_plain_http(&prepared)?;
-    Ok(prepared)
+    let standing = procedure.member_standing(&app.runner, (planner, &access), earlier);
+    Ok((id, within(PLAN_LIMIT, standing).await))
 }
 
 async fn within<T>(

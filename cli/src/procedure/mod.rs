@@ -20,7 +20,10 @@ use terms::TermsArgs;
 use windlass_activities::parse;
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::Channel;
-use windlass_runner::{Failure, Planner, PreparedRun, WorkflowInput};
+use windlass_runner::{
+    ClusterAccess, ClusterStanding, EarlierFleet, Failure, MemberStanding, Planner, PreparedRun,
+    Runner, WorkflowInput,
+};
 use windlass_sim::ClusterShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
@@ -230,8 +233,31 @@ fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
 }
 
 impl Procedure {
-    pub(crate) async fn prepare(&self, planner: &Planner) -> Result<PreparedRun, Failure> {
-        self.prepare_input(planner, self.input()?).await
+    /// The plan of what is left to do, unless the cluster is at the target.
+    pub(crate) async fn standing(&self, planner: &Planner) -> Result<ClusterStanding, Failure> {
+        let standing = planner
+            .standing(self.input()?, !self.names_layered())
+            .await?;
+        if let ClusterStanding::Work(prepared) = &standing {
+            self.refuse_other_release(&prepared.outline)?;
+        }
+        Ok(standing)
+    }
+
+    /// The same for a cluster of a fleet, which may adopt an open run.
+    pub(crate) async fn member_standing(
+        &self,
+        runner: &Runner,
+        cluster: (Planner, &ClusterAccess),
+        earlier: &EarlierFleet,
+    ) -> Result<MemberStanding, Failure> {
+        let standing =
+            runner.member_standing(cluster, earlier, self.input()?, !self.names_layered());
+        let standing = standing.await?;
+        if let MemberStanding::Work(prepared, None) = &standing {
+            self.refuse_other_release(&prepared.outline)?;
+        }
+        Ok(standing)
     }
 
     /// Its hooks take their time, and do nothing.

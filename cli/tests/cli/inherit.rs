@@ -10,7 +10,7 @@ use crate::hints::suggested;
 use crate::served::Served;
 use crate::support::{CliHarness, append, held, id, open};
 
-/// Open now. The longest window, which a plan's digest covers, is a later one and does not shrink.
+/// Open now. The longest window is a later one, and does not shrink.
 fn open_window() -> String {
     let day = |days| (chrono::Utc::now() + chrono::Days::new(days)).date_naive();
     let soon = day(30);

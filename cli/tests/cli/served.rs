@@ -485,8 +485,8 @@ fn drift_since_planning_needs_a_new_approval() {
     ]);
     assert_eq!(output.code, 0, "{}", output.transcript());
     drop(sim);
-    // The same cluster with one more node.
-    let sim = Served::start(&cli, &["--pools", "worker=5,infra=2"]);
+    // The same cluster with many more workers, and one more node in another pool.
+    let sim = Served::start(&cli, &["--pools", "worker=10,infra=3"]);
     let output = cli.windlass(&[
         "--kubeconfig",
         &sim.kubeconfig(),
@@ -501,18 +501,7 @@ fn drift_since_planning_needs_a_new_approval() {
         .lines()
         .filter(|line| line.starts_with("  - ") || line.starts_with("  + "))
         .collect();
-    assert!(
-        drift
-            .iter()
-            .any(|line| line.contains("+ node worker-4 of pool worker")),
-        "{drift:?}"
-    );
-    assert!(
-        drift
-            .iter()
-            .any(|line| line.starts_with("  - pool worker: 4 nodes")),
-        "{drift:?}"
-    );
+    assert_eq!(drift, ["  + pool worker has grown from 4 to 10 nodes"]);
     assert!(
         output
             .err

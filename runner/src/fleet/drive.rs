@@ -1,6 +1,6 @@
 //! What the supervisor holds while it drives a fleet's run.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::broadcast;
 use windlass_activities::fleet::AwaitChild;
@@ -50,6 +50,7 @@ impl FleetDrive {
                 fleet: run.run,
                 input,
                 sending: Arc::default(),
+                is_handed_over: OnceLock::new(),
             }),
             updates: Some(updates),
         })

@@ -1,15 +1,19 @@
 //! Driving a fleet: its own run has no cluster, and each of its clusters has an ordinary run, a
 //! child.
 
+mod adoption;
 mod board;
 mod check;
 mod child;
 mod drive;
+mod hand_over;
 mod port;
 mod read;
 mod start;
+mod turn;
 mod withdraw;
 
+pub use adoption::{EarlierFleet, MemberStanding};
 pub(crate) use child::awaits_plan;
 pub(crate) use drive::{FleetDrive, fleet_key};
 pub(crate) use read::fleet_input;

@@ -1,26 +1,27 @@
 //! The fleet's activities, carried out through the worker's handle.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Mutex;
 use windlass_activities::fleet::{
-    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
 use windlass_engine::control::{Action, Refusal, Request};
-use windlass_engine::{ActivityError, OpenRun, RunEnd, RunId, WorkerHandle};
+use windlass_engine::{ActivityError, Event, OpenRun, RunEnd, RunId, WorkerHandle};
 use windlass_workflows::fleet::{FleetInput, FleetMember};
 use windlass_workflows::local::LocalUse;
 
 use super::board::{BoardRuns, RunBoard, need};
 use super::check::check;
 use super::child::awaits_plan;
+use super::turn::{self, MemberPlan, MemberTurn};
 use crate::failure::{Failure, FailureClass};
 use crate::identity::BUILD;
 use crate::journal::StartLock;
 use crate::labels::{self, RunLabels};
 use crate::locate::{ReachedCluster, no_context};
 use crate::ownership;
-use crate::plan::{Planner, PreparedRun, WorkflowInput};
+use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
 use crate::report::parent::requester;
 use crate::runner::Runner;
 use crate::start::plan_signal;
@@ -33,34 +34,29 @@ pub(super) struct WorkerPort {
     pub(super) input: FleetInput,
     /// Held while a request is on its way, so that a cancellation can't overtake a start.
     pub(super) sending: Arc<Mutex<()>>,
+    /// Known once the fleet has been cancelled.
+    pub(super) is_handed_over: OnceLock<bool>,
 }
 
 impl FleetPort for WorkerPort {
-    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart> {
+    fn start<'a>(&'a self, child: &'a StartChild) -> PortFuture<'a, ChildStart> {
         Box::pin(async move {
-            match self.start_child(cluster, run).await {
-                Ok(()) => Ok(ChildStart::Started),
+            let outcome = match self.start_child(child).await {
+                Ok(ChildStart::Started) => return Ok(ChildStart::Started),
+                Ok(other) => other,
                 Err(failure) if failure.kind == FailureClass::Unavailable => {
-                    Err(transient(&failure))
+                    return Err(transient(&failure));
                 }
-                Err(failure) => {
-                    // An earlier attempt may have recorded its start.
-                    self.cancel(run).await?;
-                    Ok(ChildStart::Refused(failure.message))
-                }
-            }
+                Err(failure) => ChildStart::Refused(failure.message),
+            };
+            // An earlier attempt may have recorded its start.
+            self.cancel(child.run).await?;
+            Ok(outcome)
         })
     }
 
     fn ended(&self, run: RunId) -> PortFuture<'_, ChildEnd> {
-        let end = move |runs: &BoardRuns| {
-            Some(match runs.get(&run)?.state.ended.as_ref()? {
-                RunEnd::Completed(_) => ChildEnd::Completed,
-                RunEnd::Failed(error) => ChildEnd::Failed(error.clone()),
-                RunEnd::Cancelled(_) => ChildEnd::Cancelled,
-            })
-        };
-        Box::pin(async move { self.board.until(end).await.map_err(|e| transient(&e)) })
+        Box::pin(async move { self.end_of(run).await.map_err(|e| transient(&e)) })
     }
 
     fn next_need(&self, run: RunId, known: Option<String>) -> PortFuture<'_, Option<String>> {
@@ -104,44 +100,94 @@ impl FleetPort for WorkerPort {
             runner.withdraw_child(fleet, run, send).await
         };
         Box::pin(async move {
+            // A start that is on its way comes first.
+            drop(self.sending.lock().await);
             // The task outlives an attempt that is given up, which would leave the child paused.
             let answer = tokio::spawn(withdrawal).await;
             let answer = answer.unwrap_or_else(|error| Err(try_again(&error.to_string())));
             answer.map_err(|failure| transient(&failure))
         })
     }
+
+    fn is_handed_over(&self) -> PortFuture<'_, bool> {
+        Box::pin(async move {
+            if let Some(known) = self.is_handed_over.get() {
+                return Ok(*known);
+            }
+            let found = self.runner.cancellation_hands_over(self.fleet);
+            let found = found.map_err(|failure| transient(&failure))?;
+            Ok(found.is_some_and(|found| *self.is_handed_over.get_or_init(|| found)))
+        })
+    }
 }
 
 impl WorkerPort {
+    async fn end_of(&self, run: RunId) -> Result<ChildEnd, Failure> {
+        let end_in = |state: &OpenRun| {
+            Some(match state.ended.as_ref()? {
+                RunEnd::Completed(_) => ChildEnd::Completed,
+                RunEnd::Failed(error) => ChildEnd::Failed(error.clone()),
+                RunEnd::Cancelled(_) => ChildEnd::Cancelled,
+            })
+        };
+        let is_own = |runs: &BoardRuns| {
+            runs.get(&run)
+                .is_some_and(|it| it.fleet == Some(self.fleet))
+        };
+        if !self.board.with(is_own)? {
+            // This worker may neither drive nor watch a run that was adopted. In a shared journal
+            // the first offer is for the one, and the second for the other.
+            self.handle.offer(run);
+            self.handle.offer(run);
+            if let Some(end) = end_in(&self.runner.state_of(run)?) {
+                return Ok(end);
+            }
+        }
+        self.board
+            .until(|runs| end_in(&runs.get(&run)?.state))
+            .await
+    }
+
     /// Any failure but `Unavailable` refuses the cluster.
-    async fn start_child(&self, cluster: &str, run: RunId) -> Result<(), Failure> {
+    async fn start_child(&self, child: &StartChild) -> Result<ChildStart, Failure> {
+        let run = child.run;
         let recorded = self.board.state(run).map_err(unavailable)?;
         if recorded.as_ref().is_some_and(|child| !awaits_plan(child)) {
-            return Ok(());
+            return Ok(ChildStart::Started);
         }
-        let member = self.member(cluster)?;
-        let input = WorkflowInput::read(&self.input.workflow, &member.input)?;
+        let member = self.member(&child.cluster)?;
+        let approved = MemberPlan::of(&self.input, member, child)?;
+        let input = WorkflowInput::read(&self.input.workflow, &approved.input)?;
         let reached = self.reach(member).await?;
         (self.runner)
             .refuse_lost_child(&reached.cluster, self.fleet, run)
             .await?;
         let dir = self.runner.journal_dir()?;
-        let planner = self.planner(&reached, member, run, &input).await?;
+        let planner = self.planner(&reached, member, child).await?;
+        if let Some(open) = planner.blocking_run(&input) {
+            return self.adopt(open, &approved).await;
+        }
         self.runner
             .refuse_own_etcd(&planner.cluster, &reached.access)
             .await?;
         ownership::refuse_if_held(&self.runner, &planner.cluster).await?;
-        let prepared = planner.replan(input.clone()).await?;
-        prepared.refuse_blocked()?;
-        refuse_drift(member, &prepared)?;
+        let prepared = match approved.turn(&planner, input.clone()).await? {
+            MemberTurn::Start(prepared) => prepared,
+            MemberTurn::Other(outcome) => return Ok(outcome),
+        };
         LocalUse::of(&self.input.workflow, &prepared.input)
             .check_transport(planner.cluster.plain_http())
             .map_err(|cause| Failure::usage(cause, "allow it"))?;
+        let rejected = self.rejected_gates(child.follows)?;
+        let approvals = turn::approvals(&self.input, member, &prepared, &rejected);
         // Another run may have started while this one was planned.
         let _turn = StartLock::take(dir).await?;
-        self.planner(&reached, member, run, &input).await?;
+        let planner = self.planner(&reached, member, child).await?;
+        if let Some(open) = planner.blocking_run(&input) {
+            return Err(try_again(&open.summary));
+        }
         self.refuse_if_halted()?;
-        for action in self.missing(member, &prepared, recorded.as_ref())? {
+        for action in self.missing(member, &prepared, approvals, recorded.as_ref())? {
             match self.send(run, action).await? {
                 Ok(()) => {}
                 Err(Refusal::RunExists { run: other }) if other == run => {
@@ -154,7 +200,34 @@ impl WorkerPort {
                 Err(refusal) => return Err(refusal.into()),
             }
         }
-        Ok(())
+        Ok(ChildStart::Started)
+    }
+
+    async fn adopt(&self, open: &BlockingRun, ours: &MemberPlan) -> Result<ChildStart, Failure> {
+        let FleetInput { name, workflow, .. } = &self.input;
+        let run = open.id();
+        let found = self.runner.adoptable(name, workflow, &ours.input, run);
+        let found = found.map_err(unavailable)?.ok_or_else(|| open.refusal())?;
+        if self.runner.state_of(run).map_err(unavailable)?.cancelling {
+            self.end_of(run).await.map_err(unavailable)?;
+            return Err(try_again(&format!("run {run:#} has just been cancelled")));
+        }
+        Ok(ChildStart::Adopted(found.adoption))
+    }
+
+    /// What a person has refused once is asked again, also if it was approved in advance.
+    fn rejected_gates(&self, earlier: Option<RunId>) -> Result<Vec<String>, Failure> {
+        let Some(earlier) = earlier else {
+            return Ok(Vec::new());
+        };
+        let mut rejected = Vec::new();
+        for record in self.runner.view().map_err(unavailable)?.records_of(earlier) {
+            let record = record.map_err(|error| unavailable(error.into()))?;
+            if let Event::GateRejected { gate, .. } = record.event {
+                rejected.push(gate);
+            }
+        }
+        Ok(rejected)
     }
 
     fn member(&self, cluster: &str) -> Result<&FleetMember, Failure> {
@@ -172,36 +245,31 @@ impl WorkerPort {
         identity.map(|()| reached).map_err(|_| no_context(id))
     }
 
-    /// Fails if another run is in the way. Reads the journal only if a run on this cluster is open
-    /// or has left changes.
+    /// Reads the journal only if a run on this cluster is open, or may have left changes.
     async fn planner(
         &self,
         reached: &ReachedCluster,
         member: &FleetMember,
-        child: RunId,
-        input: &WorkflowInput,
+        child: &StartChild,
     ) -> Result<Planner, Failure> {
         let matters = |run: &OpenRun| {
-            run.run != child
+            run.run != child.run
                 && run.cluster.as_ref() == Some(&member.id)
                 && (run.ended.is_none() || !run.held.is_empty())
         };
         let any_matters = |runs: &BoardRuns| runs.values().any(|one| matters(&one.state));
-        if !self.board.with(any_matters).map_err(unavailable)? {
+        if child.follows.is_none() && !self.board.with(any_matters).map_err(unavailable)? {
             return Ok(Planner {
                 cluster: reached.cluster.clone(),
                 clock: reached.access.settings.clock.clone(),
                 open: Vec::new(),
-                learns_from: None,
+                learns_from: Some(self.runner.clone()),
                 name: None,
             });
         }
         let mut planner = self.runner.planner(&reached.access).await?;
-        planner.open.retain(|run| run.id() != child);
-        match planner.blocking_run(input) {
-            Some(blocking) => Err(blocking.refusal()),
-            None => Ok(planner),
-        }
+        planner.open.retain(|run| run.id() != child.run);
+        Ok(planner)
     }
 
     /// A person may have paused or cancelled the fleet since this step was scheduled.
@@ -222,11 +290,9 @@ impl WorkerPort {
         &self,
         member: &FleetMember,
         prepared: &PreparedRun,
+        mut approvals: Vec<String>,
         recorded: Option<&OpenRun>,
     ) -> Result<Vec<Action>, Failure> {
-        let mut approvals = member.approvals.clone();
-        approvals.sort();
-        approvals.dedup();
         let mut actions = Vec::new();
         if let Some(child) = recorded {
             approvals.retain(|gate| !child.approved.contains(gate));
@@ -275,18 +341,6 @@ impl WorkerPort {
         let answer = sent.await.map_err(|error| try_again(&error.to_string()))?;
         answer.map_err(|gone| try_again(&gone.to_string()))
     }
-}
-
-fn refuse_drift(member: &FleetMember, prepared: &PreparedRun) -> Result<(), Failure> {
-    let digest = &prepared.plan.digest;
-    if *digest == member.plan {
-        return Ok(());
-    }
-    let message = format!(
-        "the cluster has changed since its plan was approved (plan {}, now {digest})",
-        member.plan
-    );
-    Err(Failure::new(FailureClass::Failed, message, "plan again"))
 }
 
 fn try_again(message: &str) -> Failure {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_engine::control::{Action, Request};
-use windlass_engine::journal::{MAX_PAYLOAD_BYTES, private, refuse_newer};
+use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
@@ -34,10 +34,13 @@ impl Runner {
     /// locator must find each cluster by its id.
     pub fn start_fleet<'a>(
         &'a self,
-        start: FleetStart,
+        mut start: FleetStart,
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, (RunId, Started)> {
         Box::pin(async move {
+            self.check_journal_dir()?;
+            self.adopt_open_runs(&mut start.input)?;
+            start.input.digest.clone_from(&start.digest);
             let by = start.options.requester();
             let StartOptions {
                 approvals,
@@ -68,9 +71,6 @@ impl Runner {
                 by,
                 ..user_request(run, reason, action)
             };
-            let dir = self.journal_dir()?;
-            refuse_newer(dir)?;
-            private::check(dir)?;
             if self.worker().await.is_none() {
                 let mut session = Session::open(self, clock, Some(run), &replica)?;
                 session.replicas.attach_directory(clock).await?;

@@ -22,7 +22,7 @@ impl Runner {
         run: RunId,
         send: impl Fn(Request) -> Sent,
     ) -> Result<Withdrawal, Failure> {
-        let reason = "its fleet was rejected, or its cluster skipped";
+        let reason = "its fleet was rejected or replaced, or its cluster skipped";
         self.withdraw(run, &requester(fleet), reason, send).await
     }
 

@@ -7,6 +7,7 @@ mod open_run;
 mod planner;
 mod preflight;
 mod prepared;
+mod standing;
 mod survey;
 
 pub use file::{PlanFile, PlanFileError};
@@ -15,4 +16,5 @@ pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
+pub use standing::ClusterStanding;
 pub(crate) use survey::Survey;

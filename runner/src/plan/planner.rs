@@ -79,9 +79,21 @@ impl Planner {
     /// With `detect_layered`, the layered products found on the cluster replace those of the input.
     pub fn plan(
         &self,
-        mut input: WorkflowInput,
+        input: WorkflowInput,
         detect_layered: bool,
     ) -> RunnerFuture<'_, PreparedRun> {
+        Box::pin(async move {
+            let (input, inventory) = self.resolve(input, detect_layered).await?;
+            Box::pin(plan_for(input, &inventory, self)).await
+        })
+    }
+
+    /// Fills in the terms that depend on the cluster.
+    pub(crate) fn resolve(
+        &self,
+        mut input: WorkflowInput,
+        detect_layered: bool,
+    ) -> RunnerFuture<'_, (WorkflowInput, Inventory)> {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
             if input.terms().is_some() {
@@ -97,7 +109,7 @@ impl Planner {
                 })?;
             }
             if input.terms().is_none() {
-                return self.replan(input).await;
+                return Ok((input, Inventory::default()));
             }
             let survey = Survey { cluster, clock };
             let mut estimates = survey.read(ReadEstimates {}).await?;
@@ -109,15 +121,40 @@ impl Planner {
             let layered = detect_layered.then(|| inventory.layered.clone());
             input.fit_operators(&survey.read(ListPackages {}).await?);
             input.fill_defaults(clock.now(), estimates, layered);
+            self.take_leftovers(&mut input, &inventory).await?;
+            Ok((input, inventory))
+        })
+    }
+
+    async fn take_leftovers(
+        &self,
+        input: &mut WorkflowInput,
+        inventory: &Inventory,
+    ) -> Result<(), Failure> {
+        let Self { cluster, clock, .. } = self;
+        if !cluster.left_paused().is_empty() {
             input.inherit_paused_pools(cluster.left_paused());
-            let left_waves = survey.read(FindLeftWaves {}).await?;
-            input.inherit_marks(left_waves, inventory.is_pause_enforced);
+        }
+        let left_waves = Survey { cluster, clock }.read(FindLeftWaves {}).await?;
+        input.inherit_marks(left_waves, inventory.is_pause_enforced);
+        Ok(())
+    }
+
+    /// As [`replan`](Self::replan), and takes over what runs have left since the input was made.
+    pub(crate) fn plan_rest(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
+        Box::pin(async move {
+            let Self { cluster, clock, .. } = self;
+            let mut inventory = Inventory::default();
+            if input.terms().is_some() {
+                inventory = Survey { cluster, clock }.read(ReadInventory {}).await?;
+                self.take_leftovers(&mut input, &inventory).await?;
+            }
             Box::pin(plan_for(input, &inventory, self)).await
         })
     }
 
     /// Completes the name of the hosted cluster, if the input has one.
-    pub(super) async fn resolve_hosted(&self, input: &mut WorkflowInput) -> Result<(), Failure> {
+    pub(crate) async fn resolve_hosted(&self, input: &mut WorkflowInput) -> Result<(), Failure> {
         if let WorkflowInput::Hosted(_, input) = input {
             let Self { cluster, clock, .. } = self;
             let given = input.terms.cluster.clone();

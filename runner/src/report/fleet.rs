@@ -1,5 +1,6 @@
 //! A fleet as one table, and what people can do about its clusters.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -8,8 +9,8 @@ use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, OpenRun, Phase, RunId, Timestamp};
 use windlass_workflows::fleet::{
-    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetHistory, FleetMember, FleetProgress,
-    MemberProgress, MemberState, is_stopped,
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, DoneCluster, FleetHistory, FleetMember,
+    FleetProgress, FleetWave, MemberProgress, MemberState, change_gate, is_change_gate, is_stopped,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -18,6 +19,7 @@ use crate::report::columns::columns;
 use crate::report::hints::Hints;
 use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
+use crate::report::wrap::wrap;
 
 /// Clusters that `explain` suggests commands for.
 const SUGGESTED: usize = 3;
@@ -50,6 +52,11 @@ pub struct FleetRow {
     /// Until it counts as done, with its soak time; unknown while it waits for a person.
     pub time_left_seconds: Option<u64>,
     pub run: Option<RunId>,
+    /// Its runs before that one, oldest first.
+    pub earlier_runs: Vec<RunId>,
+    /// The fleet's gate that asks about it.
+    #[serde(skip)]
+    gate: Option<String>,
     /// Whether its run is paused; `None` unless that is open.
     #[serde(skip)]
     is_paused: Option<bool>,
@@ -61,7 +68,7 @@ pub enum FleetRowState {
     Pending,
     Starting,
     Running,
-    /// Its run waits for approval.
+    /// Its run, or its changed plan, waits for approval.
     Waiting,
     Paused,
     Parked,
@@ -106,6 +113,13 @@ impl FleetTable {
         let progress = &history.progress;
         let input = &progress.input;
         let mut clusters = Vec::new();
+        for (position, wave) in input.waves.iter().enumerate() {
+            clusters.extend(
+                wave.done
+                    .iter()
+                    .map(|done| (position, FleetRow::done(wave, done))),
+            );
+        }
         for ((wave, planned), member) in input.members().zip(&progress.members) {
             let child = member.run.and_then(&open_child);
             let sources = RowSources {
@@ -117,7 +131,7 @@ impl FleetTable {
                 now,
             };
             let (state, reason) = sources.state();
-            clusters.push(FleetRow {
+            let row = FleetRow {
                 wave: wave.name.clone(),
                 canary: wave.canary,
                 cluster: planned.name.clone(),
@@ -126,15 +140,19 @@ impl FleetTable {
                 reason,
                 time_left_seconds: sources.time_left(state).map(|left| left.as_secs()),
                 run: member.run,
-                is_paused: child.map(|child| child.paused.is_some()),
-            });
+                earlier_runs: member.earlier_runs.clone(),
+                gate: sources.gate(),
+                is_paused: child.as_ref().map(|child| child.paused.is_some()),
+            };
+            clusters.push((member.wave, row));
         }
+        clusters.sort_by_key(|(wave, _)| *wave);
         Self {
             name: input.name.clone(),
             workflow: input.workflow.clone(),
             max_failures: input.max_failures(),
             stopped: is_stopped(progress),
-            clusters,
+            clusters: clusters.into_iter().map(|(_, row)| row).collect(),
             run: fleet.run,
             progress: progress.clone(),
             now,
@@ -156,7 +174,7 @@ impl FleetTable {
         self
     }
 
-    /// The reason is last, because a narrow terminal cuts it.
+    /// A reason that does not fit is cut, and follows in full if a person has to act on it.
     pub fn lines(&self, width: Option<usize>) -> Vec<String> {
         let head = ["WAVE", "CLUSTER", "STATE", "TIME LEFT", "RUN", "REASON"].map(str::to_owned);
         let cells = |row: &FleetRow| {
@@ -171,7 +189,17 @@ impl FleetTable {
         };
         let rows = std::iter::once(head).chain(self.clusters.iter().map(cells));
         let text = columns(&rows.collect::<Vec<_>>(), width);
-        text.lines().map(str::to_owned).collect()
+        let mut table = text.lines().map(str::to_owned);
+        let mut lines: Vec<String> = table.next().into_iter().collect();
+        for (line, row) in table.zip(&self.clusters) {
+            let matters = row.state.needs_person() || row.state == FleetRowState::Failed;
+            let is_cut = matters && line.ends_with('…') && !row.reason.ends_with('…');
+            lines.push(line);
+            if let Some(width) = width.filter(|_| is_cut) {
+                lines.extend(wrap(&format!("    {}", row.reason), width, 0));
+            }
+        }
+        lines
     }
 
     /// `2 of 5 clusters done, 1 running, 2 pending`
@@ -207,7 +235,10 @@ impl FleetTable {
             None if self.stopped => {
                 format!("Stopped for its failures; what is under way may finish: {summary}.")
             }
-            None => format!("In progress: {summary}."),
+            None => match self.progress.failures().next() {
+                Some((one, why)) => format!("{} has failed: {why}. {summary}.", one.name),
+                None => format!("In progress: {summary}."),
+            },
         }
     }
 
@@ -217,6 +248,13 @@ impl FleetTable {
         let mut options = Vec::new();
         let waiting = self.clusters.iter().filter(|row| row.state.needs_person());
         for row in waiting.take(SUGGESTED) {
+            if row.gate.is_some() {
+                let name = &row.cluster;
+                options.push(format!(
+                    "windlass status {fleet:#}    shows what has changed on {name}"
+                ));
+                continue;
+            }
             options.extend(row.run.map(|run| {
                 format!(
                     "windlass explain {run:#}    shows what {} needs",
@@ -241,6 +279,21 @@ impl FleetTable {
         wanted.filter_map(|row| row.run).collect()
     }
 
+    /// The runs that the fleet has not seen end.
+    pub fn open_runs(&self) -> Vec<RunId> {
+        let members = self.progress.members.iter();
+        members.filter_map(MemberProgress::open_run).collect()
+    }
+
+    /// The latest runs of the clusters that are not done, and that no person has given up on. By
+    /// cluster id.
+    pub(crate) fn unchecked(&self) -> BTreeMap<String, RunId> {
+        let members = self.progress.input.members().zip(&self.progress.members);
+        let open = members.filter(|(_, one)| one.is_under_way() || one.is_counted_failure());
+        open.filter_map(|((_, planned), one)| Some((planned.id.clone(), one.run?)))
+            .collect()
+    }
+
     /// The open runs that a request to the fleet ends if they have changed nothing, each with its
     /// cluster: all for a rejection, one for a skip. The fleet itself cancels a run that is starting.
     pub fn withdrawn_by(&self, action: &Action) -> Vec<(String, RunId)> {
@@ -254,7 +307,7 @@ impl FleetTable {
         };
         let is_meant = |member: &&MemberProgress| {
             member.state != MemberState::Starting
-                && (matches!(action, Action::Reject { .. })
+                && (matches!(action, Action::Reject { gate } if !is_change_gate(gate))
                     || skipped.as_ref() == Some(&member.name))
         };
         let members = self.progress.members.iter().filter(is_meant);
@@ -267,6 +320,12 @@ impl FleetTable {
         let next = format!("`windlass status {:#}` shows its clusters", self.run);
         if wanted.reason.trim().is_empty() {
             return Err(Failure::usage("the reason is empty", "say why"));
+        }
+        if (self.progress.input.done()).any(|one| one.name == wanted.cluster) {
+            return Err(Failure::usage(
+                format!("cluster {} is done", wanted.cluster),
+                next,
+            ));
         }
         let mut progress = self.progress.clone();
         let applied = progress.apply_override(wanted, self.now);
@@ -287,6 +346,22 @@ impl FleetTable {
 }
 
 impl FleetRow {
+    fn done(wave: &FleetWave, cluster: &DoneCluster) -> Self {
+        Self {
+            wave: wave.name.clone(),
+            canary: wave.canary,
+            cluster: cluster.name.clone(),
+            cluster_id: cluster.id.clone(),
+            state: FleetRowState::Done,
+            reason: cluster.why.clone(),
+            time_left_seconds: None,
+            run: None,
+            earlier_runs: Vec::new(),
+            gate: None,
+            is_paused: None,
+        }
+    }
+
     pub fn time_left(&self) -> String {
         let left = self.time_left_seconds.map(Duration::from_secs);
         left.map(rough).unwrap_or_default()
@@ -311,6 +386,13 @@ struct RowSources<'a> {
 }
 
 impl RowSources<'_> {
+    fn gate(&self) -> Option<String> {
+        let MemberState::Changed(change) = &self.member.state else {
+            return None;
+        };
+        Some(change_gate(&self.member.name, change))
+    }
+
     fn state(&self) -> (FleetRowState, String) {
         let failure = self.member.last_failure.as_deref();
         let before = failure.map_or_else(String::new, |why| format!("before: {why}"));
@@ -323,15 +405,26 @@ impl RowSources<'_> {
             (None, Some(Withdrawal::Ended) | None) => "",
         };
         match &self.member.state {
+            MemberState::Changed(_) if self.fleet.cancelling => (FleetRowState::Pending, before),
             _ if self.fleet.ended.is_some() && self.member.is_under_way() => {
-                let reason = "the fleet ended before the cluster was checked";
-                (FleetRowState::Unknown, reason.to_owned())
+                let reason = format!("the fleet ended before the cluster was checked{goes_on}");
+                (FleetRowState::Unknown, reason)
             }
             MemberState::Pending => (FleetRowState::Pending, before),
+            MemberState::Changed(change) => {
+                let gate = change_gate(&self.member.name, change);
+                let first = change.lines.first().map_or("", String::as_str);
+                let reason = format!("approval at gate {gate}: {first}");
+                (FleetRowState::Waiting, reason)
+            }
             MemberState::Starting => (FleetRowState::Starting, self.last_error()),
             MemberState::Running { .. } => self.running(),
             MemberState::Soaking { .. } => (FleetRowState::Soaking, self.last_error()),
-            MemberState::Done => (FleetRowState::Done, before),
+            MemberState::Done => {
+                let found = self.member.at_target.as_deref().unwrap_or_default();
+                let between = failure.filter(|_| !found.is_empty()).map_or("", |_| "; ");
+                (FleetRowState::Done, format!("{found}{between}{before}"))
+            }
             MemberState::Failed { is_accepted } => {
                 let accepted = if *is_accepted { " (accepted)" } else { "" };
                 let why = failure.unwrap_or_default();
@@ -387,7 +480,10 @@ impl RowSources<'_> {
                 Some(expected.checked_sub(spent)? + self.soak)
             }
             MemberState::Soaking { until } => Some(until.since(self.now)),
-            MemberState::Done | MemberState::Failed { .. } | MemberState::Skipped { .. } => None,
+            MemberState::Changed(_)
+            | MemberState::Done
+            | MemberState::Failed { .. }
+            | MemberState::Skipped { .. } => None,
         }
     }
 }

@@ -19,6 +19,8 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::change;
+use windlass_workflows::fleet::{StepOutcome, step_outcome};
+
 use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
 use crate::report::hints::Hints;
@@ -54,6 +56,8 @@ struct Styles {
 }
 
 struct OpenLogStep {
+    /// Empty unless it is an activity.
+    activity: String,
     summary: String,
     since: Timestamp,
     /// Its success is not logged.
@@ -296,6 +300,7 @@ impl Logbook {
             } => {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
+                self.open.get_mut(&command.0)?.activity.clone_from(activity);
                 if activity == ReadDeadlines::NAME.as_str() {
                     self.suppress(*command)?;
                 }
@@ -312,6 +317,9 @@ impl Logbook {
                 output,
                 evidence,
             } => {
+                if let Some(line) = self.fleet_step(command.0, output, record.at) {
+                    return Some(line);
+                }
                 let since = self
                     .open
                     .get(&command.0)
@@ -578,11 +586,22 @@ impl Logbook {
     }
 
     /// Tracks a started step, labelled from then on by number and summary.
+    /// A fleet's step completes also if its cluster has failed.
+    fn fleet_step(&mut self, command: u32, output: &Json, at: Timestamp) -> Option<(Tone, String)> {
+        let outcome = step_outcome(&self.open.get(&command)?.activity, output)?;
+        let (summary, took) = self.close(command, at);
+        Some(match outcome {
+            StepOutcome::Failed(why) => (Tone::Bad, format!("failed: {summary} ({took}): {why}")),
+            StepOutcome::Remark(text) => (Tone::Plain, format!("done: {summary} ({took}): {text}")),
+        })
+    }
+
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
         self.open.insert(
             command.0,
             OpenLogStep {
+                activity: String::new(),
                 summary: summary.clone(),
                 since,
                 quiet: false,

@@ -8,6 +8,7 @@ pub mod columns;
 pub mod compare;
 pub mod explain;
 pub mod fleet;
+pub mod fleet_plan;
 pub mod format;
 pub mod hints;
 pub mod history;

@@ -3,6 +3,7 @@
 use windlass_activities::alerts::AlertNote;
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
+use windlass_workflows::fleet::{FleetHistory, MemberProgress};
 use windlass_workflows::{PlacedStep, PlannedStep};
 
 use crate::approval::FirstApproval;
@@ -27,6 +28,8 @@ pub struct WatchedRun {
     pub alerts: Vec<AlertNote>,
     /// Those that still wait for a second one.
     pub first_approvals: Vec<FirstApproval>,
+    /// If it is a fleet.
+    pub fleet: Option<FleetHistory>,
     pub hints: Hints,
     /// Why its worker can't drive it, and since when that is known.
     pub obstacle: Option<(String, Timestamp)>,
@@ -39,6 +42,7 @@ impl WatchedRun {
 
     pub fn with_hints(view: RunView, hints: Hints) -> Self {
         Self {
+            fleet: FleetHistory::of_new(&view.state),
             view,
             status: None,
             progress: Vec::new(),
@@ -58,6 +62,9 @@ impl WatchedRun {
             return false;
         }
         self.view.apply(record);
+        if let Some(fleet) = &mut self.fleet {
+            fleet.apply(record);
+        }
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
@@ -93,11 +100,24 @@ impl WatchedRun {
         }
     }
 
+    /// The failed clusters of a fleet that goes on, until a person has dealt with them.
+    pub fn failed_clusters(&self) -> impl Iterator<Item = (&MemberProgress, &str)> {
+        let state = &self.view.state;
+        let open = (self.fleet.iter()).filter(|_| state.ended.is_none() && !state.cancelling);
+        open.flat_map(|fleet| fleet.progress.failures())
+    }
+
     /// The run's name and why it needs attention, if it does. The text is stable while the cause
     /// lasts.
     pub fn needs_person(&self, now: Timestamp) -> Option<String> {
         let state = &self.view.state;
-        let why = self.at(now).needs_person()?;
+        let failed = || {
+            Some(format!(
+                "{} has failed",
+                self.failed_clusters().next()?.0.name
+            ))
+        };
+        let why = self.at(now).needs_person().or_else(failed)?;
         let name = labels::name(state)
             .map(|name| name + " ")
             .unwrap_or_default();

@@ -4,49 +4,122 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use windlass_activities::windows::Calendar;
+use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::Timestamp;
-use windlass_workflows::Plan;
 use windlass_workflows::fleet::{FleetInput, FleetMember};
+use windlass_workflows::{Plan, PlannedStep};
 
 /// How a run's work is divided by its waits for windows, so that it can be placed at any time.
 #[derive(Clone, Debug)]
 pub struct WorkProfile {
     calendar: Option<Calendar>,
-    /// The time that must be left in a window, and the weight of the work that follows. The first
-    /// part needs no window.
-    parts: Vec<(Option<Duration>, u64)>,
+    /// The first one needs no window.
+    parts: Vec<WorkPart>,
+    /// When the plan itself ends.
+    ends: Option<Timestamp>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct WorkPart {
+    /// Where the plan has it.
+    placement: Option<Placement>,
+    /// Seconds of a pool's rounds, which stop when the window closes. They come first.
+    in_rounds: u64,
+    /// Seconds of other work and of soak times.
+    rest: u64,
 }
 
 impl WorkProfile {
     pub fn of(plan: &Plan) -> Self {
-        let placements = || plan.placements.iter().map(|placed| placed.placement);
-        let needs = placements().map(|one| (Some(one.window.ends.since(one.latest_start)), 0));
-        let mut parts: Vec<_> = std::iter::once((None, 1)).chain(needs).collect();
-        for step in &plan.steps {
-            let earlier = placements().filter(|one| Some(one.begin_at) <= step.expected_at);
-            parts[earlier.count()].1 += step.p50_seconds;
+        let next = |index: usize| plan.steps.get(index + 1);
+        let is_later_night = |at: Timestamp| {
+            plan.steps.iter().enumerate().any(|(index, step)| {
+                let until = next(index).and_then(|next| next.expected_at);
+                step.is_in_rounds() && step.expected_at < Some(at) && Some(at) < until
+            })
+        };
+        let placements = plan.placements.iter().map(|placed| placed.placement);
+        let placements: Vec<_> = placements
+            .filter(|it| !is_later_night(it.begin_at))
+            .collect();
+        let part_of = |step: &PlannedStep| {
+            placements.partition_point(|it| Some(it.begin_at) <= step.expected_at)
+        };
+        let mut parts = vec![WorkPart::default(); placements.len() + 1];
+        for (part, placement) in parts[1..].iter_mut().zip(&placements) {
+            part.placement = Some(*placement);
         }
+        for (index, step) in plan.steps.iter().enumerate() {
+            let part = &mut parts[part_of(step)];
+            if step.is_in_rounds() {
+                part.in_rounds += step.p50_seconds;
+            } else if step.awaits_window_to().is_none() {
+                // A soak time is no step, but a gap before the next one.
+                let follows = next(index).filter(|next| {
+                    next.awaits_window_to().is_some() || part_of(next) == part_of(step)
+                });
+                let gap = follows.and_then(|next| Some(next.expected_at?.since(step.expected_at?)));
+                part.rest += step.p50_seconds.max(gap.unwrap_or_default().as_secs());
+            }
+        }
+        let end_of = |last: &PlannedStep| {
+            Some(
+                last.expected_at?
+                    .plus(Duration::from_secs(last.p50_seconds)),
+            )
+        };
         Self {
             calendar: plan.calendar.clone(),
             parts,
+            ends: plan.steps.last().and_then(end_of),
         }
     }
 
-    /// When a run that works for `work` ends; `None` if the windows run out first.
+    /// Without the waits for windows.
+    pub fn work(&self) -> Duration {
+        Duration::from_secs(self.parts.iter().map(|it| it.in_rounds + it.rest).sum())
+    }
+
+    /// When the run ends by its own plan.
+    pub fn planned_end(&self) -> Option<Timestamp> {
+        self.ends
+    }
+
+    /// When the run ends if it starts at `turn`; `None` if the windows run out first.
+    pub fn expected_end(&self, turn: Timestamp) -> Option<Timestamp> {
+        let first = self.parts.get(1).and_then(|part| part.placement);
+        let is_ready =
+            |first: Placement| turn.plus(Duration::from_secs(self.parts[0].rest)) <= first.begin_at;
+        // It waits for the same window as in its own plan.
+        if first.is_some_and(is_ready) {
+            return self.ends;
+        }
+        self.end(turn, self.work())
+    }
+
+    /// The same for a run whose work takes `work` instead.
     pub fn end(&self, start: Timestamp, work: Duration) -> Option<Timestamp> {
-        let whole: u64 = self.parts.iter().map(|(_, weight)| weight).sum();
+        let whole = self.work().as_secs();
+        if whole == 0 {
+            return Some(start.plus(work));
+        }
+        let scaled = |seconds: u64| Duration::from_secs(work.as_secs() * seconds / whole);
         let mut at = start;
-        let mut weighed = 0;
-        let mut done = 0;
-        for (need, weight) in &self.parts {
-            if let Some((calendar, need)) = self.calendar.as_ref().zip(*need) {
-                at = calendar.place(at, need).ok()?.begin_at;
+        for part in &self.parts {
+            let mut rounds = scaled(part.in_rounds);
+            while let Some((calendar, planned)) = self.calendar.as_ref().zip(part.placement) {
+                let need = planned.window.ends.since(planned.latest_start);
+                let placed = calendar.place(at, need).ok()?;
+                at = placed.begin_at;
+                // The last round starts before the latest start, and ends after it.
+                let room = placed.latest_start.since(at) + need / 4;
+                if rounds <= room {
+                    break;
+                }
+                rounds = rounds.saturating_sub(room);
+                at = placed.window.ends;
             }
-            weighed += weight;
-            let until = work.as_secs() * weighed / whole;
-            at = at.plus(Duration::from_secs(until - done));
-            done = until;
+            at = at.plus(rounds + scaled(part.rest));
         }
         Some(at)
     }

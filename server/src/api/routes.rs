@@ -9,12 +9,14 @@ use serde::Serialize;
 use serde_json::Value;
 use windlass_engine::RunId;
 use windlass_runner::report::explain::explain;
+use windlass_runner::report::fleet_plan;
 use windlass_runner::report::history::Flattener;
 use windlass_runner::report::list::Item;
 use windlass_runner::report::plan;
 use windlass_runner::{
     Failure, FailureClass, ReplicaStatus, is_named, labels, no_such_run, plan_in,
 };
+use windlass_workflows::fleet::FleetHistory;
 
 use super::error::HttpError;
 use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
@@ -149,6 +151,9 @@ fn history(tracker: &Tracker, run: RunId, query: &Params) -> ApiResult {
 
 fn recorded_plan(tracker: &Tracker, run: RunId) -> ApiResult {
     let records = tracker.records(run)?;
+    if let Some(fleet) = records.first().and_then(FleetHistory::begin) {
+        return json(&fleet_plan::object(&fleet.progress.input));
+    }
     match records
         .iter()
         .rev()

@@ -37,10 +37,12 @@ pub enum NotifyEvent {
     WindowMissed,
     /// The worker has stopped, and the run could go on.
     Stopped,
+    /// A cluster of a fleet has failed.
+    ClusterFailed,
 }
 
 impl NotifyEvent {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Gate,
         Self::Parked,
         Self::Stuck,
@@ -54,6 +56,7 @@ impl NotifyEvent {
         Self::Interference,
         Self::WindowMissed,
         Self::Stopped,
+        Self::ClusterFailed,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -71,6 +74,7 @@ impl NotifyEvent {
             Self::Interference => "interference",
             Self::WindowMissed => "window-missed",
             Self::Stopped => "stopped",
+            Self::ClusterFailed => "cluster-failed",
         }
     }
 }
@@ -216,6 +220,15 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
                 gate: gate.name.clone(),
                 ..Notice::new(NotifyEvent::Gate, watched, &text, &next)
             },
+        });
+    }
+    for (cluster, why) in watched.failed_clusters() {
+        let at = cluster.finished_at.unwrap_or_default().as_micros();
+        let text = format!("{}: {why}", cluster.name);
+        let next = explain_command(state);
+        needs.push(Need {
+            key: format!("{run}/cluster-failed/{}/{at}", cluster.name),
+            notice: Notice::new(NotifyEvent::ClusterFailed, watched, &text, &next),
         });
     }
     for one in &watched.interference {

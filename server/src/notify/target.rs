@@ -106,6 +106,7 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::JournalBack => ("windlass.journal.back", "Journal is back"),
         NotifyEvent::WindowEnding => ("windlass.window.ending", "Window ends soon"),
         NotifyEvent::Ended => ("windlass.run.ended", "Run ended"),
+        NotifyEvent::ClusterFailed => ("windlass.fleet.cluster_failed", "Cluster failed"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
         NotifyEvent::Interference => ("windlass.run.interference", "Temporary change undone"),

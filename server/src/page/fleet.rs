@@ -1,9 +1,12 @@
-//! A fleet's clusters as one table.
+//! A fleet's clusters as one table, and its plan.
 
 use maud::{Markup, html};
 use windlass_runner::report::fleet::{FleetRow, FleetRowState, FleetTable};
+use windlass_runner::report::fleet_plan::strategy;
+use windlass_workflows::fleet::{FleetInput, FleetMember, FleetWave};
 
 use super::text;
+use super::times::moment;
 use super::widgets::NAME_WIDTH;
 
 /// The page of the cluster's run has the rest.
@@ -13,7 +16,7 @@ pub(super) fn table(fleet: &FleetTable) -> Markup {
     html! {
         section #clusters {
             h2 { "Clusters" }
-            div.card.fleet {
+            div.card.fleet.stacked {
                 table {
                     thead {
                         tr {
@@ -41,7 +44,12 @@ fn line(row: &FleetRow) -> Markup {
                 }
             }
             td { span class={ "state " (colour(row.state)) } { (row.state.as_str()) } }
-            td.reason { (text::line(&row.reason, REASON_WIDTH)) }
+            td.reason {
+                (text::line(&row.reason, REASON_WIDTH))
+                @for run in &row.earlier_runs {
+                    " " a href={ "/runs/" (run) } { (format!("earlier run {run:#}")) }
+                }
+            }
             td { (row.time_left()) }
         }
     }
@@ -55,5 +63,87 @@ pub(super) const fn colour(state: FleetRowState) -> &'static str {
         FleetRowState::Parked | FleetRowState::Failed => "red",
         FleetRowState::Soaking => "violet",
         FleetRowState::Done => "green",
+    }
+}
+
+/// The tab "Plan" of a fleet.
+pub(super) fn plan(input: &FleetInput) -> Markup {
+    let sections = [
+        ("Strategy", &strategy(input)),
+        ("Warnings", &input.warnings),
+    ];
+    html! {
+        div #columns.columns {
+            div #primary { @for one in &input.waves { (wave(input, one)) } }
+            aside #aside {
+                @if !input.digest.is_empty() {
+                    section { h2 { "Plan digest" } code { (text::shown(&input.digest)) } }
+                }
+                @for (title, lines) in sections {
+                    @if !lines.is_empty() {
+                        section {
+                            h2 { (title) }
+                            ul.changes { @for line in lines { li { (text::shown(line)) } } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn wave(input: &FleetInput, wave: &FleetWave) -> Markup {
+    html! {
+        section {
+            h2 {
+                "Wave " (text::line(&wave.name, NAME_WIDTH))
+                @if wave.canary { " " span.tag.amber { "canary" } }
+            }
+            div.card.fleet.stacked {
+                table {
+                    thead {
+                        tr {
+                            @for name in ["Cluster", "Releases", "Ends", "Approved"] {
+                                th scope="col" { (name) }
+                            }
+                        }
+                    }
+                    tbody {
+                        @for done in &wave.done {
+                            tr {
+                                th scope="row" { (text::line(&done.name, NAME_WIDTH)) }
+                                td colspan="2" { span.state.green { "done" } }
+                                td.reason { (text::line(&done.why, REASON_WIDTH)) }
+                            }
+                        }
+                        @for member in &wave.clusters { (planned(input, member)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn planned(input: &FleetInput, member: &FleetMember) -> Markup {
+    let forecast = member.forecast.clone().unwrap_or_default();
+    let releases: Vec<String> = forecast.from.into_iter().chain(forecast.to).collect();
+    let mut covered = input.scope_of(member).lines;
+    covered.extend((member.approvals.iter()).map(|gate| format!("gate {gate}, in advance")));
+    html! {
+        tr {
+            th scope="row" { (text::line(&member.name, NAME_WIDTH)) }
+            td { (text::line(&releases.join(" → "), NAME_WIDTH)) }
+            td { @if let Some(ends) = forecast.ends { (moment(ends)) } }
+            td.reason {
+                @if let Some(adoption) = member.adopts {
+                    p { a href={ "/runs/" (adoption.run) } { (format!("adopted run {:#}", adoption.run)) } }
+                }
+                @if let Some(windows) = &forecast.windows { p { (text::line(windows, REASON_WIDTH)) } }
+                details {
+                    summary { "plan " (text::shown(&member.plan)) }
+                    ul { @for line in &covered { li { (text::line(line, REASON_WIDTH)) } } }
+                }
+            }
+        }
     }
 }

@@ -10,9 +10,6 @@ use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_workflows::PlannedStep;
 
-/// How a planned step that waits for a window begins. The rest names its placement.
-const WINDOW_WAIT: &str = "wait for the window to ";
-
 pub(super) struct Forecast<'a> {
     run: &'a WatchedRun,
     now: Timestamp,
@@ -113,7 +110,7 @@ impl<'a> Forecast<'a> {
 
     /// For a wait for a window: what it is for, and how long the window must stay open.
     fn windowed(&self, planned: &'a PlannedStep) -> Option<(&'a str, Duration)> {
-        let step = planned.summary.strip_prefix(WINDOW_WAIT)?;
+        let step = planned.awaits_window_to()?;
         let mut placements = self.run.placements.iter();
         let placement = placements.find(|placed| placed.step == step)?.placement;
         Some((step, placement.window.ends.since(placement.latest_start)))
@@ -151,7 +148,7 @@ impl<'a> Forecast<'a> {
 }
 
 fn work_seconds(step: &PlannedStep) -> u64 {
-    if step.summary.starts_with(WINDOW_WAIT) {
+    if step.awaits_window_to().is_some() {
         0
     } else {
         step.p50_seconds

@@ -22,7 +22,16 @@ impl StateLabel {
             let (word, colour) = ("damaged", "red");
             return Self { word, colour };
         }
-        Self::in_situation(&run.watched.at(run.now()), run.obstacle().is_some())
+        let label = Self::in_situation(&run.watched.at(run.now()), run.obstacle().is_some());
+        if matches!(label.colour, "blue" | "violet")
+            && run.watched.failed_clusters().next().is_some()
+        {
+            return Self {
+                word: "cluster failed",
+                colour: "red",
+            };
+        }
+        label
     }
 
     pub(super) fn in_situation(situation: &Situation<'_>, has_obstacle: bool) -> Self {
@@ -80,8 +89,8 @@ impl Render for StateLabel {
     }
 }
 
-/// Whether the run waits for approval, is parked or stuck, or can't be driven.
+/// Whether the run waits for approval, is parked or stuck, has a failed cluster, or can't be driven.
 pub(crate) fn needs_person(run: &TrackedRun) -> bool {
     let is_blocked = run.obstacle().is_some() && run.state().paused.is_none();
-    is_blocked || run.watched.at(run.now()).needs_person().is_some()
+    is_blocked || run.watched.needs_person(run.now()).is_some()
 }

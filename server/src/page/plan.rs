@@ -24,6 +24,9 @@ pub(super) fn tab(
     records: &[Record],
     query: &Params,
 ) -> Result<Markup, Failure> {
+    if let Some(fleet) = &run.fleet {
+        return Ok(super::fleet::plan(&fleet.progress.input));
+    }
     let Some(plan) = records
         .iter()
         .rev()

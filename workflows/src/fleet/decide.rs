@@ -52,6 +52,13 @@ pub fn is_stopped(progress: &FleetProgress) -> bool {
         || failures(progress).count() > input.max_failures()
 }
 
+/// Whether an overdue run is open in a wave before that of the next cluster.
+pub(super) fn is_wave_held(progress: &FleetProgress) -> bool {
+    let mut members = progress.members.iter();
+    let next = members.find(|one| one.state == MemberState::Pending);
+    next.is_some_and(|next| failures(progress).any(|one| one.wave < next.wave && one.keeps_place()))
+}
+
 pub(super) fn failures(progress: &FleetProgress) -> impl Iterator<Item = &MemberProgress> {
     let members = progress.members.iter();
     members.filter(|one| one.is_counted_failure())

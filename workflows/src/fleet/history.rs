@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_activities::fleet::{AwaitChild, CancelChild, CheckMember, StartChild, WithdrawChild};
-use windlass_engine::{Activity as _, CommandId, Event, Json, Record, RunId, Timestamp};
+use windlass_activities::fleet::{
+    AwaitChild, CancelChild, CheckMember, ChildEnd, ChildStart, MemberHealth, StartChild,
+    WithdrawChild,
+};
+use windlass_engine::{Activity as _, CommandId, Event, Json, OpenRun, Record, RunId, Timestamp};
 
-use super::progress::{CLUSTER_SIGNAL, FleetProgress, MemberEvent};
-use super::report::is_failure_gate;
+use super::progress::{CLUSTER_SIGNAL, FleetProgress, MemberEvent, MemberState};
+use super::report::{change_gate, is_failure_gate};
 use super::workflow::FLEET;
 
 #[derive(Clone, Debug)]
@@ -30,15 +33,16 @@ enum MemberStep {
 impl FleetHistory {
     /// `None` unless the record starts a fleet.
     pub fn begin(record: &Record) -> Option<Self> {
-        let Event::RunStarted {
-            workflow, input, ..
-        } = &record.event
-        else {
-            return None;
-        };
-        let input = (workflow == FLEET).then(|| input.to().ok())??;
+        Self::of_new(&OpenRun::begin(record)?)
+    }
+
+    /// The same, for a run that has only its first record so far.
+    pub fn of_new(run: &OpenRun) -> Option<Self> {
+        let input = (run.workflow == FLEET).then(|| run.input.to().ok())??;
+        let mut progress = FleetProgress::new(input);
+        progress.adopt_runs(run.started_at);
         Some(Self {
-            progress: FleetProgress::new(input),
+            progress,
             steps: BTreeMap::new(),
             gates: BTreeSet::new(),
         })
@@ -91,7 +95,20 @@ impl FleetHistory {
             {
                 self.progress.accept_failures();
             }
+            Event::GateApproved { gate, .. } => self.answered(gate, MemberEvent::Approved, now),
+            Event::GateRejected {
+                gate, by, reason, ..
+            } => self.answered(gate, MemberEvent::rejected(by, reason.as_deref()), now),
             _ => {}
+        }
+    }
+
+    fn answered(&mut self, gate: &str, answer: MemberEvent, now: Timestamp) {
+        let asking = self.progress.members.iter().position(|one| {
+            matches!(&one.state, MemberState::Changed(it) if change_gate(&one.name, it) == gate)
+        });
+        if let Some(index) = asking {
+            self.progress.apply(index, answer, now);
         }
     }
 
@@ -127,10 +144,42 @@ impl FleetHistory {
             MemberStep::Check => output.to().ok().map(MemberEvent::Check),
             MemberStep::Withdraw => output.to().ok().map(MemberEvent::Withdrawal),
             MemberStep::Cancel(run) => {
-                let exists: bool = output.to().ok()?;
                 let is_current = self.progress.members[index].open_run() == Some(run);
-                (is_current && !exists).then_some(MemberEvent::Withdrawn)
+                MemberEvent::cancelled(output.to().ok()?).filter(|_| is_current)
             }
         }
+    }
+}
+
+/// What a completed step of a fleet has found, if that is not what its summary suggests.
+pub enum StepOutcome {
+    /// The step got its answer, and so the cluster has failed.
+    Failed(String),
+    Remark(String),
+}
+
+pub fn step_outcome(activity: &str, output: &Json) -> Option<StepOutcome> {
+    use StepOutcome::{Failed, Remark};
+    if activity == StartChild::NAME.as_str() {
+        Some(match output.to().ok()? {
+            ChildStart::Started => return None,
+            ChildStart::Refused(why) => Failed(format!("not started: {why}")),
+            ChildStart::AtTarget(why) => Remark(format!("no run is needed: {why}")),
+            ChildStart::Adopted(it) => Remark(format!("adopted run {:#} instead", it.run)),
+            ChildStart::Changed(_) => Remark("not started: its plan has changed".to_owned()),
+        })
+    } else if activity == AwaitChild::NAME.as_str() {
+        Some(Failed(match output.to().ok()? {
+            ChildEnd::Completed => return None,
+            ChildEnd::Failed(error) => format!("the run failed: {error}"),
+            ChildEnd::Cancelled => "the run was cancelled".to_owned(),
+            ChildEnd::Overdue => "the run is overdue".to_owned(),
+        }))
+    } else if activity == CheckMember::NAME.as_str()
+        && let Ok(MemberHealth::Unhealthy(why)) = output.to()
+    {
+        Some(Failed(format!("unhealthy: {why}")))
+    } else {
+        None
     }
 }

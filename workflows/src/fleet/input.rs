@@ -1,10 +1,15 @@
 //! What the plan of a fleet fixes. The terms are those of Open Cluster Management's rollout
 //! strategy.
 
-use serde::{Deserialize, Serialize};
-use windlass_engine::Json;
+use std::collections::BTreeMap;
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+use serde::{Deserialize, Serialize};
+use windlass_activities::fleet::Adoption;
+use windlass_engine::{Json, Timestamp};
+
+use crate::plan::PlanScope;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FleetInput {
     pub name: String,
@@ -15,6 +20,15 @@ pub struct FleetInput {
     pub waves: Vec<FleetWave>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<AppliedFile>,
+    /// Of the fleet's plan.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub digest: String,
+    /// The lines of the clusters' scopes, each once: most clusters have the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub covered: Vec<String>,
+    /// What the plan said about its waves, and about the clusters that it left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What the file said from which a run was started.
@@ -51,7 +65,7 @@ pub enum ClusterCount {
     Percent(u32),
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FleetWave {
     pub name: String,
@@ -59,6 +73,17 @@ pub struct FleetWave {
     #[serde(default)]
     pub canary: bool,
     pub clusters: Vec<FleetMember>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub done: Vec<DoneCluster>,
+}
+
+/// A cluster that the plan found at the target.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DoneCluster {
+    pub name: String,
+    pub id: String,
+    /// `it is at 4.18.5`
+    pub why: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -76,10 +101,75 @@ pub struct FleetMember {
     /// The gates of its run that are approved in advance.
     #[serde(default)]
     pub approvals: Vec<String>,
+    /// Without it, only a plan with the same digest is approved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approved: Option<ApprovedScope>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<MemberForecast>,
+    /// The run that the fleet waits for from its start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopts: Option<Adoption>,
+}
+
+/// A [`PlanScope`] whose lines are positions in [`FleetInput::covered`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ApprovedScope {
+    lines: Vec<usize>,
+    nodes: BTreeMap<String, u32>,
+}
+
+/// What the fleet's plan showed about a cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberForecast {
+    pub from: Option<String>,
+    pub to: Option<String>,
+    pub windows: Option<String>,
+    pub turn: Option<Timestamp>,
+    /// Unknown if its windows run out.
+    pub ends: Option<Timestamp>,
+}
+
+impl ApprovedScope {
+    /// Adds the lines that `covered` lacks.
+    pub fn of(scope: &PlanScope, covered: &mut Vec<String>) -> Self {
+        let position = |line: &String| {
+            let known = covered.iter().position(|known| known == line);
+            known.unwrap_or_else(|| {
+                covered.push(line.clone());
+                covered.len() - 1
+            })
+        };
+        Self {
+            lines: scope.lines.iter().map(position).collect(),
+            nodes: scope.nodes.clone(),
+        }
+    }
 }
 
 impl FleetInput {
-    /// All clusters in the order of the rollout, each with its wave.
+    /// What was approved for a cluster, but for its options: those are in its input.
+    pub fn scope_of(&self, member: &FleetMember) -> PlanScope {
+        let line = |position: &usize| self.covered.get(*position).cloned();
+        let scope = member.approved.as_ref().map(|approved| PlanScope {
+            lines: approved.lines.iter().filter_map(line).collect(),
+            nodes: approved.nodes.clone(),
+            options: String::new(),
+        });
+        scope.unwrap_or_default()
+    }
+
+    /// The clusters that were done before the start.
+    pub fn done(&self) -> impl Iterator<Item = &DoneCluster> {
+        self.waves.iter().flat_map(|wave| &wave.done)
+    }
+
+    /// With those that are done, so that a percentage means the same each time it is planned.
+    pub fn size(&self) -> usize {
+        self.members().count() + self.done().count()
+    }
+
+    /// The clusters with work, in the order of the rollout, each with its wave.
     pub fn members(&self) -> impl Iterator<Item = (&FleetWave, &FleetMember)> {
         let waves = self.waves.iter();
         waves.flat_map(|wave| wave.clusters.iter().map(move |member| (wave, member)))
@@ -87,7 +177,7 @@ impl FleetInput {
 
     /// `maxConcurrency` as a number; at least 1.
     pub fn max_concurrency(&self) -> usize {
-        let all = self.members().count();
+        let all = self.size();
         let limit = match self.strategy.max_concurrency {
             None => all,
             Some(ClusterCount::Number(number)) => number as usize,
@@ -100,7 +190,7 @@ impl FleetInput {
     pub fn max_failures(&self) -> usize {
         match self.strategy.max_failures {
             ClusterCount::Number(number) => number as usize,
-            ClusterCount::Percent(percent) => self.members().count() * percent as usize / 100,
+            ClusterCount::Percent(percent) => self.size() * percent as usize / 100,
         }
     }
 
@@ -118,5 +208,22 @@ impl FleetInput {
 impl Default for ClusterCount {
     fn default() -> Self {
         Self::Number(0)
+    }
+}
+
+impl Default for FleetMember {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            id: String::new(),
+            login: String::new(),
+            input: Json::null(),
+            plan: String::new(),
+            expected_seconds: 0,
+            approvals: Vec::new(),
+            approved: None,
+            forecast: None,
+            adopts: None,
+        }
     }
 }

@@ -11,11 +11,14 @@ mod report;
 mod workflow;
 
 pub use decide::{FleetDecision, decide, is_stopped};
-pub use history::FleetHistory;
-pub use input::{AppliedFile, ClusterCount, FleetInput, FleetMember, FleetWave, RolloutStrategy};
+pub use history::{FleetHistory, StepOutcome, step_outcome};
+pub use input::{
+    AppliedFile, ApprovedScope, ClusterCount, DoneCluster, FleetInput, FleetMember, FleetWave,
+    MemberForecast, RolloutStrategy,
+};
 pub use progress::{
     CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberProgress,
     MemberState,
 };
-pub use report::{FleetReport, is_failure_gate, wave_gate};
+pub use report::{FleetReport, change_gate, is_change_gate, is_failure_gate, wave_gate};
 pub use workflow::{FLEET, REVISION, child_id, register};

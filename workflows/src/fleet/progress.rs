@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::fleet::{ChildEnd, ChildStart, MemberHealth, Withdrawal};
-use windlass_engine::{RunId, Timestamp};
+use windlass_activities::fleet::{
+    ChildCancel, ChildEnd, ChildStart, MemberHealth, PlanChange, Withdrawal,
+};
+use windlass_engine::{Json, RunId, Timestamp};
 
 use super::input::FleetInput;
 use crate::duration::format_duration;
@@ -32,6 +34,14 @@ pub struct MemberProgress {
     pub state: MemberState,
     /// Its latest run; while it is starting, that may not exist yet.
     pub run: Option<RunId>,
+    /// Those before it, oldest first.
+    pub earlier_runs: Vec<RunId>,
+    /// Why it needed no run at its turn.
+    pub at_target: Option<String>,
+    /// The changed plan that a person has approved.
+    pub(super) plan: Option<Json>,
+    /// Whether its run was adopted with other terms.
+    is_outdated: bool,
     /// How often its turn has come.
     pub turns: u32,
     pub started_at: Option<Timestamp>,
@@ -49,6 +59,8 @@ pub struct MemberProgress {
 pub enum MemberState {
     Pending,
     Starting,
+    /// It keeps its place until a person has answered.
+    Changed(Box<PlanChange>),
     Running {
         deadline: Option<Timestamp>,
     },
@@ -79,6 +91,10 @@ enum Milestone {
 pub enum MemberEvent {
     Turn(RunId),
     Start(ChildStart),
+    /// Its changed plan was approved.
+    Approved,
+    /// By whom, and why.
+    Rejected(String),
     End(ChildEnd),
     Check(MemberHealth),
     /// A step for this cluster got no answer, with the last error.
@@ -87,6 +103,22 @@ pub enum MemberEvent {
     Withdrawn,
     /// Its run was to be cancelled unless it had changed something.
     Withdrawal(Withdrawal),
+    /// The same, by a fleet that ends without waiting for it.
+    HandedOver(Withdrawal),
+}
+
+impl MemberEvent {
+    pub(super) fn rejected(by: &str, reason: Option<&str>) -> Self {
+        Self::Rejected(reason.map_or_else(|| by.to_owned(), |reason| format!("{by}: {reason}")))
+    }
+
+    /// `None` while the run reverts its changes.
+    pub(super) fn cancelled(outcome: ChildCancel) -> Option<Self> {
+        match outcome {
+            ChildCancel::Exists(exists) => (!exists).then_some(Self::Withdrawn),
+            ChildCancel::HandedOver(withdrawal) => Some(Self::HandedOver(withdrawal)),
+        }
+    }
 }
 
 /// A person's decision about one cluster.
@@ -116,6 +148,10 @@ impl FleetProgress {
                 wave: position,
                 state: MemberState::Pending,
                 run: None,
+                earlier_runs: Vec::new(),
+                at_target: None,
+                plan: None,
+                is_outdated: false,
                 turns: 0,
                 started_at: None,
                 finished_at: None,
@@ -132,24 +168,51 @@ impl FleetProgress {
         }
     }
 
+    /// Adopted runs take their places at once, whatever their wave. Returns their clusters.
+    pub(super) fn adopt_runs(&mut self, now: Timestamp) -> Vec<usize> {
+        let members = self.input.members().enumerate();
+        let adoptions = members.filter_map(|(index, (_, one))| Some((index, one.adopts?)));
+        let (positions, adoptions): (Vec<_>, Vec<_>) = adoptions.unzip();
+        for (index, adoption) in positions.iter().zip(adoptions) {
+            self.members[*index].started_at = Some(now);
+            self.members[*index].state = MemberState::Starting;
+            self.on_start(*index, ChildStart::Adopted(adoption), now);
+        }
+        positions
+    }
+
+    /// The failed clusters that no person has retried, skipped or accepted, each with its reason.
+    pub fn failures(&self) -> impl Iterator<Item = (&MemberProgress, &str)> {
+        let failed = super::decide::failures(self);
+        failed.map(|one| (one, one.last_failure.as_deref().unwrap_or_default()))
+    }
+
     pub fn position(&self, cluster: &str) -> Option<usize> {
         self.members.iter().position(|one| one.name == cluster)
     }
 
     pub fn apply(&mut self, index: usize, event: MemberEvent, now: Timestamp) {
-        let running = self.running(now);
         let soaking = self.soaking(now);
         let allowed = self.input.strategy.progress_deadline_seconds.unwrap_or(0);
         let member = &mut self.members[index];
         match event {
             MemberEvent::Turn(run) => member.begin(run, now),
-            MemberEvent::Start(ChildStart::Started) => {
-                member.reached = Milestone::RunOpen;
-                member.enter(running, now);
+            MemberEvent::Start(start) => self.on_start(index, start, now),
+            MemberEvent::Approved => {
+                if let MemberState::Changed(change) = &member.state {
+                    member.plan = Some(change.plan.clone());
+                    member.set(MemberState::Pending, now);
+                }
             }
-            MemberEvent::Start(ChildStart::Refused(why)) => {
-                member.run = None;
-                member.fail(&format!("not started: {why}"), now);
+            MemberEvent::Rejected(by) => {
+                member.fail(
+                    &format!("not started: its changed plan was rejected by {by}"),
+                    now,
+                );
+            }
+            MemberEvent::End(ChildEnd::Completed) if member.is_outdated => {
+                member.reached = Milestone::Nothing;
+                member.enter(MemberState::Pending, now);
             }
             MemberEvent::End(ChildEnd::Completed) => {
                 member.reached = Milestone::RunCompleted;
@@ -176,10 +239,53 @@ impl FleetProgress {
                 member.fail(&format!("no answer: {why}"), now);
             }
             MemberEvent::Withdrawn => {
-                member.run = None;
+                member.run = member.earlier_runs.pop();
+                member.reached = Milestone::Nothing;
                 member.enter(MemberState::Pending, now);
             }
             MemberEvent::Withdrawal(withdrawal) => member.withdrawal = Some(withdrawal),
+            MemberEvent::HandedOver(withdrawal) => {
+                member.withdrawal = Some(withdrawal);
+                let never_began = withdrawal == Withdrawal::Ended && member.forget_unstarted_run();
+                if never_began || withdrawal == Withdrawal::Cancelled {
+                    member.reached = Milestone::Nothing;
+                    member.enter(MemberState::Pending, now);
+                }
+            }
+        }
+    }
+
+    fn on_start(&mut self, index: usize, start: ChildStart, now: Timestamp) {
+        let running = self.running(now);
+        let soaking = self.soaking(now);
+        let member = &mut self.members[index];
+        member.is_outdated = matches!(&start, ChildStart::Adopted(it) if it.is_outdated);
+        match start {
+            ChildStart::Started => {
+                member.reached = Milestone::RunOpen;
+                member.enter(running, now);
+            }
+            ChildStart::Adopted(adoption) => {
+                member.run = Some(adoption.run);
+                member.reached = Milestone::RunOpen;
+                member.enter(running, now);
+            }
+            ChildStart::Refused(why) => {
+                member.forget_unstarted_run();
+                member.fail(&format!("not started: {why}"), now);
+            }
+            ChildStart::AtTarget(why) => {
+                member.forget_unstarted_run();
+                member.at_target = Some(shortened(&why));
+                member.reached = Milestone::RunCompleted;
+                // What one of its runs has changed is soaked and checked.
+                let has_run = member.run.is_some();
+                member.enter(if has_run { soaking } else { MemberState::Done }, now);
+            }
+            ChildStart::Changed(change) => {
+                member.forget_unstarted_run();
+                member.enter(MemberState::Changed(change), now);
+            }
         }
     }
 
@@ -256,7 +362,10 @@ impl MemberProgress {
     pub fn is_under_way(&self) -> bool {
         matches!(
             self.state,
-            MemberState::Starting | MemberState::Running { .. } | MemberState::Soaking { .. }
+            MemberState::Starting
+                | MemberState::Changed(_)
+                | MemberState::Running { .. }
+                | MemberState::Soaking { .. }
         )
     }
 
@@ -288,18 +397,23 @@ impl MemberProgress {
 
     /// A paused fleet records a turn late, maybe after a skip.
     fn begin(&mut self, run: RunId, now: Timestamp) {
-        if matches!(self.state, MemberState::Pending | MemberState::Starting) {
+        use MemberState::{Changed, Pending, Starting};
+        if matches!(self.state, Pending | Starting | Changed(_)) {
+            self.forget_unstarted_run();
             self.turns += 1;
-            self.run = Some(run);
+            self.earlier_runs.extend(self.run.replace(run));
             self.started_at = Some(now);
             self.set(MemberState::Starting, now);
         }
     }
 
-    fn forget_unstarted_run(&mut self) {
-        if self.state == MemberState::Starting {
-            self.run = None;
+    /// Returns whether it had one.
+    fn forget_unstarted_run(&mut self) -> bool {
+        let is_starting = self.state == MemberState::Starting;
+        if is_starting {
+            self.run = self.earlier_runs.pop();
         }
+        is_starting
     }
 
     /// Only a person changes the state of a cluster that is no longer under way.
@@ -325,7 +439,16 @@ impl MemberProgress {
 
 /// One line of limited length.
 fn shortened(text: &str) -> String {
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut line = String::new();
+    for part in text.lines().filter(|part| !part.trim().is_empty()) {
+        if line.ends_with(|last: char| !".:;,".contains(last)) {
+            line.push(';');
+        }
+        for word in part.split_whitespace() {
+            line.extend((!line.is_empty()).then_some(' '));
+            line.push_str(word);
+        }
+    }
     match line.char_indices().nth(REASON_LIMIT) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,

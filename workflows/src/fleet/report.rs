@@ -1,16 +1,17 @@
 //! What a fleet tells people: its gates and its result.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::fleet::Withdrawal;
+use windlass_activities::fleet::{PlanChange, Withdrawal};
 use windlass_engine::{Gate, RunId};
 
-use super::decide::{failures, is_stopped};
+use super::decide::{failures, is_stopped, is_wave_held};
 use super::progress::{FleetProgress, MemberProgress, MemberState};
 
 /// Clusters that a gate or an error lists by name. `windlass status` shows all.
 const LISTED: usize = 20;
 
 const FAILURE_GATE: &str = "failures-";
+const CHANGE_GATE: &str = "changed-";
 
 /// The result of a fleet in which no cluster is left failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,6 +33,28 @@ pub fn is_failure_gate(gate: &str) -> bool {
     gate.starts_with(FAILURE_GATE)
 }
 
+/// The gate for a cluster whose plan has changed. No plan names it, so `--yes` does not answer it.
+pub fn change_gate(cluster: &str, change: &PlanChange) -> String {
+    format!("{CHANGE_GATE}{cluster}-{:.8}", change.digest)
+}
+
+/// Whether the gate is about one cluster, so that rejecting it does not end the fleet.
+pub fn is_change_gate(gate: &str) -> bool {
+    gate.starts_with(CHANGE_GATE)
+}
+
+pub(super) fn ask_about_change(cluster: &str, change: &PlanChange, fleet: RunId) -> Gate {
+    let text = format!(
+        "The plan for {cluster} has changed since it was approved (+ is new, - is gone):\n  {}\n\
+         Approve to start its run with the new plan; gates that are new in it will ask. Rejecting \
+         counts {cluster} as failed. To leave it out instead: `windlass skip {fleet:#} {} --reason \
+         TEXT`.",
+        change.lines.join("\n  "),
+        windlass_cluster::shell::quote(cluster)
+    );
+    Gate::new(change_gate(cluster, change), text)
+}
+
 pub(super) fn ask_for_wave(progress: &FleetProgress, wave: usize) -> Gate {
     let name = &progress.input.waves[wave].name;
     let members = progress.members.iter();
@@ -49,6 +72,8 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
     let input = &progress.input;
     let cause = if failures(progress).any(|one| input.waves[one.wave].canary) {
         "a canary cluster has failed".to_owned()
+    } else if !is_stopped(progress) && is_wave_held(progress) {
+        "an overdue run holds its wave".to_owned()
     } else if !is_stopped(progress) {
         let kind = if failures(progress).any(MemberProgress::keeps_place) {
             "overdue runs"
@@ -96,7 +121,7 @@ pub(super) fn result(progress: &FleetProgress) -> Result<FleetReport, String> {
         return Err(outcome(progress));
     }
     let mut report = FleetReport {
-        done: 0,
+        done: progress.input.done().count(),
         skipped: Vec::new(),
         retried: Vec::new(),
     };
@@ -118,11 +143,8 @@ pub(super) fn outcome(progress: &FleetProgress) -> String {
         let members = progress.members.iter();
         members.filter(|one| is(&one.state)).count()
     };
-    let done = count(|state| *state == MemberState::Done);
-    let mut parts = vec![format!(
-        "{done} of {} clusters done",
-        progress.members.len()
-    )];
+    let done = count(|state| *state == MemberState::Done) + progress.input.done().count();
+    let mut parts = vec![format!("{done} of {} clusters done", progress.input.size())];
     let skipped = count(|state| matches!(state, MemberState::Skipped { .. }));
     if skipped > 0 {
         let members = progress.members.iter().filter(|one| one.is_skipped());

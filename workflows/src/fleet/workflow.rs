@@ -11,13 +11,14 @@ use windlass_activities::fleet::{
     AwaitChild, CancelChild, CheckMember, FleetPort, StartChild, WithdrawChild,
 };
 use windlass_engine::{
-    Registry, RetryPolicy, RunId, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
+    Gate, Registry, RetryPolicy, RunId, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
 };
 
-use super::decide::{FleetDecision, decide};
+use super::decide::{FleetDecision, decide, is_wave_held};
 use super::input::FleetInput;
 use super::progress::{
-    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberState,
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberEvent, MemberProgress,
+    MemberState,
 };
 use super::report::{self, FleetReport};
 
@@ -96,6 +97,9 @@ enum FleetNews {
 
 impl FleetRun {
     async fn roll_out(&mut self) -> WorkflowResult<()> {
+        for index in self.progress.adopt_runs(self.ctx.now()) {
+            self.take_next_step(index);
+        }
         loop {
             while let Some(withdrawal) = self.withdrawals.last() {
                 self.ctx.run(withdrawal.clone()).await?;
@@ -132,8 +136,25 @@ impl FleetRun {
             || decision == FleetDecision::Finish
                 && !self.steps.is_empty()
                 && self.ctx.patched("outlast-children");
-        if must_wait {
+        let goes_on = matches!(
+            decision,
+            FleetDecision::Start(_) | FleetDecision::AskForWave(_)
+        );
+        let is_held = !must_wait
+            && goes_on
+            && is_wave_held(&self.progress)
+            && self.ctx.patched_onward("overdue-holds-wave");
+        if must_wait
+            || is_held
+                && self
+                    .progress
+                    .members
+                    .iter()
+                    .any(MemberProgress::is_under_way)
+        {
             FleetDecision::Wait
+        } else if is_held {
+            FleetDecision::AskAboutFailures
         } else {
             decision
         }
@@ -273,7 +294,20 @@ impl FleetRun {
         let ctx = self.ctx.clone();
         let cluster = member.name.clone();
         let step: Awaited<MemberEvent> = match (&member.state, member.run) {
-            (MemberState::Starting, Some(run)) => Box::pin(start_child(ctx, cluster, run)),
+            (MemberState::Starting, Some(run)) => {
+                let earlier = member.earlier_runs.last().copied();
+                let start = StartChild {
+                    cluster,
+                    run,
+                    follows: earlier.filter(|_| ctx.patched_onward("continue-runs")),
+                    plan: member.plan.clone(),
+                };
+                Box::pin(start_child(ctx, start))
+            }
+            (MemberState::Changed(change), _) => {
+                let gate = report::ask_about_change(&cluster, change, ctx.run_id());
+                Box::pin(ask_about_change(ctx, gate))
+            }
             (MemberState::Running { deadline }, Some(run)) => {
                 Box::pin(await_child(ctx, cluster, run, *deadline))
             }
@@ -336,14 +370,19 @@ impl FleetRun {
     }
 }
 
-async fn start_child(
-    ctx: WorkflowContext,
-    cluster: String,
-    run: RunId,
-) -> WorkflowResult<MemberEvent> {
-    let start = ctx.run(StartChild { cluster, run }).timeout(CLUSTER_LIMIT);
+async fn start_child(ctx: WorkflowContext, start: StartChild) -> WorkflowResult<MemberEvent> {
+    let start = ctx.run(start).timeout(CLUSTER_LIMIT);
     let start = start.retry(CLUSTER_RETRIES).fail_when_exhausted();
     start.await.map(MemberEvent::Start)
+}
+
+async fn ask_about_change(ctx: WorkflowContext, gate: Gate) -> WorkflowResult<MemberEvent> {
+    match ctx.gate(gate).await {
+        Err(WorkflowError::Rejected { by, reason, .. }) => {
+            Ok(MemberEvent::rejected(&by, reason.as_deref()))
+        }
+        answer => answer.map(|_| MemberEvent::Approved),
+    }
 }
 
 async fn await_child(
@@ -381,10 +420,9 @@ async fn cancel_child(
         cluster: cluster.clone(),
         run,
     };
-    if ctx.run(cancel).await? {
-        await_child(ctx, cluster, run, None).await
-    } else {
-        Ok(MemberEvent::Withdrawn)
+    match MemberEvent::cancelled(ctx.run(cancel).await?) {
+        Some(event) => Ok(event),
+        None => await_child(ctx, cluster, run, None).await,
     }
 }
 

@@ -71,7 +71,7 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
 })];
 
 /// The key that records Kuryr's cloud clean-up as pending.
-pub(crate) const UNFINISHED_KEY: &str = "kuryr-clean-up";
+pub const UNFINISHED_KEY: &str = "kuryr-clean-up";
 
 /// The gate before any Kuryr resource is deleted.
 const CLEAN_UP_GATE: &str = "clean-up-kuryr";

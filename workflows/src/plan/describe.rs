@@ -21,7 +21,7 @@ use super::hooks::{is_hook, never_run};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted, results};
 use super::waits::{long_pause, pause, wait_for_window};
-use super::{PlacedStep, Plan, PlannedStep};
+use super::{PlacedStep, Plan, PlanScope, PlannedStep};
 use crate::duration::format_duration;
 
 /// Builds a plan. Pure.
@@ -41,8 +41,9 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
         warnings: warnings(sources),
         reckoned_from: reckoned_from(sources),
         input_digest: blake3::hash(sources.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
-        digest: String::new(),
+        ..Plan::default()
     };
+    plan.scope = PlanScope::of(sources, &plan);
     plan.digest = plan.digest_of_content();
     plan
 }
@@ -189,7 +190,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     })
 }
 
-/// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read
+/// The resolved values. Don't change the wording: approvals of earlier builds depend on it. Users read
 /// the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| of_path(&path));

@@ -10,6 +10,7 @@ mod methods;
 mod nights;
 mod oracle;
 mod outline;
+mod scope;
 mod sources;
 mod waits;
 
@@ -25,6 +26,7 @@ pub use describe::plan;
 pub use methods::MigrationMethod;
 pub use oracle::{Draft, DraftError, draft};
 pub use outline::{Canary, Outline, PlanSection, outline};
+pub use scope::{PlanScope, digest_of_options, has_goal};
 pub use sources::PlanSources;
 
 /// A run's steps in order, with the information needed to approve it.
@@ -66,8 +68,10 @@ pub struct Plan {
     /// The digest of the run's input, including windows and other options.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub input_digest: String,
-    /// Identifies everything resolved; an approval applies only to this digest. Excludes time
-    /// estimates.
+    /// What an approval covers. Empty in the plans of builds that covered everything resolved.
+    #[serde(default, skip_serializing_if = "PlanScope::is_empty")]
+    pub scope: PlanScope,
+    /// Identifies the scope, the gates and the blockers; an approval applies only to this digest.
     pub digest: String,
 }
 
@@ -100,8 +104,29 @@ pub struct PlacedStep {
 }
 
 impl Plan {
-    /// The digest of everything resolved, excluding estimates and warnings.
+    /// What [`Self::digest`] must be.
     pub fn digest_of_content(&self) -> String {
+        if self.scope.is_empty() {
+            return self.exact_digest();
+        }
+        let lines: BTreeSet<String> = self.covered().into_iter().collect();
+        let options = &self.scope.options;
+        short_digest(&(&self.workflow, &self.cluster, lines, options))
+    }
+
+    /// Whether the approval of this digest covers the plan, also if an earlier build printed it.
+    pub fn is_approved_by(&self, digest: &str) -> bool {
+        self.digest == digest || self.exact_digest() == digest
+    }
+
+    fn covered(&self) -> Vec<String> {
+        let gates = self.gates().into_iter().map(|gate| format!("gate {gate}"));
+        let lines = self.scope.lines.iter().chain(&self.blockers).cloned();
+        lines.chain(gates).collect()
+    }
+
+    /// The digest of everything resolved, as earlier builds made it.
+    pub fn exact_digest(&self) -> String {
         let steps: Vec<_> = self
             .own_steps()
             .map(|step| (&step.summary, step.class, &step.gate, &step.requests))
@@ -116,9 +141,7 @@ impl Plan {
             &self.blockers,
             &self.input_digest,
         );
-        // A plan is only text and numbers, so serializing can't fail.
-        let text = serde_json::to_string(&content).unwrap_or_default();
-        blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
+        short_digest(&content)
     }
 
     /// How often a hook runs depends on the windows, and so on the time. The digest of the input
@@ -138,8 +161,7 @@ impl Plan {
         gates
     }
 
-    /// The differences between this plan and `now`, one line each. `now` must be built the same
-    /// way.
+    /// The differences to `now` that an approval of this plan does not cover, one line each.
     pub fn drift(&self, now: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.cluster != now.cluster {
@@ -147,6 +169,13 @@ impl Plan {
                 "the plan is for cluster {}, this is {}",
                 self.cluster, now.cluster
             ));
+        }
+        if !self.scope.is_empty() {
+            lines.extend(changed(&self.covered(), &now.covered()));
+            lines.extend(self.scope.growth(&now.scope));
+            let has_other_options = self.scope.options != now.scope.options;
+            lines.extend(has_other_options.then(|| OTHER_ARGUMENTS.to_owned()));
+            return lines;
         }
         lines.extend(changed(&self.facts, &now.facts));
         lines.extend(moved_nodes(&self.nodes, &now.nodes));
@@ -165,10 +194,10 @@ impl Plan {
                 .unwrap_or_default()
         }));
         lines.extend(changed(&self.blockers, &now.blockers));
-        if lines.is_empty() && self.digest != now.digest {
+        if lines.is_empty() && !now.is_approved_by(&self.digest) {
             lines.extend(changed(&self.restores, &now.restores));
             if self.input_digest != now.input_digest {
-                lines.push("the arguments differ".to_owned());
+                lines.push(OTHER_ARGUMENTS.to_owned());
             }
         }
         lines
@@ -183,9 +212,27 @@ impl PlannedStep {
             .is_some_and(|gate| self.summary == format!("gate {gate}"))
     }
 
+    /// What the step waits for a window for. Its time is that wait, and no work.
+    pub fn awaits_window_to(&self) -> Option<&str> {
+        self.summary.strip_prefix("wait for the window to ")
+    }
+
+    /// Whether the step stands for all rounds of a pool, which may take several windows.
+    pub fn is_in_rounds(&self) -> bool {
+        self.summary.ends_with(", round by round")
+    }
+
     fn describe(&self) -> String {
         format!("{} ({})", self.summary, self.class)
     }
+}
+
+const OTHER_ARGUMENTS: &str = "the arguments differ";
+
+fn short_digest(content: &impl Serialize) -> String {
+    // A plan is only text and numbers, so serializing can't fail.
+    let text = serde_json::to_string(content).unwrap_or_default();
+    blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
 }
 
 /// Removed and added lines, as in a diff.
@@ -301,6 +348,22 @@ mod tests {
             &|now| now.cluster = "c2".to_owned(),
             &["the plan is for cluster c1, this is c2"],
         );
+    }
+
+    #[test]
+    fn a_plan_of_an_earlier_build_keeps_its_digest_and_is_compared_exactly() {
+        let old = plan();
+        let mut now = plan();
+        now.scope.lines = vec!["release 4.17.9".to_owned()];
+        now.digest = now.digest_of_content();
+        assert!(now.digest != old.digest && now.is_approved_by(&old.digest));
+        assert_eq!(old.drift(&now), [""; 0]);
+
+        let mut scaled = now.clone();
+        scaled.nodes.clear();
+        assert_eq!(scaled.digest_of_content(), now.digest);
+        assert_eq!(now.drift(&scaled), [""; 0]);
+        assert!(!scaled.is_approved_by(&old.digest) && !old.drift(&scaled).is_empty());
     }
 
     #[test]

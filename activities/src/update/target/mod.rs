@@ -16,3 +16,5 @@ pub(crate) use offers::follows;
 pub use resolve::{ResolveTarget, Risk, UpdateTarget, Wanted};
 pub use risks::{CheckRisks, RisksChecked};
 pub use upstream::{SetUpstream, UpstreamSet, check_address};
+
+pub(crate) use resolve::is_unfinished;

@@ -229,7 +229,7 @@ impl ClusterActivity for ResolveTarget {
 const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 
 /// Whether an update was stopped before every pool was unpaused, or every health check resumed.
-async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityError> {
+pub(crate) async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let waits = |pool| PoolState::of(pool).waits_for_update();
     Ok(pools.iter().any(waits) || is_any_left_paused(cluster).await?)

@@ -25,8 +25,18 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
     let is_agreed = consent.digest.is_some() || consent.yes;
     // A person is asked about the blocked clusters; --yes does not leave any out.
     plan.refuse_blocked(args.leave_out_blocked || (app.ui.asks && !is_agreed))?;
+    if plan.members.is_empty() {
+        if app.ui.format != Format::Table {
+            app.ui.value(&render::value(&plan))?;
+        }
+        return Ok(Exit::Done);
+    }
     let approvals = approved(&plan, &file, consent)?;
-    if let Some(given) = consent.digest.as_ref().filter(|given| **given != digest) {
+    if let Some(given) = consent
+        .digest
+        .as_ref()
+        .filter(|given| !plan.is_approved_by(given))
+    {
         return Err(Failure::usage(
             format!("you approved plan {given}, but the plan for this fleet is now {digest}"),
             format!("read it above, then approve it with --digest {digest}"),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use windlass_engine::Json;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{
     ClusterSelection, Labels, MOST_CLUSTERS, WaveCandidate, WaveRule, assign_waves,
@@ -176,10 +175,7 @@ fn invented(app: &App, file: &FleetFile, count: usize) -> FleetInput {
         name: names[index].clone(),
         id: names[index].clone(),
         login: "simulated".to_owned(),
-        input: Json::null(),
-        plan: String::new(),
-        expected_seconds: 0,
-        approvals: Vec::new(),
+        ..FleetMember::default()
     };
     let waves = assign_waves(&rules, &candidates).into_iter();
     let waves = waves.filter(|(_, taken)| !taken.is_empty());
@@ -187,13 +183,14 @@ fn invented(app: &App, file: &FleetFile, count: usize) -> FleetInput {
         name: rule.name,
         canary: rule.canary,
         clusters: taken.into_iter().map(member).collect(),
+        done: Vec::new(),
     });
     FleetInput {
         name: file.name.clone(),
         workflow: file.procedure.name().to_owned(),
         strategy: file.strategy.clone(),
         waves: waves.collect(),
-        file: None,
+        ..FleetInput::default()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use windlass_activities::fleet::{
-    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::MemoryJournal;
@@ -24,16 +24,16 @@ struct ModelledFleet {
 }
 
 impl FleetPort for ModelledFleet {
-    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart> {
+    fn start<'a>(&'a self, child: &'a StartChild) -> PortFuture<'a, ChildStart> {
         Box::pin(async move {
-            let known = &self.clusters[cluster];
+            let known = &self.clusters[&child.cluster];
             let Some(at) = known.profile.end(self.clock.now(), known.work) else {
                 return Ok(ChildStart::Refused("no window is left".to_owned()));
             };
             let failure = known.failure.clone();
             let end = failure.map_or(ChildEnd::Completed, ChildEnd::Failed);
             let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
-            ends.entry(run).or_insert((at, end));
+            ends.entry(child.run).or_insert((at, end));
             Ok(ChildStart::Started)
         })
     }

@@ -10,6 +10,7 @@ use windlass_runner::report::cluster_history::finished_unseen;
 use windlass_runner::report::logbook::park_reason;
 use windlass_runner::report::rounds::Rounds;
 use windlass_runner::report::watched::WatchedRun;
+use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
 use crate::page::forecast::{ExpectedStep, Forecast};
 use crate::page::scale::TimeSpan;
@@ -142,8 +143,12 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
     let output = step.output.as_ref();
     let finished_at = output.and_then(|output| finished_unseen(output, step.started_at, end));
     let span = (step.started_at, finished_at.unwrap_or(end));
-    let is_instant =
-        step.state == StepState::Done && step.attempts == 1 && span.1.since(span.0) <= INSTANT;
+    let has_failed_cluster = matches!(&step.kind, StepKind::Activity { name, .. }
+        if matches!(output.and_then(|it| step_outcome(name, it)), Some(StepOutcome::Failed(_))));
+    let is_instant = !has_failed_cluster
+        && step.state == StepState::Done
+        && step.attempts == 1
+        && span.1.since(span.0) <= INSTANT;
     let kind = match step.kind {
         StepKind::Activity { class, .. } if class == Effect::Observe && is_instant => RowKind::Read,
         StepKind::Activity { .. } => RowKind::Work,
@@ -151,6 +156,7 @@ fn of_step(step: &StepView, is_parked: bool, now: Timestamp) -> TimelineRow {
     };
     let is_gate = matches!(step.kind, StepKind::Gate { .. });
     let state = match step.state {
+        StepState::Done if has_failed_cluster => ("failed", "red"),
         StepState::Waiting if is_gate => ("waiting for approval", "amber"),
         StepState::Done if is_gate => ("approved", "amber"),
         StepState::Failed if is_gate => ("rejected", "red"),

@@ -136,16 +136,16 @@ async fn a_half_recorded_child_gets_its_approvals_and_plan_before_it_runs() {
 
 #[tokio::test(start_paused = true)]
 async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other() {
-    let clusters = SimulatedFleet::of(20);
+    let mut clusters = SimulatedFleet::of(20);
     let strategy = RolloutStrategy {
         max_concurrency: Some(ClusterCount::Number(8)),
         soft_failure_limit: true,
         ..tolerating(4)
     };
-    let mut input = clusters.plan(&[1, 9, 10], strategy).await;
-    "0000000000000000".clone_into(&mut input.waves[1].clusters[2].plan);
+    let input = clusters.plan(&[1, 9, 10], strategy).await;
     clusters.sims[5].service().cut_off(true);
     disturb(&clusters, 11);
+    clusters.update["pause_days"] = json!(15);
     let other = clusters.start_alone(14, false).await;
     send(&clusters, other, Action::Pause).await;
     let fleet = clusters.start(input).await;
@@ -156,12 +156,11 @@ async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other(
         panic!("{:?}", clusters.rows(fleet));
     };
     assert!(
-        error.starts_with("16 of 20 clusters done, 4 failed"),
+        error.starts_with("17 of 20 clusters done, 3 failed"),
         "{error}"
     );
     for (cluster, row) in clusters.rows(fleet).iter().enumerate() {
         let expect = match cluster {
-            3 => "failed not started: the cluster has changed since its plan was approved",
             5 => "failed no answer: ",
             11 => "failed not started: cluster-update can't start on this cluster",
             14 => &format!("failed not started: run {other:#}"),

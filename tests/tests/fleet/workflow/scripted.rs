@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use windlass_activities::fleet::{
-    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, Withdrawal,
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::MemoryJournal;
@@ -37,23 +37,21 @@ pub fn fleet_of(sizes: &[usize], strategy: RolloutStrategy) -> FleetInput {
     let mut members = (0..).map(|number: usize| FleetMember {
         name: format!("c{number}"),
         id: format!("id-{number}"),
-        login: String::new(),
-        input: Json::null(),
-        plan: String::new(),
         expected_seconds: HOUR.as_secs(),
-        approvals: Vec::new(),
+        ..FleetMember::default()
     });
     let wave = |(position, size): (usize, &usize)| FleetWave {
         name: format!("w{position}"),
         canary: position == 0,
         clusters: members.by_ref().take(*size).collect(),
+        done: Vec::new(),
     };
     FleetInput {
         name: "night".to_owned(),
         workflow: "cluster-update".to_owned(),
         strategy,
         waves: sizes.iter().enumerate().map(wave).collect(),
-        file: None,
+        ..FleetInput::default()
     }
 }
 
@@ -95,7 +93,8 @@ impl ScriptedPort {
 }
 
 impl FleetPort for ScriptedPort {
-    fn start<'a>(&'a self, cluster: &'a str, run: RunId) -> PortFuture<'a, ChildStart> {
+    fn start<'a>(&'a self, child: &'a StartChild) -> PortFuture<'a, ChildStart> {
+        let (cluster, run) = (child.cluster.as_str(), child.run);
         Box::pin(async move {
             let (takes, end) = match self.fault(cluster) {
                 _ if self.child(run).is_some() => return Ok(ChildStart::Started),

@@ -13,7 +13,7 @@ use windlass_runner::{
 };
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::SimulatedTime;
-use windlass_workflows::fleet::{FleetInput, RolloutStrategy};
+use windlass_workflows::fleet::{ApprovedScope, FleetInput, RolloutStrategy};
 
 use super::scripted::fleet_of;
 
@@ -77,6 +77,7 @@ impl SimulatedFleet {
         let members = input.waves.iter_mut().flat_map(|wave| &mut wave.clusters);
         for (cluster, member) in members.enumerate() {
             let prepared = self.prepare(cluster).await;
+            member.approved = Some(ApprovedScope::of(&prepared.plan.scope, &mut input.covered));
             member.id = self.sims[cluster].cluster_id().to_owned();
             member.approvals = prepared.plan.gates();
             member.plan = prepared.plan.digest;

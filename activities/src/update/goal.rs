@@ -1,0 +1,96 @@
+//! Whether a cluster has reached the goal of an update.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{ClusterVersion, HistoryState, MachineConfigPool, View as _};
+use windlass_cluster::{Cluster, Query};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind,
+};
+
+use super::pending::is_rolling;
+use super::release::{Minor, Release, present};
+use super::target::{ResolveTarget, Wanted, is_unfinished};
+
+/// Says in a sentence that the goal is reached, by the control plane and by all pools. It is read
+/// for plans only, with the rights of an update.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindReached {
+    Minor(Minor),
+    Release(ResolveTarget),
+}
+
+impl Activity for FindReached {
+    const NAME: ActivityName = ActivityName::new("find-reached");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        "find out whether the cluster is at the target".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
+        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+        let release = present(&version)?;
+        let head = version.status.history.first();
+        if head.is_some_and(|head| head.state != HistoryState::Completed) {
+            return Ok(None);
+        }
+        let Some(remark) = self.remark(&release, &cx).await? else {
+            return Ok(None);
+        };
+        if is_unfinished(cx.world()).await? {
+            return Ok(None);
+        }
+        let title = release.title();
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        if let Some(pool) = pools.iter().find(|pool| is_rolling(pool)) {
+            let message = format!(
+                "the control plane is at {title}, but pool {} is still rolling out; wait until it \
+                 has finished, then retry",
+                pool.name()
+            );
+            return Err(ActivityError::permanent("rolling-out", message));
+        }
+        Ok(Some(format!("it is at {title}{remark}")))
+    }
+}
+
+impl FindReached {
+    /// `None` if the release falls short of the goal.
+    async fn remark(
+        self,
+        release: &Release,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<Option<&'static str>, ActivityError> {
+        let order = match self {
+            Self::Minor(target) => Minor::of(&release.version).cmp(&target),
+            Self::Release(mut resolve) => match &resolve.wanted {
+                Wanted::Version(target) => release.version.cmp(target),
+                Wanted::Digest(image) => {
+                    let is_same = Release::unnamed(image).digest() == release.digest();
+                    return Ok(is_same.then_some(""));
+                }
+                Wanted::Newest => {
+                    // Without offers, each accepted risk would be refused as unknown.
+                    resolve.accept_risks.clear();
+                    return match resolve.run(cx.clone()).await {
+                        Err(error) if error.code == "no-update" => {
+                            Ok(Some(", and no newer release is offered"))
+                        }
+                        Err(error) if error.kind != FailureKind::Permanent => Err(error),
+                        // The plan reports the refusal.
+                        Ok(_) | Err(_) => Ok(None),
+                    };
+                }
+            },
+        };
+        let remark = if order.is_gt() {
+            ", past the target"
+        } else {
+            ""
+        };
+        Ok(order.is_ge().then_some(remark))
+    }
+}

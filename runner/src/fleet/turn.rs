@@ -1,0 +1,115 @@
+//! At a cluster's turn: what is left to do there, and whether the approval covers it.
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::fleet::{ChildStart, PlanChange, StartChild};
+use windlass_engine::Json;
+use windlass_workflows::fleet::{FleetInput, FleetMember};
+use windlass_workflows::plan::PlanScope;
+
+use crate::failure::{Failure, FailureClass};
+use crate::plan::{Planner, PreparedRun, WorkflowInput};
+
+/// The plan that a person has approved for a cluster: with the fleet, or later at its gate.
+#[derive(Serialize, Deserialize)]
+pub(super) struct MemberPlan {
+    pub(super) input: Json,
+    scope: PlanScope,
+    digest: String,
+}
+
+pub(super) enum MemberTurn {
+    Start(Box<PreparedRun>),
+    /// Why no run starts.
+    Other(ChildStart),
+}
+
+impl MemberPlan {
+    pub(super) fn of(
+        fleet: &FleetInput,
+        member: &FleetMember,
+        start: &StartChild,
+    ) -> Result<Self, Failure> {
+        match &start.plan {
+            Some(changed) => changed.to().map_err(|error| unusable(&error)),
+            None => Ok(Self {
+                input: member.input.clone(),
+                scope: fleet.scope_of(member),
+                digest: member.plan.clone(),
+            }),
+        }
+    }
+
+    /// `input` is this plan's.
+    pub(super) async fn turn(
+        &self,
+        planner: &Planner,
+        mut input: WorkflowInput,
+    ) -> Result<MemberTurn, Failure> {
+        let mut pinned = input.with_approved_target(&self.scope);
+        if let Some(why) = planner
+            .reached(pinned.as_mut().unwrap_or(&mut input))
+            .await?
+        {
+            return Ok(MemberTurn::Other(ChildStart::AtTarget(why)));
+        }
+        let mut planned = planner.plan_rest(input).await;
+        // A newer release is no reason to leave the approved one, as long as that is offered.
+        if let Some(pinned) = pinned
+            && !planned.as_ref().is_ok_and(|now| self.news(now).is_empty())
+            && let Ok(prepared) = planner.plan_rest(pinned).await
+        {
+            planned = Ok(prepared);
+        }
+        let prepared = planned?;
+        prepared.refuse_blocked()?;
+        let lines = self.news(&prepared);
+        if lines.is_empty() {
+            return Ok(MemberTurn::Start(Box::new(prepared)));
+        }
+        let new = Self {
+            input: prepared.input,
+            scope: prepared.plan.scope,
+            digest: prepared.plan.digest,
+        };
+        let change = PlanChange {
+            plan: Json::of(&new).map_err(|error| unusable(&error))?,
+            digest: new.digest,
+            lines,
+        };
+        Ok(MemberTurn::Other(ChildStart::Changed(Box::new(change))))
+    }
+
+    /// Of a plan of an earlier build only the digest is known, so any difference makes it all new.
+    fn news(&self, now: &PreparedRun) -> Vec<String> {
+        if self.scope.is_empty() && now.plan.is_approved_by(&self.digest) {
+            return Vec::new();
+        }
+        self.scope.news(&now.plan.scope)
+    }
+}
+
+/// The gates of a cluster's new run that were approved with the fleet, and not `rejected` since.
+pub(super) fn approvals(
+    fleet: &FleetInput,
+    member: &FleetMember,
+    now: &PreparedRun,
+    rejected: &[String],
+) -> Vec<String> {
+    let approved = fleet.scope_of(member);
+    let is_same_plan = now.plan.is_approved_by(&member.plan);
+    let mut gates = now.plan.gates();
+    gates.retain(|gate| {
+        let then = approved.name_of_gate(&now.plan.scope, gate);
+        let then = then.or_else(|| is_same_plan.then(|| gate.clone()));
+        !rejected.contains(gate)
+            && then
+                .is_some_and(|then| member.approvals.contains(&then) && !rejected.contains(&then))
+    });
+    gates.sort();
+    gates
+}
+
+fn unusable(error: &serde_json::Error) -> Failure {
+    let message = format!("the cluster's changed plan can't be kept as JSON: {error}");
+    Failure::new(FailureClass::Failed, message, "plan again")
+}

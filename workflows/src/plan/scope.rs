@@ -1,0 +1,350 @@
+//! What the approval of a plan covers: releases, the target's risks, pools, the steps that change
+//! something, and the options.
+//!
+//! Digests, plan files and open fleets hold these lines, so their wording must not change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use windlass_activities::hosted::pools::ListPoolMachines;
+use windlass_activities::hosted::update::CheckHostedUpdate;
+use windlass_activities::network::reboot::ReadBoots;
+use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::path::ResolvePath;
+use windlass_activities::update::pool::ListPools;
+use windlass_activities::update::release::Release;
+use windlass_activities::update::target::ResolveTarget;
+use windlass_engine::{Effect, Json};
+
+use super::sources::{PlanSources, results};
+use super::{Plan, changed, short_digest};
+use crate::{CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+
+const RELEASE: &str = "release ";
+const ACKNOWLEDGE: &str = "step: acknowledge ";
+
+/// A pool may double, or gain this many nodes, whichever is more.
+const ROUTINE_GROWTH: u32 = 5;
+
+/// The fields of an input that a plan fills in. The lines have what matters of them.
+const FOUND: [&str; 5] = [
+    "adopt",
+    "left_paused",
+    "left_waves",
+    "longest_window_seconds",
+    "planned",
+];
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlanScope {
+    /// In words, each once. The releases are in the order of the update.
+    pub lines: Vec<String>,
+    /// How many nodes each pool has. No digest covers these.
+    pub nodes: BTreeMap<String, u32>,
+    /// See [`digest_of_options`].
+    pub options: String,
+}
+
+/// Whether a cluster shows by itself that the workflow has nothing to do there.
+pub fn has_goal(workflow: &str) -> bool {
+    [
+        CLUSTER_UPDATE,
+        EUS_UPDATE,
+        HOSTED_UPDATE,
+        KURYR_TO_OVN,
+        OVN_TO_SDN,
+        SDN_TO_OVN,
+    ]
+    .contains(&workflow)
+}
+
+/// Identifies what people have chosen in a run's input, on whichever day and machine.
+pub fn digest_of_options(input: &Json) -> String {
+    let mut options = input.to_value();
+    keep_options(&mut options);
+    short_digest(&options)
+}
+
+fn keep_options(input: &mut Value) {
+    let Some(fields) = input.as_object_mut() else {
+        return;
+    };
+    fields.retain(|name, _| !FOUND.contains(&name.as_str()));
+    for (name, value) in fields {
+        match (name.as_str(), value) {
+            ("terms" | "migration", inner) => keep_options(inner),
+            ("estimates", Value::Object(estimates)) => {
+                let sources = estimates.remove("source").unwrap_or_default().to_string();
+                estimates.retain(|what, _| sources.contains(&format!("--expect-{what}")));
+            }
+            ("accepted_checks", Value::Array(checks)) => {
+                for check in checks.iter_mut().filter_map(Value::as_object_mut) {
+                    check.remove("by");
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl PlanScope {
+    pub(super) fn of(sources: &PlanSources<'_>, plan: &Plan) -> Self {
+        let mut scope = Self {
+            options: digest_of_options(sources.input),
+            ..Self::default()
+        };
+        let writes = plan
+            .own_steps()
+            .filter(|step| step.class != Effect::Observe);
+        if has_goal(sources.workflow) {
+            scope.add_releases(sources);
+            scope.add_pools(sources);
+            let nodes = node_names(sources);
+            // What an earlier run has left was approved for that run.
+            let new = writes.filter(|step| !step.summary.starts_with("take over "));
+            for step in new {
+                scope.add(format!("step: {}", without_nodes(&step.summary, &nodes)));
+            }
+        } else {
+            // These work on single members, pools and backups, so each detail matters.
+            let pins = sources.draft.findings.pins.iter();
+            let pins = pins.map(|(what, value)| format!("{what}: {value}"));
+            for line in plan.facts.iter().cloned().chain(pins) {
+                scope.add(line);
+            }
+            for step in writes {
+                scope.add(format!("step: {}", step.summary));
+                for request in &step.requests {
+                    scope.add(request.clone());
+                }
+            }
+        }
+        scope
+    }
+
+    fn add(&mut self, line: String) {
+        if !self.lines.contains(&line) {
+            self.lines.push(line);
+        }
+    }
+
+    fn add_release(&mut self, release: &Release) {
+        self.add(format!(
+            "{RELEASE}{} ({})",
+            release.version,
+            release.digest()
+        ));
+    }
+
+    fn add_releases(&mut self, sources: &PlanSources<'_>) {
+        let dry_run = &sources.draft.dry_run;
+        for path in results::<ResolvePath>(dry_run) {
+            self.add_release(&path.from);
+            for hop in &path.hops {
+                let Some(release) = &hop.release else {
+                    self.add(format!("{RELEASE}{} (pinned before its hop)", hop.minor));
+                    continue;
+                };
+                self.add_release(release);
+                let version = format!("{} ", release.version);
+                let offers = sources.inventory.conditional.iter();
+                for offer in offers.filter(|offer| offer.starts_with(&version)) {
+                    self.add(format!("risks of {offer}"));
+                }
+            }
+        }
+        for target in results::<ResolveTarget>(dry_run) {
+            self.add_release(&target.from);
+            self.add_release(&target.release);
+            for risk in &target.risks {
+                let (name, message) = (&risk.name, risk.message.trim());
+                self.add(format!("risk {name}, {}: {message}", risk.standing()));
+            }
+        }
+        for path in results::<CheckHostedUpdate>(dry_run).filter_map(|found| found.path) {
+            for release in [&path.from].into_iter().chain(&path.under_way) {
+                self.add_release(release);
+            }
+            for release in &path.hops {
+                self.add_release(release);
+            }
+            for risk in &path.risks {
+                self.add(format!("risk: {risk}"));
+            }
+        }
+        let facts = sources.draft.findings.facts.iter();
+        for (_, text) in facts.filter(|(label, _)| label.starts_with("operators ")) {
+            self.add(format!("operator {text}"));
+        }
+    }
+
+    fn add_pools(&mut self, sources: &PlanSources<'_>) {
+        let draft = sources.draft;
+        let migrated = draft.migration.iter().flat_map(|it| it.pools.clone());
+        for pool in results::<ListPools>(&draft.dry_run)
+            .flatten()
+            .chain(migrated)
+        {
+            let (name, at_once) = (&pool.name, &pool.max_unavailable);
+            self.add(format!("pool {name}, {at_once} at a time"));
+            self.nodes.insert(name.to_string(), pool.nodes);
+        }
+        for pool in results::<CheckHostedUpdate>(&draft.dry_run).flat_map(|found| found.pools) {
+            self.add(format!("node pool {}", pool.name));
+            self.nodes.insert(pool.name, pool.nodes);
+        }
+    }
+
+    /// Whether it comes from a build that recorded none.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The versions of an update, from the cluster's own to the target.
+    pub fn releases(&self) -> impl Iterator<Item = &str> {
+        let releases = self.lines.iter().filter_map(|it| it.strip_prefix(RELEASE));
+        releases.filter_map(|release| release.split(' ').next())
+    }
+
+    /// The difference to a later plan of the same input, if that has anything which this one does
+    /// not cover. So it is empty for the rest of this work.
+    pub fn news(&self, now: &Self) -> Vec<String> {
+        let unknown_key = format!("{ACKNOWLEDGE}{UNKNOWN_UNTIL_HOP}");
+        let is_covered = |line: &String| {
+            self.lines.contains(line)
+                || line.starts_with(ACKNOWLEDGE) && self.lines.contains(&unknown_key)
+        };
+        let mut lines = self.growth(now);
+        if !now.lines.iter().all(is_covered) {
+            lines.extend(changed(&self.lines, &now.lines));
+            // What is new comes first.
+            lines.sort_by_key(|line| line.starts_with('-'));
+        }
+        lines
+    }
+
+    pub(super) fn growth(&self, now: &Self) -> Vec<String> {
+        let grown = now.nodes.iter().filter_map(|(pool, nodes)| {
+            let before = *self.nodes.get(pool)?;
+            (nodes.saturating_sub(before) > before.max(ROUTINE_GROWTH))
+                .then(|| format!("+ pool {pool} has grown from {before} to {nodes} nodes"))
+        });
+        grown.collect()
+    }
+
+    /// The name that a gate of a later plan has in this one. Hops are numbered from the release
+    /// that a run starts with.
+    pub fn name_of_gate(&self, now: &Self, gate: &str) -> Option<String> {
+        let hops_done = self.releases().count().checked_sub(now.releases().count());
+        if gate == "operators-before" && hops_done != Some(0) {
+            return Some(format!("operators-hop-{}", hops_done?));
+        }
+        let numbered = gate.rsplit_once("hop-");
+        match numbered.and_then(|(stem, number)| Some((stem, number.parse::<usize>().ok()?))) {
+            Some((stem, number)) => Some(format!("{stem}hop-{}", number + hops_done?)),
+            None => Some(gate.to_owned()),
+        }
+    }
+}
+
+fn node_names(sources: &PlanSources<'_>) -> BTreeSet<String> {
+    let draft = sources.draft;
+    let adopted = draft.adoption.iter().map(|found| found.left.clone());
+    let mut names = BTreeSet::new();
+    for boots in results::<ReadBoots>(&draft.dry_run).chain(adopted) {
+        names.extend(boots.all().map(|boot| boot.node.to_string()));
+    }
+    let machines = results::<ListPoolMachines>(&draft.dry_run).flatten();
+    names.extend(machines.map(|machine| machine.name));
+    names
+}
+
+/// A step's summary without the names and the number of its nodes.
+fn without_nodes(summary: &str, nodes: &BTreeSet<String>) -> String {
+    let mut kept: Vec<&str> = Vec::new();
+    for word in summary.split(' ') {
+        let is_counted = matches!(word, "node" | "nodes")
+            && kept.pop_if(|last| last.parse::<u32>().is_ok()).is_some();
+        kept.push(match word {
+            _ if is_counted => "its nodes",
+            _ if nodes.contains(word) => "NODE",
+            _ => word,
+        });
+    }
+    kept.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn scope(lines: &[&str], workers: u32) -> PlanScope {
+        PlanScope {
+            lines: lines.iter().map(|line| (*line).to_owned()).collect(),
+            nodes: [("worker".to_owned(), workers)].into(),
+            options: String::new(),
+        }
+    }
+
+    const EUS: [&str; 4] = [
+        "release 4.16.20 (a)",
+        "release 4.17.9 (b)",
+        "release 4.18.5 (c)",
+        "step: acknowledge what the vendor then asks for",
+    ];
+
+    #[test]
+    fn the_rest_of_the_work_and_routine_growth_are_no_news() {
+        let check = |before: u32, now: &PlanScope, expect: &[&str]| {
+            assert_eq!(scope(&EUS, before).news(now), expect);
+        };
+        check(4, &scope(&EUS, 9), &[]);
+        check(40, &scope(&EUS, 80), &[]);
+        check(40, &scope(&EUS, 0), &[]);
+        let rest = [EUS[1], EUS[2], "step: acknowledge ack-4.17-kube"];
+        check(4, &scope(&rest, 4), &[]);
+        let grown = "+ pool worker has grown from 4 to 10 nodes";
+        check(4, &scope(&EUS, 10), &[grown]);
+        let other = [EUS[0], EUS[1], "release 4.18.6 (d)", EUS[3]];
+        let difference = ["+ release 4.18.6 (d)", "- release 4.18.5 (c)"];
+        check(4, &scope(&other, 4), &difference);
+    }
+
+    #[test]
+    fn an_approval_in_advance_stays_with_its_hop() {
+        let (whole, rest) = (scope(&EUS, 4), scope(&EUS[1..], 4));
+        let name = |gate| whole.name_of_gate(&rest, gate).unwrap();
+        assert_eq!(name("ack-hop-1"), "ack-hop-2");
+        assert_eq!(name("operators-before"), "operators-hop-1");
+        assert_eq!(name("release-pool-worker"), "release-pool-worker");
+        assert_eq!(rest.name_of_gate(&whole, "ack-hop-1"), None);
+    }
+
+    #[test]
+    fn options_are_what_people_have_chosen() {
+        let digest = |by: &str, hop: u32, source: &str, days: u32| {
+            let terms = json!({
+                "estimates": {"hop": {"p50_seconds": hop}, "source": [source]},
+                "accepted_checks": [{"check": "pools", "by": by}],
+            });
+            let input = json!({"pause_days": days, "planned": by, "terms": terms});
+            digest_of_options(&Json::of(&input).unwrap())
+        };
+        let given = "control plane: as given with --expect-hop";
+        assert_eq!(digest("ana", 1, "a", 14), digest("bo", 2, "b", 14));
+        assert_ne!(digest("ana", 1, given, 14), digest("ana", 2, given, 14));
+        assert_ne!(digest("ana", 1, "a", 14), digest("ana", 1, "a", 15));
+    }
+
+    #[test]
+    fn steps_lose_the_names_and_numbers_of_nodes() {
+        let plain = |summary| without_nodes(summary, &["w-1".to_owned()].into());
+        assert_eq!(plain("reboot w-1 once"), "reboot NODE once");
+        assert_eq!(plain("add a to 1 node"), plain("add a to 12 nodes"));
+        assert_eq!(plain("set it to 3"), "set it to 3");
+    }
+}

@@ -144,7 +144,8 @@ fn add_members(clusters: &mut KnownClusters, fleet: &OpenRun, input: &FleetInput
 }
 
 fn add_open_fleet(clusters: &mut KnownClusters, tracker: &Tracker, fleet: &Arc<TrackedRun>) {
-    let Some((history, table)) = fleet.fleet.as_ref().zip(tracker.fleet_table(fleet)) else {
+    let Some((history, table)) = fleet.watched.fleet.as_ref().zip(tracker.fleet_table(fleet))
+    else {
         return;
     };
     let input = &history.progress.input;

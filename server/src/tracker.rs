@@ -25,7 +25,6 @@ use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
 use windlass_runner::{Failure, Runner, no_such_run, offline_registry};
-use windlass_workflows::fleet::FleetHistory;
 
 use crate::access::Caller;
 use crate::drivers::RunDrivers;
@@ -113,7 +112,6 @@ pub(crate) struct TrackedRun {
     driver: Option<LockOwner>,
     /// The digest of each gate's text as it was recorded, before redaction.
     pub(crate) gate_digests: BTreeMap<String, String>,
-    pub(crate) fleet: Option<FleetHistory>,
     clock: Arc<dyn Clock>,
 }
 
@@ -372,7 +370,7 @@ impl Tracker {
         };
         let due: Vec<_> = self.lock().open.iter().filter_map(is_due).collect();
         for (run, next_seq) in due {
-            let Some(TrackedRun { watched, fleet, .. }) = self.refold(run, next_seq)? else {
+            let Some(TrackedRun { watched, .. }) = self.refold(run, next_seq)? else {
                 continue;
             };
             let TrackedRuns { open, recent, .. } = &mut *self.lock();
@@ -382,7 +380,7 @@ impl Tracker {
             let tracked = Arc::make_mut(&mut followed.tracked);
             tracked.watched.view = watched.view;
             tracked.watched.planned = watched.planned;
-            tracked.fleet = fleet;
+            tracked.watched.fleet = watched.fleet;
             for line in recent.iter_mut().filter(|line| line.run == run) {
                 followed.redactor.text(&mut line.text);
             }
@@ -407,7 +405,6 @@ impl Tracker {
         Some(TrackedRun {
             cluster: self.runner.run_label(&view.state),
             clock: self.runner.clock_of_run(&view.state),
-            fleet: FleetHistory::begin(first),
             driver: self.drivers.of(&view.state),
             gate_digests: BTreeMap::new(),
             watched: WatchedRun::with_hints(view, hints),

@@ -2,26 +2,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, Json, RunId, Timestamp,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId, Timestamp,
 };
 
-use super::port::{ChildCancel, ChildEnd, ChildStart, FleetPort, MemberHealth, Withdrawal};
+use super::port::{
+    ChildCancel, ChildEnd, ChildStart, FleetPort, MemberHealth, StartChild, Withdrawal,
+};
 
 type PortContext = ActivityContext<Arc<dyn FleetPort>>;
-
-/// Plans a cluster's run again, and starts it if the approval covers the plan.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct StartChild {
-    pub cluster: String,
-    /// Derived from the fleet's run, so a repeat finds the child.
-    pub run: RunId,
-    /// The cluster's run before this one, which may have left work.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub follows: Option<RunId>,
-    /// What a person has approved in place of the plan that the fleet started with.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub plan: Option<Json>,
-}
 
 impl Activity for StartChild {
     const NAME: ActivityName = ActivityName::new("start-child");

@@ -4,8 +4,8 @@
 mod children;
 mod port;
 
-pub use children::{AwaitChild, CancelChild, CheckMember, StartChild, WithdrawChild};
+pub use children::{AwaitChild, CancelChild, CheckMember, WithdrawChild};
 pub use port::{
     Adoption, ChildCancel, ChildEnd, ChildStart, FleetPort, MemberHealth, NoFleet, PlanChange,
-    PortFuture, Withdrawal,
+    PortFuture, StartChild, Withdrawal,
 };

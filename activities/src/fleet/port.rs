@@ -3,8 +3,6 @@ use std::pin::Pin;
 use serde::{Deserialize, Serialize};
 use windlass_engine::{ActivityError, Json, RunId};
 
-use super::children::StartChild;
-
 pub type PortFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, ActivityError>> + Send + 'a>>;
 
 /// What one fleet needs from the program that drives it. Clusters go by their names in the fleet.
@@ -34,6 +32,20 @@ pub trait FleetPort: Send + Sync {
     fn is_handed_over(&self) -> PortFuture<'_, bool> {
         Box::pin(async { Ok(false) })
     }
+}
+
+/// Plans a cluster's run again, and starts it if the approval covers the plan.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StartChild {
+    pub cluster: String,
+    /// Derived from the fleet's run, so a repeat finds the child.
+    pub run: RunId,
+    /// The cluster's run before this one, which may have left work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<RunId>,
+    /// What a person has approved in place of the plan that the fleet started with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Json>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

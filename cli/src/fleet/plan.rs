@@ -117,7 +117,8 @@ impl FleetPlan {
     }
 
     fn add(&mut self, found: FoundCluster, wave: &mut FleetWave) {
-        let (name, id) = (found.candidate.names[0].clone(), found.id);
+        let name = found.candidate.names[0].clone();
+        let id = found.id;
         let (prepared, adopts) = match found.standing {
             MemberStanding::Done(why) => return wave.done.push(DoneCluster { name, id, why }),
             MemberStanding::Work(prepared, adopts) => (*prepared, adopts),

@@ -4,6 +4,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_runner::approval::{START_HOLD, starts_held};
+use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format;
 use windlass_runner::report::result::{
     alerts, follow_up, interference, result, split_next_command,
@@ -78,7 +79,41 @@ pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, F
     )
     .with_hints_of(&app.runner)
     .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
-    show(live, session.drive(gate_policy(&app.ui))?).await
+    let outcome = show(live, session.drive(gate_policy(&app.ui))?).await?;
+    let runs = outcome.runs.iter().map(|driven| &driven.state);
+    for fleet in runs.filter(|run| run.workflow == FLEET && run.ended.is_none()) {
+        name_other_drivers(app, fleet.run).await?;
+    }
+    Ok(outcome)
+}
+
+/// In a shared journal, the runs of a fleet go on in other workers after this one has stopped.
+async fn name_other_drivers(app: &App, fleet: RunId) -> Result<(), Failure> {
+    if !app.runner.is_shared() {
+        return Ok(());
+    }
+    let table = app.runner.fleet_table(fleet)?;
+    for run in table.iter().flat_map(FleetTable::open_runs).chain([fleet]) {
+        // One that is about to start has no record yet.
+        let Ok(read) = app.runner.view()?.run(run) else {
+            continue;
+        };
+        let state = read.view.state;
+        if let Some(worker) = app
+            .runner
+            .driver_of(&state)
+            .await
+            .filter(|_| state.ended.is_none())
+        {
+            let name = app.runner.run_label(&state);
+            let pid = worker.pid;
+            let host = worker.host;
+            app.ui.info(&format!(
+                "{name}: run {run:#} goes on in pid {pid} on {host}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn gate_policy(ui: &Ui) -> GatePolicy {

@@ -240,7 +240,7 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
     }
 }
 
-/// The facts covered by the digest, verbatim.
+/// The facts, verbatim.
 fn draw_resolved(text: &mut String, plan: &Plan) {
     text.push_str("\nresolved\n");
     for fact in &plan.facts {

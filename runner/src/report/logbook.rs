@@ -1,5 +1,7 @@
 //! A history as a readable log, one line per event.
 
+mod fleet;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,7 +21,6 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::change;
-use windlass_workflows::fleet::{StepOutcome, step_outcome};
 
 use crate::report::cluster_history::finished_unseen;
 use crate::report::format;
@@ -586,16 +587,6 @@ impl Logbook {
     }
 
     /// Tracks a started step, labelled from then on by number and summary.
-    /// A fleet's step completes also if its cluster has failed.
-    fn fleet_step(&mut self, command: u32, output: &Json, at: Timestamp) -> Option<(Tone, String)> {
-        let outcome = step_outcome(&self.open.get(&command)?.activity, output)?;
-        let (summary, took) = self.close(command, at);
-        Some(match outcome {
-            StepOutcome::Failed(why) => (Tone::Bad, format!("failed: {summary} ({took}): {why}")),
-            StepOutcome::Remark(text) => (Tone::Plain, format!("done: {summary} ({took}): {text}")),
-        })
-    }
-
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
         self.open.insert(

@@ -125,7 +125,7 @@ fn child_start(event: &Event) -> Option<StartChild> {
 /// A wave begins with the first turn of one of its clusters.
 fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
     let state = run.state();
-    let progress = &run.fleet.as_ref()?.progress;
+    let progress = &run.watched.fleet.as_ref()?.progress;
     let position = progress.members[progress.position(&start.cluster)?].wave;
     let mut members = progress.members.iter();
     let first = members.find(|one| one.wave == position && one.turns > 0)?;
@@ -137,14 +137,25 @@ fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Need> {
 
 /// The positions of a fleet's waves that have started.
 pub(super) fn started_waves(run: &TrackedRun) -> BTreeSet<usize> {
-    let members = run.fleet.iter().flat_map(|fleet| &fleet.progress.members);
+    let members = run
+        .watched
+        .fleet
+        .iter()
+        .flat_map(|fleet| &fleet.progress.members);
     let started = members.filter(|member| member.turns > 0);
     started.map(|member| member.wave).collect()
 }
 
 pub(super) fn wave_notice(run: &TrackedRun, position: usize) -> Option<Need> {
     let state = run.state();
-    let wave = run.fleet.as_ref()?.progress.input.waves.get(position)?;
+    let wave = run
+        .watched
+        .fleet
+        .as_ref()?
+        .progress
+        .input
+        .waves
+        .get(position)?;
     let clusters = format::count(wave.clusters.len(), "cluster");
     let text = format!("wave {} has started, with {clusters}", wave.name);
     let next = format!("windlass status {:#}", state.run);

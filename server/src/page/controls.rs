@@ -315,7 +315,7 @@ impl RunForms<'_> {
                         input type="hidden" name="step" value=(number);
                     }
                     (self.hidden_fields(digest.as_deref()))
-                    @if self.run.fleet.is_some() && spec.action.ends_with(PAUSE.action)
+                    @if self.run.watched.fleet.is_some() && spec.action.ends_with(PAUSE.action)
                         && spec.label != APPROVE_PLAN.label && !self.run.state().awaits_recovery() {
                         label.check {
                             input type="checkbox" name="children" value="true";

@@ -97,7 +97,7 @@ pub(super) fn content(
     let title = format!("{} {}", run.cluster, run.state().workflow);
     let mut content = PageContent::new(text::line(&title, NAME_WIDTH), body);
     // A fleet's table also changes with its children.
-    content.run = run.fleet.is_none().then_some(id);
+    content.run = run.watched.fleet.is_none().then_some(id);
     Ok(content)
 }
 

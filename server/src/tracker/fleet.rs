@@ -10,7 +10,7 @@ impl Tracker {
     /// `None` unless the run is a fleet.
     pub(crate) fn fleet_table(&self, run: &TrackedRun) -> Option<FleetTable> {
         let child = |child| Some(self.lock().open.get(&child)?.tracked.state().clone());
-        let history = run.fleet.as_ref()?;
+        let history = run.watched.fleet.as_ref()?;
         let table = FleetTable::of(run.state(), history, child, run.now());
         Some(table.completed(&run.watched.hints))
     }
@@ -18,11 +18,7 @@ impl Tracker {
 
 impl TrackedRun {
     pub(super) fn apply(&mut self, record: &Record) {
-        if self.watched.apply(record)
-            && let Some(fleet) = &mut self.fleet
-        {
-            fleet.apply(record);
-        }
+        self.watched.apply(record);
         // The name comes with the plan, just after the start.
         if let Some(name) = labels::cluster(self.state()).filter(|name| *name != self.cluster) {
             self.cluster = name.to_owned();

@@ -183,7 +183,7 @@ impl FleetProgress {
 
     /// The failed clusters that no person has retried, skipped or accepted, each with its reason.
     pub fn failures(&self) -> impl Iterator<Item = (&MemberProgress, &str)> {
-        let failed = super::decide::failures(self);
+        let failed = self.members.iter().filter(|one| one.is_counted_failure());
         failed.map(|one| (one, one.last_failure.as_deref().unwrap_or_default()))
     }
 

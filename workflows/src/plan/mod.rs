@@ -41,7 +41,7 @@ pub struct Plan {
     /// The nodes, by pool.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub nodes: BTreeMap<String, Vec<String>>,
-    /// The forecast for OLM's operators. The digest covers only its channels and ranges, as facts.
+    /// The forecast for OLM's operators. An approval covers only its channels and ranges.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operators: Vec<ForecastRow>,
     /// In execution order.

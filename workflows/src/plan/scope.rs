@@ -159,7 +159,8 @@ impl PlanScope {
             self.add_release(&target.from);
             self.add_release(&target.release);
             for risk in &target.risks {
-                let (name, message) = (&risk.name, risk.message.trim());
+                let name = &risk.name;
+                let message = risk.message.trim();
                 self.add(format!("risk {name}, {}: {message}", risk.standing()));
             }
         }
@@ -187,7 +188,8 @@ impl PlanScope {
             .flatten()
             .chain(migrated)
         {
-            let (name, at_once) = (&pool.name, &pool.max_unavailable);
+            let name = &pool.name;
+            let at_once = &pool.max_unavailable;
             self.add(format!("pool {name}, {at_once} at a time"));
             self.nodes.insert(name.to_string(), pool.nodes);
         }
@@ -316,7 +318,8 @@ mod tests {
 
     #[test]
     fn an_approval_in_advance_stays_with_its_hop() {
-        let (whole, rest) = (scope(&EUS, 4), scope(&EUS[1..], 4));
+        let whole = scope(&EUS, 4);
+        let rest = scope(&EUS[1..], 4);
         let name = |gate| whole.name_of_gate(&rest, gate).unwrap();
         assert_eq!(name("ack-hop-1"), "ack-hop-2");
         assert_eq!(name("operators-before"), "operators-hop-1");

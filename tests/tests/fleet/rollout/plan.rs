@@ -48,6 +48,11 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
         let is_update = |write: &Value| write["body"].to_string().contains("desiredUpdate");
         assert!(served.audit(cluster).iter().any(is_update));
     }
+
+    let again = served.succeed(&[&["-o", "json"], &START[..], &["--yes"]].concat());
+    let again: Value = serde_json::from_str(&again).unwrap();
+    assert_eq!(again["done"].as_array().unwrap().len(), 3);
+    assert_eq!(served.runs().len(), 4);
 }
 
 const SOURCES: &str = "\

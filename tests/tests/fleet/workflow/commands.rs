@@ -27,7 +27,8 @@ fn served_fleet() -> (Served, RunId) {
 fn serve_file(file: &str, states: &str) -> (Served, RunId) {
     let mut served = Served::new();
     served.simulate(3, &["--nodes", "3+2", "--speed", "1000"]);
-    let target = json!({"type": "command", "command": "cat >> waves", "events": ["wave"]});
+    let target =
+        json!({"type": "command", "command": "cat >> waves", "events": ["wave", "cluster-failed"]});
     let config = json!({"notify": {"targets": {"waves": target}}});
     std::fs::write(served.path("config.yaml"), config.to_string()).unwrap();
     served.env("WINDLASS_CONFIG", served.path("config.yaml"));
@@ -156,16 +157,34 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
 
     served.succeed(&["cancel", canary]);
     assert_eq!(served.await_gate(fleet), "failures-1");
+    poll("the notification of the failure", || {
+        let sent = std::fs::read_to_string(served.path("waves")).ok()?;
+        sent.contains("sim-1: its run was cancelled").then_some(())
+    });
     served.succeed(&["cancel", &id]);
     served.await_end(fleet);
+    assert_eq!(status(&served, &id)["gates"][0]["state"], "closed");
+    let history = served.succeed(&["history", &id]);
+    let is_failure = |line: &str| line.contains("failed: #") && line.contains("on sim-1");
+    assert!(history.lines().any(is_failure), "{history}");
+    let timeline = served.get(&format!("/runs/{id}/timeline")).body;
+    assert!(timeline.contains(">failed<"), "{timeline}");
     await_states(&served, fleet, "failed pending pending");
     served.succeed(&["export", &id, "fleet.windlass"]);
     served.succeed(&["replay", "fleet.windlass"]);
 }
 
 #[test]
-fn the_answer_to_a_skip_names_a_run_that_goes_on() {
+fn a_fleet_shows_its_plan_and_the_answer_to_a_skip_names_a_run_that_goes_on() {
     let (served, fleet) = served_fleet();
+    let recorded = served.get(&format!("/api/v1/runs/{fleet}/plan")).json();
+    let last = &recorded["waves"][1]["clusters"][1];
+    assert_eq!([&last["name"], &last["to"]], ["sim-3", "4.16.25"]);
+    assert!(last["ends"].as_str() > last["turn"].as_str(), "{last}");
+    let page = served.get(&format!("/runs/{fleet}/plan")).body;
+    let digest = recorded["digest"].as_str().unwrap();
+    assert!(digest.len() == 16 && page.contains(digest) && page.contains("→ 4.16.25"));
+
     let output = served.run(&["skip", &fleet.to_string(), "sim-1", "--reason", "slow"]);
     let answer = String::from_utf8_lossy(&output.stderr);
     let run = served.runs()[1];

@@ -7,5 +7,6 @@ mod proofs;
 mod rules;
 mod scripted;
 mod simulated;
+mod standing;
 mod strategy;
 mod withdrawals;

@@ -8,7 +8,7 @@ use windlass_tests::readers::corpus;
 use windlass_workflows::fleet::ClusterAction::{Retry, Skip};
 use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterCount, RolloutStrategy};
 
-use super::scripted::ScriptedFault::{Fails, TakesTenHours, Unhealthy, Unreachable};
+use super::scripted::ScriptedFault::{Changed, Fails, TakesTenHours, Unhealthy, Unreachable};
 use super::scripted::{HOUR, MINUTE, ScriptedFleet, fleet_of, tolerating};
 
 #[tokio::test(start_paused = true)]
@@ -261,4 +261,53 @@ async fn a_cancelled_fleet_stops_waiting_for_a_cluster_that_is_skipped() {
     assert_eq!(fleet.ending(), "open");
     fleet.decide(Skip, "c0").await;
     assert_eq!(fleet.ending(), "cancelled; 0 of 1 clusters done, 1 skipped");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overdue_run_holds_its_wave_until_it_ends_or_a_person_lets_the_fleet_go_on() {
+    for approves in [false, true] {
+        let strategy = RolloutStrategy {
+            max_failures: ClusterCount::Number(3),
+            ..with_deadline()
+        };
+        let faults = [("c1", TakesTenHours)];
+        let fleet = ScriptedFleet::driven(&fleet_of(&[1, 1, 1], strategy), &faults);
+        sleep(5 * HOUR).await;
+        assert_eq!(fleet.states(), "done failed pending");
+        let gate = fleet.gate().unwrap();
+        assert!(gate.contains("an overdue run holds its wave"), "{gate}");
+        if approves {
+            fleet.approve("failures-1").await;
+        } else {
+            sleep(6 * HOUR + MINUTE).await;
+        }
+        assert_eq!(
+            (fleet.states(), fleet.gate()),
+            ("done failed running".to_owned(), None)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_plan_holds_only_its_place_and_a_rejection_fails_only_its_cluster() {
+    let faults = [("c1", Changed), ("c2", Changed), ("c3", Changed)];
+    let mut fleet = ScriptedFleet::driven(&fleet_of(&[1, 4], tolerating(3)), &faults);
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done waiting waiting waiting done");
+    assert!(fleet.gate().unwrap().contains("\n  + release 4.16.26\n"));
+    fleet.drive(None, None);
+
+    let gate = "changed-c1-01234567".to_owned();
+    let reject = Action::Reject { gate };
+    fleet.approve("changed-c2-01234567").await;
+    assert_eq!(fleet.table().withdrawn_by(&reject), []);
+    fleet.send(reject).await;
+    fleet.decide(Skip, "c3").await;
+    assert_eq!(fleet.gate(), None);
+    sleep(2 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed done skipped done");
+    assert_eq!(fleet.started(), "c0 c4 c2");
+    let ending = fleet.ending();
+    let why = "c1: not started: its changed plan was rejected by ana: test";
+    assert!(ending.ends_with(why), "{ending}");
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use windlass_activities::fleet::{
-    ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
+    ChildEnd, ChildStart, FleetPort, MemberHealth, PlanChange, PortFuture, StartChild, Withdrawal,
 };
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::MemoryJournal;
@@ -64,6 +64,8 @@ pub enum ScriptedFault {
     /// Changes nothing until its window opens, after nine of its ten hours.
     WaitsForWindow,
     Unhealthy,
+    /// Its plan has changed.
+    Changed,
 }
 
 #[derive(Clone)]
@@ -94,18 +96,28 @@ impl ScriptedPort {
 
 impl FleetPort for ScriptedPort {
     fn start<'a>(&'a self, child: &'a StartChild) -> PortFuture<'a, ChildStart> {
-        let (cluster, run) = (child.cluster.as_str(), child.run);
+        let cluster = child.cluster.as_str();
+        let run = child.run;
         Box::pin(async move {
             let (takes, end) = match self.fault(cluster) {
                 _ if self.child(run).is_some() => return Ok(ChildStart::Started),
                 Some(ScriptedFault::Unreachable) => {
                     return Err(ActivityError::transient("away", "connection refused"));
                 }
+                Some(ScriptedFault::Changed) if child.plan.is_none() => {
+                    return Ok(ChildStart::Changed(Box::new(PlanChange {
+                        digest: "0123456789abcdef".to_owned(),
+                        lines: vec!["+ release 4.16.26".to_owned()],
+                        plan: Json::of(&"new").unwrap(),
+                    })));
+                }
                 Some(ScriptedFault::Fails) => (HOUR, ChildEnd::Failed("no disk".to_owned())),
                 Some(ScriptedFault::TakesTenHours | ScriptedFault::WaitsForWindow) => {
                     (10 * HOUR, ChildEnd::Completed)
                 }
-                Some(ScriptedFault::Unhealthy) | None => (HOUR, ChildEnd::Completed),
+                Some(ScriptedFault::Unhealthy | ScriptedFault::Changed) | None => {
+                    (HOUR, ChildEnd::Completed)
+                }
             };
             self.children.lock().unwrap().push(ScriptedChild {
                 cluster: cluster.to_owned(),

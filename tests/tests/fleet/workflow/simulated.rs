@@ -8,8 +8,8 @@ use windlass_cluster::{PlainHttp, Settings};
 use windlass_engine::{Json, OpenRun, Record, RunId};
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::{
-    ActiveWorker, ClusterAccess, ClusterEndpoint, FleetStart, GatePolicy, PreparedRun,
-    ResumeOptions, Resumed, Runner, StartOptions, Started, WorkflowInput,
+    ActiveWorker, ClusterAccess, ClusterEndpoint, Failure, FleetStart, GatePolicy, MemberStanding,
+    PreparedRun, ResumeOptions, Resumed, Runner, StartOptions, Started, WorkflowInput,
 };
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::SimulatedTime;
@@ -20,12 +20,13 @@ use super::scripted::fleet_of;
 pub struct SimulatedFleet {
     pub sims: Vec<Sim>,
     pub runner: Runner,
+    pub workflow: &'static str,
     /// The input of each cluster's update.
     pub update: Value,
     pub dir: tempfile::TempDir,
 }
 
-fn access_to(sim: &Sim) -> ClusterAccess {
+pub fn access_to(sim: &Sim) -> ClusterAccess {
     ClusterAccess {
         endpoint: ClusterEndpoint::Client(kube::Client::new(sim.service(), "default")),
         settings: Settings::simulated(Arc::new(SimulatedTime(sim.clock().clone()))),
@@ -35,15 +36,22 @@ fn access_to(sim: &Sim) -> ClusterAccess {
 
 impl SimulatedFleet {
     pub fn of(clusters: u64) -> Self {
+        let mut shape = ClusterShape {
+            workloads_per_node: 0,
+            ..ClusterShape::default()
+        };
+        shape.pools.truncate(1);
+        shape.pools[0].nodes = 2;
+        Self::of_shape(clusters, &shape)
+    }
+
+    pub fn of_shape(clusters: u64, shape: &ClusterShape) -> Self {
         let clock = SimClock::new("2026-06-01T00:00:00Z".parse().unwrap(), 1.0);
         let start = |seed| {
-            let mut shape = ClusterShape {
+            let shape = ClusterShape {
                 seed,
-                workloads_per_node: 0,
-                ..ClusterShape::default()
+                ..shape.clone()
             };
-            shape.pools.truncate(1);
-            shape.pools[0].nodes = 2;
             Sim::start(shape, Scenario::calm(), clock.clone()).unwrap()
         };
         let sims: Vec<Sim> = (1..=clusters).map(start).collect();
@@ -57,16 +65,30 @@ impl SimulatedFleet {
         Self {
             sims,
             runner,
+            workflow: "cluster-update",
             update: json!({"wanted": "newest", "pause_days": 14}),
             dir,
         }
     }
 
+    fn input(&self) -> WorkflowInput {
+        WorkflowInput::read(self.workflow, &Json::of(&self.update).unwrap()).unwrap()
+    }
+
+    /// As the plan of a fleet with this name finds the cluster.
+    pub async fn standing(&self, cluster: usize, fleet: &str) -> Result<MemberStanding, Failure> {
+        let earlier = self.runner.earlier_fleet(fleet, true)?;
+        let access = access_to(&self.sims[cluster]);
+        let planner = self.runner.planner(&access).await?;
+        let standing =
+            (self.runner).member_standing((planner, &access), &earlier, self.input(), true);
+        standing.await
+    }
+
     pub async fn prepare(&self, cluster: usize) -> PreparedRun {
-        let input = WorkflowInput::read("cluster-update", &Json::of(&self.update).unwrap());
         let access = access_to(&self.sims[cluster]);
         let planner = self.runner.planner(&access).await.unwrap();
-        let prepared = planner.plan(input.unwrap(), true).await.unwrap();
+        let prepared = planner.plan(self.input(), true).await.unwrap();
         prepared.refuse_blocked().unwrap();
         prepared
     }
@@ -74,9 +96,15 @@ impl SimulatedFleet {
     /// All gates of the children are approved in advance.
     pub async fn plan(&self, sizes: &[usize], strategy: RolloutStrategy) -> FleetInput {
         let mut input = fleet_of(sizes, strategy);
+        self.workflow.clone_into(&mut input.workflow);
         let members = input.waves.iter_mut().flat_map(|wave| &mut wave.clusters);
         for (cluster, member) in members.enumerate() {
-            let prepared = self.prepare(cluster).await;
+            let standing = self.standing(cluster, &input.name).await.unwrap();
+            let MemberStanding::Work(prepared, adopts) = standing else {
+                panic!("cluster {cluster} is done");
+            };
+            prepared.refuse_blocked().unwrap();
+            member.adopts = adopts;
             member.approved = Some(ApprovedScope::of(&prepared.plan.scope, &mut input.covered));
             member.id = self.sims[cluster].cluster_id().to_owned();
             member.approvals = prepared.plan.gates();

@@ -1,0 +1,23 @@
+//! The steps of a fleet's own run.
+
+use windlass_engine::{Json, Timestamp};
+use windlass_workflows::fleet::{StepOutcome, step_outcome};
+
+use super::{Logbook, Tone};
+
+impl Logbook {
+    /// A fleet's step completes also if its cluster has failed.
+    pub(super) fn fleet_step(
+        &mut self,
+        command: u32,
+        output: &Json,
+        at: Timestamp,
+    ) -> Option<(Tone, String)> {
+        let outcome = step_outcome(&self.open.get(&command)?.activity, output)?;
+        let (summary, took) = self.close(command, at);
+        Some(match outcome {
+            StepOutcome::Failed(why) => (Tone::Bad, format!("failed: {summary} ({took}): {why}")),
+            StepOutcome::Remark(text) => (Tone::Plain, format!("done: {summary} ({took}): {text}")),
+        })
+    }
+}

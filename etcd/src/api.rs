@@ -6,7 +6,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::{EtcdError, EtcdResult};
-use crate::self_test::ServerReport;
 
 /// etcd's default `--max-txn-ops`, for comparisons and for operations.
 pub(crate) const MAX_OPERATIONS: usize = 128;
@@ -40,6 +39,17 @@ pub(crate) trait EtcdApi: Send + Sync {
     fn stop_waiting(&self);
 
     fn is_stopping(&self) -> bool;
+}
+
+/// What a member says about itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ServerReport {
+    /// Empty if the user may not ask for it.
+    pub version: String,
+    /// 0 if the user may not ask for it.
+    pub database_bytes: u64,
+    /// 0 if it is not reported.
+    pub quota_bytes: u64,
 }
 
 pub(crate) trait KvStream: Send {

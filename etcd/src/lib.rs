@@ -28,6 +28,7 @@ mod values;
 mod watch;
 
 pub use address::EtcdAddress;
+pub use api::ServerReport;
 pub use claim::{EtcdClaim, PreviousHolder};
 pub use error::EtcdError;
 pub use inbox::{InboxOutcome, InboxRequest};
@@ -35,7 +36,6 @@ pub use journal::EtcdJournal;
 pub use keys::claim_unit;
 pub use options::EtcdOptions;
 pub use read::{ChainReport, EtcdRun};
-pub use self_test::ServerReport;
 pub use session::EtcdSession;
 pub use set_aside::DamagedRun;
 pub use store::EtcdStore;

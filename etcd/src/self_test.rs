@@ -1,6 +1,6 @@
 //! Proves at each worker start that this server evaluates the comparisons that fence a worker.
 
-use crate::api::{KvCondition, KvOperation, KvRange, unique_id};
+use crate::api::{KvCondition, KvOperation, KvRange, ServerReport, unique_id};
 use crate::error::{EtcdError, EtcdResult};
 use crate::keys::KeyFolder;
 use crate::store::EtcdStore;
@@ -10,17 +10,6 @@ const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// For each minor version, the first patch that never renews a revoked lease.
 const ADVISED_PATCHES: [(u32, u32); 3] = [(4, 38), (5, 23), (6, 5)];
-
-/// What a member says about itself.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ServerReport {
-    /// Empty if the user may not ask for it.
-    pub version: String,
-    /// 0 if the user may not ask for it.
-    pub database_bytes: u64,
-    /// 0 if it is not reported.
-    pub quota_bytes: u64,
-}
 
 impl ServerReport {
     /// What its operator should attend to.

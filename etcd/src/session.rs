@@ -8,12 +8,12 @@ use std::time::Duration;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::{JournalId, LockOwner};
 
+use crate::api::ServerReport;
 use crate::claim::EtcdClaim;
 use crate::error::EtcdResult;
 use crate::holdings::SessionHoldings;
 use crate::inbox::InboxRequest;
 use crate::journal::EtcdJournal;
-use crate::self_test::ServerReport;
 use crate::store::{EtcdStore, spawn};
 
 /// After a failed renewal, the next one can't wait for its turn.

@@ -40,12 +40,11 @@ impl DamagedRun {
         let mut history: Vec<Record> = self.readable.iter().take(1).cloned().collect();
         let push = |history: &mut Vec<Record>, event| {
             if let Some(last) = history.last() {
-                let (global, run, seq, at) = (0, last.run, last.seq + 1, last.at);
                 history.push(Record {
-                    global,
-                    run,
-                    seq,
-                    at,
+                    global: 0,
+                    run: last.run,
+                    seq: last.seq + 1,
+                    at: last.at,
                     event,
                 });
             }

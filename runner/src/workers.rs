@@ -177,7 +177,8 @@ impl Runner {
                 is_hopeless |= board.is_refused_by_all(run);
             }
             if is_hopeless {
-                let why = obstacle.as_deref().unwrap_or("no server has taken it yet");
+                let why = obstacle.map(|why| format!("a server says: {why}"));
+                let why = why.as_deref().unwrap_or("no server has taken it yet");
                 return Err(Failure::with_advice(
                     FailureClass::NeedsPerson,
                     &format!("run {run:#} is recorded, but no worker has its cluster: {why}")

@@ -200,6 +200,7 @@ pub(crate) async fn send(
         tracker.refresh().await;
         let current = tracker.run(run)?;
         steering.check_rights(&RunRights::of(tracker, &current), &current)?;
+        tracker.refuse_damaged(&current)?;
         let pauses = matches!(steering, Steering::Pause { .. });
         let with_children = matches!(
             steering,
@@ -257,6 +258,11 @@ pub(crate) async fn send(
 
 async fn to_worker(tracker: &Tracker, request: Request) -> Result<Result<(), Refusal>, Failure> {
     tracker.worker().send(request).await.map_err(|gone| {
+        if tracker.runner().is_shared() {
+            // Also if etcd has failed the request.
+            let next = "the server's log has the cause; check the run's history before you retry";
+            return Failure::new(FailureClass::Unavailable, "the request got no answer", next);
+        }
         let next = "retry when `windlass serve` is running again";
         Failure::new(FailureClass::Unavailable, gone.to_string(), next)
     })

@@ -17,10 +17,10 @@ use super::wire::{self, GatewayLine, GatewayReply};
 use crate::address::EtcdAddress;
 use crate::api::{
     EtcdApi, KvOperation, KvOutcome, KvPage, KvRange, KvStream, KvTransaction, RetryLimit,
+    ServerReport,
 };
 use crate::error::{EtcdError, EtcdResult};
 use crate::options::{EtcdLogin, EtcdOptions};
-use crate::self_test::ServerReport;
 use crate::tls;
 
 /// Seconds for each attempt. Short ones make an election cheap; long ones suit a slow link.

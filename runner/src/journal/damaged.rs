@@ -1,15 +1,12 @@
 //! The runs of a journal in etcd that can't be read to their end.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use windlass_engine::RunId;
 use windlass_engine::journal::JournalError;
-use windlass_etcd::{DamagedRun, EtcdStore};
+use windlass_etcd::EtcdStore;
 
-use super::view::no_such_run;
 use crate::failure::{Failure, etcd_cause};
-use crate::identity::{current_user, hostname};
 use crate::runner::Runner;
 
 /// Whether the error is the damage of one run, so that all others can be read.
@@ -34,36 +31,5 @@ impl Runner {
     pub(crate) fn damage_of(&self, run: RunId) -> Result<Option<Failure>, Failure> {
         let damage = self.etcd()?.map(|store| store.damage_of(run));
         Ok(damage.transpose()?.flatten().map(Failure::from))
-    }
-
-    /// Ends a damaged run, and keeps what is readable of it. `export` returns only once the run's
-    /// keys are on disk.
-    pub fn set_aside(
-        &self,
-        run: RunId,
-        export: impl FnOnce(&DamagedRun) -> Result<PathBuf, Failure>,
-    ) -> Result<PathBuf, Failure> {
-        let store = self.etcd()?.ok_or_else(|| {
-            Failure::usage(
-                "`windlass journal set-aside` is for a journal in etcd",
-                "`windlass repair` is for a damaged directory",
-            )
-        })?;
-        let Some(damaged) = store.read_damaged(run)? else {
-            let id = format!("{run:#}");
-            store.run(run)?.ok_or_else(|| no_such_run(&id))?;
-            return Err(Failure::usage(
-                format!("run {id} is not damaged"),
-                format!("`windlass cancel {id}` ends a run; `windlass verify` names damaged ones"),
-            ));
-        };
-        let path = export(&damaged)?;
-        let why = format!(
-            "its damaged keys are in {} on {}",
-            path.display(),
-            hostname()
-        );
-        store.set_aside(&damaged, &current_user(), &why)?;
-        Ok(path)
     }
 }

@@ -8,7 +8,6 @@ use windlass_engine::{OpenRun, Progress, Record, RunId};
 use windlass_etcd::{EtcdError, EtcdStore, claim_unit};
 
 use super::outage::JournalOutage;
-use super::reachability::Reachability;
 use crate::journal::{damage_obstacles, is_damage};
 
 /// The prefix of the values that hold a [`WorkerNotice`].
@@ -27,6 +26,16 @@ pub(super) struct WorkerNotice {
     pub(super) status: BTreeMap<RunId, String>,
     #[serde(default)]
     pub(super) reachability: Reachability,
+}
+
+/// By unit.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Reachability {
+    /// What the worker holds, and can't reach.
+    pub(super) cut_off: BTreeSet<String>,
+    /// What it has reached while the holder was cut off.
+    pub(super) reached: BTreeSet<String>,
 }
 
 #[derive(Default)]

@@ -10,9 +10,8 @@ use windlass_engine::{Clock as _, OpenRun, SystemClock};
 use windlass_etcd::{EtcdClaim, EtcdSession, EtcdStore};
 
 use super::blocking::unblocked;
-use super::board::{JournalBoard, NOTICES, unit_of};
+use super::board::{JournalBoard, NOTICES, Reachability, unit_of};
 use super::outage::JournalHealth;
-use super::reachability::Reachability;
 use crate::failure::Failure;
 use crate::identity::hostname;
 

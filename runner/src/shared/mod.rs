@@ -4,6 +4,7 @@ mod blocking;
 mod board;
 mod contexts;
 mod deliver;
+mod health;
 mod member;
 mod outage;
 mod publish;

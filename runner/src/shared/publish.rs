@@ -7,9 +7,8 @@ use tokio::sync::watch;
 use windlass_engine::{RunId, WorkerHandle};
 
 use super::blocking::unblocked;
-use super::board::{WorkerNotice, unit_of};
+use super::board::{Reachability, WorkerNotice, unit_of};
 use super::member::JournalMember;
-use super::reachability::Reachability;
 use crate::failure::{Failure, FailureClass};
 use crate::journal::damage_obstacles;
 

@@ -6,20 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use super::board::Reachability;
 use super::member::{JournalMember, lock};
-
-/// By unit.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Reachability {
-    /// What the worker holds, and can't reach.
-    pub(super) cut_off: BTreeSet<String>,
-    /// What it has reached while the holder was cut off.
-    pub(super) reached: BTreeSet<String>,
-}
 
 impl JournalMember {
     /// Whether the unit's holder has published that it can't reach the cluster.

@@ -2,6 +2,7 @@
 
 mod copy;
 mod prune;
+mod set_aside;
 mod target;
 
 pub use copy::CopyOutcome;

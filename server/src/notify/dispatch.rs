@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -24,6 +24,7 @@ use super::message::{Notification, announcement, is_announced, started_waves, wa
 use super::notice::Need;
 use super::outage;
 use super::post::SendError;
+use super::sender::NotifySender;
 use super::target::{NotifyTarget, NotifyTargets};
 use crate::metrics::{SendOutcome, WorkerMetrics};
 use crate::tracker::{RunChange, TrackedRun, Tracker};
@@ -77,19 +78,6 @@ pub(crate) async fn run(
         () = outage::report(sender) => {}
     }
     Ok(())
-}
-
-/// What this server sends with.
-#[derive(Clone)]
-pub(super) struct NotifySender {
-    pub(super) tracker: Arc<Tracker>,
-    pub(super) metrics: WorkerMetrics,
-    pub(super) public_url: String,
-    pub(super) targets: Vec<Arc<NotifyTarget>>,
-    /// The `--notify` command.
-    pub(super) command: Option<String>,
-    /// Whether it is the one server that sends, as far as it knows.
-    pub(super) has_turn: Arc<AtomicBool>,
 }
 
 async fn report_runs(sender: NotifySender, stop: impl Future<Output = ()>) {

@@ -10,6 +10,7 @@ mod notice;
 mod outage;
 mod outbox;
 mod post;
+mod sender;
 mod sign;
 mod target;
 

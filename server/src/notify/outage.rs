@@ -11,10 +11,10 @@ use windlass_runner::JournalMember;
 use windlass_runner::report::format;
 
 use super::command_notifier::CommandNotifier;
-use super::dispatch::NotifySender;
 use super::message::Notification;
 use super::notice::{Notice, NotifyEvent};
 use super::outbox::Outbox;
+use super::sender::NotifySender;
 use super::target::NotifyTarget;
 use crate::metrics::SendOutcome;
 

@@ -19,8 +19,10 @@ pub(super) struct StateLabel {
 impl StateLabel {
     pub(super) fn of(run: &TrackedRun) -> Self {
         if run.obstacle().is_some_and(windlass_runner::is_damage) {
-            let (word, colour) = ("damaged", "red");
-            return Self { word, colour };
+            return Self {
+                word: "damaged",
+                colour: "red",
+            };
         }
         let label = Self::in_situation(&run.watched.at(run.now()), run.obstacle().is_some());
         if matches!(label.colour, "blue" | "violet")

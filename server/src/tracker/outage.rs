@@ -2,7 +2,7 @@
 
 use windlass_engine::RunId;
 use windlass_engine::journal::RunHead;
-use windlass_runner::{Failure, FailureClass, is_of_one_run};
+use windlass_runner::{Failure, FailureClass, is_damage, is_of_one_run};
 
 use super::{TrackedRun, Tracker};
 use crate::redact::RunRedactor;
@@ -57,6 +57,17 @@ impl Tracker {
             ended: state.ended.is_some(),
         });
         journal.resolve_id_among(text, &heads.collect::<Vec<_>>())
+    }
+
+    /// A worker that had the run before the damage still takes requests for it.
+    pub(crate) fn refuse_damaged(&self, run: &TrackedRun) -> Result<(), Failure> {
+        match run.obstacle() {
+            Some(why) if is_damage(why) && !self.drivers.is_own(run.state()) => {
+                let kind = FailureClass::NeedsPerson;
+                Err(Failure::with_advice(kind, why, "windlass verify"))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The runs that this server has found unreadable, each with the cause and the remedy.

@@ -104,7 +104,8 @@ impl TwoServers {
     }
 
     fn assert_back(&self) {
-        let (server, note) = (&self.servers[0], format!("/api/v1/runs/{}/note", self.run));
+        let server = &self.servers[0];
+        let note = format!("/api/v1/runs/{}/note", self.run);
         let sent = self.await_sent(2);
         let events: Vec<_> = sent.iter().map(|line| line.split(' ').next()).collect();
         assert_eq!(events, [Some("journal-away"), Some("journal-back")]);

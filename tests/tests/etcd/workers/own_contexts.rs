@@ -38,14 +38,20 @@ fn a_server_drives_a_run_through_any_context_for_its_cluster_or_start_says_why_n
         .unwrap();
     let said = String::from_utf8_lossy(&started.stderr);
     assert_eq!(started.status.code(), Some(3), "{said}");
-    assert!(said.contains("no known kubeconfig context"), "{said}");
+    assert!(
+        said.contains("a server says: the kubeconfig has no"),
+        "{said}"
+    );
     let run = site.only_run();
     let list = ana.run(&["list"]);
     assert!(
         String::from_utf8_lossy(&list.stdout).contains("blocked"),
         "{list:?}"
     );
-    assert!(ana.succeed(&["explain"]).starts_with("Held up: no known"));
+    assert!(
+        ana.succeed(&["explain"])
+            .starts_with("Held up: the kubeconfig")
+    );
 
     // Neither the recorded name nor the current context leads there.
     assert!(server.terminate().success());

@@ -19,8 +19,8 @@ use crate::error::{EtcdError, EtcdResult};
 use crate::head::RunTip;
 use crate::holdings::{SessionHoldings, StoredClaim};
 use crate::keys::KeyFolder;
-use crate::memory::GUARD_OPERATIONS;
 use crate::notes::NoteWriter;
+use crate::restore::GUARD_OPERATIONS;
 use crate::store::{EtcdStore, modified};
 
 /// How often a worker tries again while etcd is out of space.

@@ -18,6 +18,7 @@ mod memory;
 mod notes;
 mod options;
 mod read;
+mod restore;
 mod self_test;
 mod session;
 mod set_aside;

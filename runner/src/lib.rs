@@ -104,7 +104,7 @@ pub use replica::{
     replica_selector,
 };
 pub use request::{Delivery, user_request};
-pub use restore::{RunReview, Verdict, can_only_end, recovery_needed};
+pub use restore::{RunFate, RunReview, can_only_end, recovery_needed};
 pub use resume::{ResumeOptions, Resumed};
 pub use runner::{Runner, RunnerFuture};
 pub use select::{hosted_name, is_named, or_by_name, run_named};

@@ -19,7 +19,6 @@ use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::journal::{EtcdLocation, JournalLocation, JournalView, LazyEtcd};
 use crate::report::hints::{ClusterOptions, JournalOptions};
-use crate::restore::RestoreSignal;
 use crate::shared::SharedContexts;
 
 /// Boxed, so that callers neither compile these large futures again nor keep them on the stack.
@@ -33,7 +32,8 @@ pub(crate) type ClusterLocator =
 pub struct Runner {
     location: Option<JournalLocation>,
     pub(crate) etcd: Arc<LazyEtcd>,
-    pub(crate) restore: RestoreSignal,
+    /// Why this process's worker must end, once it has learned of a restore.
+    pub(crate) restore: Arc<tokio::sync::watch::Sender<Option<Failure>>>,
     on_event: Arc<dyn Fn(RunnerEvent<'_>) + Send + Sync>,
     permissions_checked: Arc<Once>,
     pub(crate) locator: Option<ClusterLocator>,

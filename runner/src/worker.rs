@@ -143,12 +143,7 @@ impl Session {
             let runs = work.await;
             let closed = front.close().await;
             self.replicas.finish().await;
-            let noticed = ending.restore.borrow().clone();
-            match noticed.map_or(closed.and(runs), Err) {
-                // A server holds the runs when it starts over.
-                Err(failure) if until != Until::Stopped => Err(ending.held_for(failure).await),
-                outcome => outcome,
-            }
+            ending.conclude(closed.and(runs), until).await
         });
         Ok(ActiveWorker {
             handle,

@@ -3,7 +3,7 @@
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::report::format::{PushLine as _, count};
 use windlass_runner::{
-    Delivery, Failure, FailureClass, RunReview, Verdict, current_user, user_request,
+    Delivery, Failure, FailureClass, RunFate, RunReview, current_user, user_request,
 };
 
 use crate::app::App;
@@ -34,7 +34,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let mut reviews = app.runner.review(selected(app, &args).await?).await?;
     for review in reviews.iter_mut().filter(|_| args.end) {
-        review.verdict = Verdict::End;
+        review.verdict = RunFate::End;
     }
     match app.ui.format {
         Format::Table => app.ui.data(&describe(&reviews))?,
@@ -58,7 +58,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     for review in &reviews {
         carry_out(app, review, args.reason.as_deref()).await?;
     }
-    if reviews.iter().any(|review| review.verdict == Verdict::End) {
+    if reviews.iter().any(|review| review.verdict == RunFate::End) {
         app.ui.info(
             "next: `windlass apply` or `windlass start` again; a new plan takes each cluster as it is",
         );
@@ -88,10 +88,10 @@ async fn carry_out(app: &App, review: &RunReview, reason: Option<&str>) -> Resul
     let clock = state.map_or_else(|| app.clock(), |state| app.runner.clock_of_run(&state));
     let delivery = app.runner.send(request, &clock).await?;
     let done = match review.verdict {
-        Verdict::Continue if delivery == Delivery::Worker => "continues".to_owned(),
-        Verdict::Continue => format!("can continue: windlass resume {run:#}"),
-        Verdict::Pause => format!("paused; `windlass unpause {run:#}` lifts the pause"),
-        Verdict::End => "ended".to_owned(),
+        RunFate::Continue if delivery == Delivery::Worker => "continues".to_owned(),
+        RunFate::Continue => format!("can continue: windlass resume {run:#}"),
+        RunFate::Pause => format!("paused; `windlass unpause {run:#}` lifts the pause"),
+        RunFate::End => "ended".to_owned(),
     };
     steer::print_done(app, run, &done);
     Ok(())
@@ -101,9 +101,9 @@ fn describe(reviews: &[RunReview]) -> String {
     let mut text = String::new();
     for review in reviews {
         let verdict = match review.verdict {
-            Verdict::Continue => "will continue",
-            Verdict::Pause => "will be paused, as before the restore",
-            Verdict::End => "will be ended; nothing is repeated or reverted",
+            RunFate::Continue => "will continue",
+            RunFate::Pause => "will be paused, as before the restore",
+            RunFate::End => "will be ended; nothing is repeated or reverted",
         };
         let RunReview {
             name,

@@ -20,7 +20,7 @@ const REPAIR: &str = "windlass repair";
 pub(super) struct RunPosition {
     #[serde(flatten)]
     event: EventMark,
-    what: Milestone,
+    what: RunMilestone,
     /// How often the run was adopted or repaired. Each starts its history over on purpose.
     #[serde(default)]
     era: u32,
@@ -38,7 +38,7 @@ struct EventMark {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Milestone {
+enum RunMilestone {
     #[default]
     Started,
     Wrote,
@@ -95,7 +95,7 @@ impl RunPosition {
 
     /// Whether a person has said no to the run, or to a part of it.
     pub(super) fn is_stop(&self) -> bool {
-        use Milestone::{Cancelled, Overridden, Rejected};
+        use RunMilestone::{Cancelled, Overridden, Rejected};
         matches!(self.what, Overridden | Rejected | Cancelled)
     }
 }
@@ -103,14 +103,14 @@ impl RunPosition {
 impl fmt::Display for RunPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.what {
-            Milestone::Started => "was started",
-            Milestone::Wrote => "started a step that changes the cluster",
-            Milestone::Overridden => "had a step or cluster overridden",
-            Milestone::Rejected => "was rejected",
-            Milestone::Cancelled => "was cancelled",
-            Milestone::Completed => "completed",
-            Milestone::Failed => "failed",
-            Milestone::Other => "went on",
+            RunMilestone::Started => "was started",
+            RunMilestone::Wrote => "started a step that changes the cluster",
+            RunMilestone::Overridden => "had a step or cluster overridden",
+            RunMilestone::Rejected => "was rejected",
+            RunMilestone::Cancelled => "was cancelled",
+            RunMilestone::Completed => "completed",
+            RunMilestone::Failed => "failed",
+            RunMilestone::Other => "went on",
         };
         write!(f, "{what} {}", self.event)?;
         match self.pause.filter(|pause| pause.seq > self.event.seq) {
@@ -122,12 +122,12 @@ impl fmt::Display for RunPosition {
 
 impl fmt::Display for EventMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let at = self.at.to_datetime().format("%Y-%m-%d %H:%MZ");
+        let at = self.at.to_datetime().format("%Y-%m-%d %H:%M UTC");
         write!(f, "at event {} ({at})", self.seq)
     }
 }
 
-/// `at event 12 (2026-03-02 06:00Z)`
+/// `at event 12 (2026-03-02 06:00 UTC)`
 pub(super) fn last_event(run: &OpenRun) -> impl fmt::Display {
     EventMark {
         at: run.last_at,
@@ -192,23 +192,23 @@ impl RunCourse {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others may be lost")]
-    fn milestone(&self, event: &Event) -> Option<Milestone> {
+    fn milestone(&self, event: &Event) -> Option<RunMilestone> {
         Some(match event {
-            Event::RunStarted { .. } => Milestone::Started,
+            Event::RunStarted { .. } => RunMilestone::Started,
             Event::ActivityScheduled { command, .. } | Event::ActivityStarted { command, .. }
                 if self.writing.contains(command) =>
             {
-                Milestone::Wrote
+                RunMilestone::Wrote
             }
-            Event::StepSkipped { .. } | Event::StepMarkedDone { .. } => Milestone::Overridden,
+            Event::StepSkipped { .. } | Event::StepMarkedDone { .. } => RunMilestone::Overridden,
             Event::SignalReceived { signal, .. } if self.is_fleet && signal == CLUSTER_SIGNAL => {
-                Milestone::Overridden
+                RunMilestone::Overridden
             }
-            Event::GateRejected { .. } => Milestone::Rejected,
-            Event::CancelRequested { .. } | Event::RunCancelled { .. } => Milestone::Cancelled,
-            Event::RunCompleted { .. } if !self.is_fleet => Milestone::Completed,
-            Event::RunFailed { .. } if self.was_rejected => Milestone::Rejected,
-            Event::RunFailed { .. } if !self.is_fleet => Milestone::Failed,
+            Event::GateRejected { .. } => RunMilestone::Rejected,
+            Event::CancelRequested { .. } | Event::RunCancelled { .. } => RunMilestone::Cancelled,
+            Event::RunCompleted { .. } if !self.is_fleet => RunMilestone::Completed,
+            Event::RunFailed { .. } if self.was_rejected => RunMilestone::Rejected,
+            Event::RunFailed { .. } if !self.is_fleet => RunMilestone::Failed,
             _ => return None,
         })
     }

@@ -1,7 +1,7 @@
 //! Holds the runs that the notice of a restore lists.
 
 use windlass_engine::control::{Action, RESTORE_CHECK, Request};
-use windlass_engine::{OpenRun, RunId};
+use windlass_engine::{OpenRun, RunId, Until};
 
 use super::course::RunCourse;
 use crate::event::RunnerEvent;
@@ -49,6 +49,20 @@ impl Runner {
             runner.leave_notice(&sign, None)?;
             runner.hold_restored().await
         })
+    }
+
+    /// How a worker has ended. A server holds the runs of a restored journal when it starts over,
+    /// and any other worker does it now.
+    pub(crate) async fn conclude<T>(
+        &self,
+        outcome: Result<T, Failure>,
+        until: Until,
+    ) -> Result<T, Failure> {
+        let noticed = self.restore.borrow().clone();
+        match noticed.map_or(outcome, Err) {
+            Err(failure) if until != Until::Stopped => Err(self.held_for(failure).await),
+            outcome => outcome,
+        }
     }
 
     /// Holds the runs if `failure` is due to a restore, and returns it.

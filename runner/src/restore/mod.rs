@@ -17,9 +17,8 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
-pub(crate) use notice::RestoreSignal;
 pub(crate) use review::ends_for_lost_stop;
-pub use review::{RunReview, Verdict, can_only_end};
+pub use review::{RunFate, RunReview, can_only_end};
 pub(crate) use witness::WitnessedJournal;
 
 const RESTORED: &str = "the journal was restored from a backup";

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write as _};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use windlass_engine::journal::{JournalId, private};
 use windlass_engine::{OpenRun, RunId, WorkerHandle};
 use windlass_etcd::{EtcdError, EtcdStore};
@@ -17,9 +15,6 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
 const FILE: &str = "restored.json";
-
-/// Why this process's worker must end, once it has left a notice.
-pub(crate) type RestoreSignal = Arc<watch::Sender<Option<Failure>>>;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct RestoreNotice {
@@ -88,7 +83,8 @@ impl Runner {
         let last = self.restore_notice()?.unwrap_or_default();
         let text = last.next(sign, &self.view()?.runs().runs, only)?;
         let dir = self.unchecked_dir()?;
-        let (path, draft) = (dir.join(FILE), dir.join(FILE).with_extension("new"));
+        let path = dir.join(FILE);
+        let draft = path.with_extension("new");
         let write = || {
             let mut file = private::create(&draft)?;
             file.write_all(text.as_bytes())?;

@@ -45,7 +45,7 @@ pub struct RunReview {
     pub lease: String,
     /// `None` for a fleet.
     pub cluster: Option<String>,
-    pub verdict: Verdict,
+    pub verdict: RunFate,
     /// Whether a lease proves that the journal has lost something of it.
     #[serde(skip)]
     pub(super) is_stale: bool,
@@ -59,7 +59,7 @@ pub struct RunReview {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum RunFate {
     Continue,
     /// It was paused before the restore, and is so again.
     Pause,
@@ -109,16 +109,16 @@ impl RunReview {
         let reason = reason.map(|reason| format!(": {}", scrub(reason)));
         let reason = reason.unwrap_or_default();
         let recovery = match (self.verdict, &self.pause) {
-            (Verdict::End, _) => {
+            (RunFate::End, _) => {
                 let stop = if self.has_lost_stop { LOST_STOP } else { "" };
                 Recovery::End(abandoned_error(by, &format!("{RESTORED}{stop}{reason}")))
             }
-            (Verdict::Continue, _) => Recovery::Continue,
-            (Verdict::Pause, Some(pause)) => Recovery::Pause {
+            (RunFate::Continue, _) => Recovery::Continue,
+            (RunFate::Pause, Some(pause)) => Recovery::Pause {
                 by: pause.by.clone(),
                 reason: format!("{} (kept by {by} after a restore{reason})", pause.reason),
             },
-            (Verdict::Pause, None) => Recovery::Pause {
+            (RunFate::Pause, None) => Recovery::Pause {
                 by: by.to_owned(),
                 reason: format!("it had a pause that the restore has lost{reason}"),
             },
@@ -136,8 +136,8 @@ impl RunReview {
     /// The reason of the pause that holds the run.
     pub(super) fn hold_reason(&self, sign: &str) -> String {
         let headline = match self.verdict {
-            Verdict::End => format!("{RESTORED} and is behind this run, {ONLY_ENDS}"),
-            Verdict::Continue | Verdict::Pause => {
+            RunFate::End => format!("{RESTORED} and is behind this run, {ONLY_ENDS}"),
+            RunFate::Continue | RunFate::Pause => {
                 format!("{RESTORED}; no step of this run is known to be lost")
             }
         };
@@ -173,7 +173,7 @@ impl Runner {
         }
         reviews.sort_by_key(|review| review.cluster.is_none());
         // A new plan covers all clusters of a fleet, so its runs end together.
-        let ending = |review: &&RunReview| review.verdict == Verdict::End;
+        let ending = |review: &&RunReview| review.verdict == RunFate::End;
         let ended: BTreeSet<RunId> = reviews.iter().filter(ending).map(|it| it.run).collect();
         let fleets = reviews.iter().filter(|review| {
             ending(review) || review.children.iter().any(|run| ended.contains(run))
@@ -182,7 +182,7 @@ impl Runner {
             .flat_map(|review| review.children.iter().copied().chain([review.run]))
             .collect();
         for review in reviews.iter_mut().filter(|it| ended.contains(&it.run)) {
-            if std::mem::replace(&mut review.verdict, Verdict::End) != Verdict::End {
+            if std::mem::replace(&mut review.verdict, RunFate::End) != RunFate::End {
                 review
                     .lease
                     .push_str("; another run of the fleet is behind");
@@ -233,11 +233,11 @@ impl Runner {
             }
         };
         let verdict = if is_behind {
-            Verdict::End
+            RunFate::End
         } else if course.pause.is_some() || course.lost().is_some() {
-            Verdict::Pause
+            RunFate::Pause
         } else {
-            Verdict::Continue
+            RunFate::Continue
         };
         Ok(RunReview {
             run: run.run,
@@ -369,7 +369,8 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
     // Not every workflow's role may list pools, and not every cluster has them.
     let pools = cluster.list::<MachineConfigPool>(&Query::default()).await;
     for pool in pools.unwrap_or_default() {
-        let (updated, all) = (pool.status.updated_machine_count, pool.status.machine_count);
+        let updated = pool.status.updated_machine_count;
+        let all = pool.status.machine_count;
         if pool.spec.paused || updated < all {
             let paused = if pool.spec.paused {
                 "is paused and "

@@ -102,7 +102,8 @@ impl Journal for WitnessedJournal {
         let witness = self.positions.as_ref().and_then(|it| it.on_lease(run));
         let witness = witness.as_deref().and_then(RunPosition::parse);
         let mut course = RunCourse::against(witness);
-        let (mut is_open, mut wanted) = (false, ControlFlow::Continue(()));
+        let mut is_open = false;
+        let mut wanted = ControlFlow::Continue(());
         self.journal.replay(run, &mut |record| {
             course.apply(record.seq, record.at, &record.event);
             is_open = !record.event.ends_run();

@@ -1,7 +1,7 @@
 //! Continues or ends a run that is held after a restore of the journal.
 
 use windlass_engine::control::Refusal;
-use windlass_runner::{Failure, Verdict};
+use windlass_runner::{Failure, RunFate};
 
 use super::approval::submit;
 use crate::tracker::{TrackedRun, Tracker};
@@ -17,7 +17,7 @@ pub(super) async fn recover(
     let mut reviews = tracker.runner().review(vec![id]).await?;
     if let Some(stale) = reviews
         .iter()
-        .rfind(|it| it.verdict == Verdict::End && !ends)
+        .rfind(|it| it.verdict == RunFate::End && !ends)
     {
         let message = format!("run {:#} can't continue; lease: {}", stale.run, stale.lease);
         let next = "end it, then start or apply it again";
@@ -25,7 +25,7 @@ pub(super) async fn recover(
     }
     for review in &mut reviews {
         if ends {
-            review.verdict = Verdict::End;
+            review.verdict = RunFate::End;
         }
         let action = review.action(&tracker.caller().name, reason)?;
         match submit(tracker, &*tracker.run(review.run)?, reason, action).await? {

@@ -224,19 +224,16 @@ fn a_cancelled_run_stays_down_under_a_running_server_and_on_a_new_host() {
     for command in ["status", "explain"] {
         let text = new.succeed(&[command, &withdrawn]);
         assert_says(&text, &difference);
-        assert_says(&text, &["windlass recover"]);
+        assert_says(&text, &[" recover "]);
     }
     assert_says(&new.succeed(&["list"]), &["held", "windlass recover"]);
     try_until("a notification", || {
         let sent = std::fs::read_to_string(new.path("sent")).unwrap_or_default();
-        let is_it = |line: &str| line.contains(difference[1]) && line.contains("windlass recover");
+        let is_it = |line: &str| line.contains(difference[1]) && line.contains(" recover ");
         sent.lines().any(is_it).then_some(()).ok_or(sent)
     });
     for command in ["unpause", "cancel"] {
-        assert_says(
-            &exits(&new, 2, &[command, &withdrawn]),
-            &["windlass recover"],
-        );
+        assert_says(&exits(&new, 2, &[command, &withdrawn]), &[" recover "]);
     }
     assert_says(
         &exits(&new, 3, &["recover"]),

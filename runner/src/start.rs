@@ -13,7 +13,7 @@ use windlass_workflows::fleet::AppliedFile;
 use windlass_workflows::local::LocalUse;
 
 use crate::access::ClusterAccess;
-use crate::approval::hold_request;
+use crate::approval::{hold_request, starts_held};
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
 use crate::contexts::KnownContext;
@@ -243,7 +243,10 @@ impl Starter {
     async fn hand_over(&self, requests: Vec<Request>) -> Result<Started, Failure> {
         let mut started = Started::HandedOver;
         for request in requests {
-            if self.runner.send(request, &self.planner.clock).await? == Delivery::Offline {
+            // Workers leave a held run alone until it is approved.
+            let is_held = starts_held(request.run);
+            let delivery = self.runner.send(request, &self.planner.clock).await?;
+            if delivery == Delivery::Offline && !is_held {
                 started = Started::Recorded;
             }
         }

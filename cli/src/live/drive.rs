@@ -177,6 +177,8 @@ pub(crate) async fn follow_started(
             unattended::print_hint(app)?;
             drive(app, *session).await?.conclude_one(app, run)?
         }
+        Started::HandedOver if starts_held(run) && detach => Exit::Done,
+        Started::HandedOver if starts_held(run) => Exit::NeedsPerson,
         Started::HandedOver => follow_handed_over(app, run, detach).await?,
         Started::Recorded => {
             app.ui.notice("the worker stopped before it took the run");

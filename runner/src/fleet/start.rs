@@ -8,7 +8,7 @@ use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
-use crate::approval::hold_request;
+use crate::approval::{hold_request, starts_held};
 use crate::failure::Failure;
 use crate::identity::BUILD;
 use crate::labels::reason_signal;
@@ -86,8 +86,8 @@ impl Runner {
                 delivery = self.send(request, clock).await?;
             }
             Ok(match delivery {
-                Delivery::Worker => (run, Started::HandedOver),
-                Delivery::Offline => (run, Started::Recorded),
+                Delivery::Offline if !starts_held(run) => (run, Started::Recorded),
+                Delivery::Worker | Delivery::Offline => (run, Started::HandedOver),
             })
         })
     }

@@ -18,7 +18,7 @@ use windlass_engine::{
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
-use crate::approval::FirstApproval;
+use crate::approval::{FirstApproval, starts_held};
 use crate::labels::{REASON_SIGNAL, reason_in};
 use crate::report::change;
 
@@ -692,7 +692,12 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
     }
     match plan_in(&record.event) {
         Some(plan) => format!(
-            "{by} approved plan {} ({}){}{}",
+            "{by} {} plan {} ({}){}{}",
+            if starts_held(record.run) {
+                "submitted"
+            } else {
+                "approved"
+            },
             plan.digest,
             format::count(plan.steps.len(), "step"),
             because(start_reason(&record.event).as_ref()),

@@ -11,6 +11,7 @@ use windlass_engine::{
     RunId, WorkerHandle, WorkflowContext, WorkflowResult,
 };
 
+use crate::hibernation::HibernatingRun;
 use crate::support::{DeclareTouch, Mode, OnceTouch, Touch, WorkerHarness, signed, touch};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -103,7 +104,7 @@ async fn send(handle: &WorkerHandle, run: RunId, what: Action) {
     handle.send(signed(run, what)).await.unwrap().unwrap();
 }
 
-fn approve(gate: &str) -> Action {
+pub fn approve(gate: &str) -> Action {
     Action::Approve {
         gate: gate.to_owned(),
         in_advance: false,
@@ -170,6 +171,20 @@ async fn a_kept_change_is_restored_in_a_paused_run_and_recorded_within_bounds() 
     assert_eq!(harness.state(run), "completed 2");
     assert!(!latch.is_shut.load(Ordering::Relaxed), "its step ends it");
     assert_eq!(latch.writes.load(Ordering::Relaxed), 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_change_is_restored_while_its_run_hibernates() {
+    let (harness, latch) = harness();
+    let sleeper = HibernatingRun::start(&harness, "keeping").await;
+    latch.is_shut.store(false, Ordering::Relaxed);
+    tokio::time::sleep(MINUTE * 2).await;
+    assert!(latch.is_shut.load(Ordering::Relaxed));
+    assert_eq!(sleeper.calls(), "wake", "it records that, and never rests");
+    sleeper.approve("open").await;
+    sleeper.worker.await.unwrap().unwrap();
+    assert_eq!(harness.state(sleeper.run), "completed 1");
+    assert!(!latch.is_shut.load(Ordering::Relaxed), "its step ends it");
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,6 +12,7 @@ mod archive;
 mod commits;
 mod expiry;
 mod group;
+mod hibernation;
 mod journal_suite;
 mod long_runs;
 mod outages;

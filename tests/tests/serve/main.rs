@@ -22,3 +22,4 @@ mod reload;
 mod roles;
 mod simulated;
 mod storm;
+mod waiting;

@@ -256,6 +256,33 @@ async fn cluster_replica_gets_its_own_and_unbound_runs() {
     until("it vouches", || replica.required() == Some(true)).await;
 }
 
+/// Catches: a run is copied although its workflow is left out, or its copy is left half-way.
+#[tokio::test(start_paused = true)]
+async fn a_workflow_that_is_left_out_stays_only_where_it_is_already() {
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
+    for (events, left_out, held_to) in [
+        (vec![event(1, 1)], "another", 1),
+        (vec![event(1, 2), event(2, 1), event(2, 2)], "w", 4),
+    ] {
+        harness.append(&events);
+        let follower = Follower::new(
+            harness.journal().tail(),
+            Box::new(replica.clone()),
+            Selection::All,
+            &ReplicaState::default(),
+            harness.clock.clone(),
+        );
+        let watch = follower.watch();
+        let following = tokio::spawn(follower.without_workflow(left_out).run());
+        until_held(&watch, held_to).await;
+        following.abort();
+    }
+    let runs = replica.runs().into_iter();
+    let lengths: Vec<_> = runs.map(|(run, records)| (run, records.len())).collect();
+    assert_eq!(lengths, [(run(1), 2)]);
+}
+
 fn unbound() -> Event {
     match event(3, 1).event {
         Event::RunStarted {

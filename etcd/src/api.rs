@@ -100,6 +100,8 @@ pub(crate) struct KvRange {
     /// 0 is the latest.
     pub(crate) revision: i64,
     pub(crate) keys_only: bool,
+    /// Leaves out the keys that were created earlier; 0 leaves out none.
+    pub(crate) created_from: i64,
 }
 
 impl KvRange {

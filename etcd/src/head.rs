@@ -16,8 +16,10 @@ const MAX_SUMMARY_BYTES: usize = 16 << 10;
 /// The limit for what is written once: the input, and the summary of an ended run.
 const MAX_FINAL_BYTES: usize = 128 << 10;
 
-/// The form of an [`OpenRun`] may change with any version.
-const SUMMARY_VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Raise it when a stored [`OpenRun`] would be misread. A new field with a default is no reason.
+const SUMMARY_FORM: u32 = 1;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Serialize, Deserialize)]
 struct StoredHead {
@@ -27,7 +29,11 @@ struct StoredHead {
     hash: String,
     /// The place of the run's first event in its append; orders the runs of one transaction.
     place: u64,
+    /// The writer's. Builds that know no `form` use a summary only if this is their own.
     version: String,
+    /// Those builds write form 1.
+    #[serde(default)]
+    form: Option<u32>,
     /// The [`OpenRun`] without its input.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     summary: Option<Box<RawValue>>,
@@ -85,8 +91,15 @@ impl HeadEntry {
     /// The state with a null input; `None` if the history must be folded instead.
     pub(crate) fn summary(&self) -> Option<OpenRun> {
         let summary = self.stored.summary.as_ref()?;
-        let is_readable = self.stored.version == SUMMARY_VERSION;
+        let is_readable = self.stored.form.unwrap_or(1) == SUMMARY_FORM;
         is_readable.then(|| serde_json::from_str(summary.get()).ok())?
+    }
+
+    /// The summary, unless another build wrote it. That one may have dropped fields that it does not
+    /// know, which a writer must not carry on.
+    pub(crate) fn own_summary(&self) -> Option<OpenRun> {
+        let is_own = self.stored.form.is_some() && self.stored.version == VERSION;
+        self.summary().filter(|_| is_own)
     }
 
     /// Refuses a head that is behind what was seen before it was requested.
@@ -221,7 +234,8 @@ impl RunTip {
             unit: self.unit.clone(),
             hash: self.hash.clone(),
             place: self.place,
-            version: SUMMARY_VERSION.to_owned(),
+            version: VERSION.to_owned(),
+            form: Some(SUMMARY_FORM),
             summary: (self.state.as_ref())
                 .and_then(|state| serde_json::value::to_raw_value(state).ok())
                 .filter(|summary| summary.get().len() <= limit),

@@ -12,6 +12,7 @@ pub fn claim_unit(run: RunId, cluster: Option<&str>) -> String {
 pub(crate) enum KeyFolder {
     Head,
     Input,
+    Ended,
     Commit,
     Piece,
     Note,
@@ -30,6 +31,7 @@ impl KeyFolder {
         match self {
             Self::Head => "run",
             Self::Input => "input",
+            Self::Ended => "ended",
             Self::Commit => "ev",
             Self::Piece => "part",
             Self::Note => "note",
@@ -62,6 +64,14 @@ impl JournalKeys {
 
     pub(crate) fn starts(&self) -> String {
         format!("{}starts", self.root)
+    }
+
+    pub(crate) fn index(&self) -> String {
+        format!("{}index", self.root)
+    }
+
+    pub(crate) fn ended(&self, unit: &str, run: impl std::fmt::Display) -> String {
+        self.of(KeyFolder::Ended, format_args!("{unit}/{run}"))
     }
 
     pub(crate) fn of(&self, folder: KeyFolder, name: impl std::fmt::Display) -> String {

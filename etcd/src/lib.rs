@@ -12,6 +12,7 @@ mod gateway;
 mod head;
 mod holdings;
 mod inbox;
+mod index;
 mod journal;
 mod keys;
 mod memory;

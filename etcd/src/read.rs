@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use windlass_engine::journal::RunHead;
-use windlass_engine::{OpenRun, Record, RunId};
+use windlass_engine::{Json, OpenRun, Record, RunId};
 
 use crate::api::{KvEntry, KvRange};
 use crate::commit::ChainCursor;
@@ -38,8 +38,18 @@ pub struct ChainReport {
 impl EtcdStore {
     /// All runs, oldest first. Reads a history only where a summary is missing.
     pub fn runs(&self) -> EtcdResult<Vec<EtcdRun>> {
-        let heads = self.head_entries(0)?;
+        let heads = self.head_entries()?;
         let inputs = self.list(KvRange::under(&self.keys().of(KeyFolder::Input, "")))?;
+        self.describe_with(&heads, &inputs)
+    }
+
+    pub(crate) fn describe_each(&self, heads: &[HeadEntry]) -> EtcdResult<Vec<EtcdRun>> {
+        let key = |head: &HeadEntry| self.keys().of(KeyFolder::Input, head.run);
+        let keys: Vec<String> = heads.iter().map(key).collect();
+        self.describe_with(heads, &self.get_each(&keys, 0)?)
+    }
+
+    fn describe_with(&self, heads: &[HeadEntry], inputs: &[KvEntry]) -> EtcdResult<Vec<EtcdRun>> {
         let inputs: HashMap<RunId, &KvEntry> = inputs
             .iter()
             .filter_map(|entry| Some((self.keys().run_in(KeyFolder::Input, &entry.key)?, entry)))
@@ -58,7 +68,7 @@ impl EtcdStore {
 
     /// The position of each run, oldest first.
     pub fn heads(&self) -> EtcdResult<Vec<RunHead>> {
-        let heads = self.head_entries(0)?;
+        let heads = self.head_entries()?;
         Ok(heads.iter().map(HeadEntry::position).collect())
     }
 
@@ -131,14 +141,35 @@ impl EtcdStore {
         Ok(report)
     }
 
-    /// The heads as of a revision (0 is now), oldest first.
-    pub(crate) fn head_entries(&self, revision: i64) -> EtcdResult<Vec<HeadEntry>> {
+    /// All heads, oldest first.
+    fn head_entries(&self) -> EtcdResult<Vec<HeadEntry>> {
+        self.some_heads(0, BTreeSet::new(), 0)
+    }
+
+    /// The heads that were created after a revision, and those of `runs`, oldest first. They are as of
+    /// `revision`; 0 is now.
+    pub(crate) fn some_heads(
+        &self,
+        created_after: i64,
+        mut runs: BTreeSet<RunId>,
+        revision: i64,
+    ) -> EtcdResult<Vec<HeadEntry>> {
         let seen = (revision == 0).then(|| self.lengths().clone());
-        let mut heads = Vec::new();
-        for entry in self.list(KvRange {
+        let mut entries = self.list(KvRange {
             revision,
+            // With a filter, etcd loads the whole range for each page.
+            created_from: created_after + i64::from(created_after > 0),
             ..KvRange::under(&self.keys().of(KeyFolder::Head, ""))
-        })? {
+        })?;
+        for entry in &entries {
+            if let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) {
+                runs.remove(&run);
+            }
+        }
+        let keys = runs.iter().map(|run| self.keys().of(KeyFolder::Head, run));
+        entries.extend(self.get_each(&keys.collect::<Vec<_>>(), revision)?);
+        let mut heads = Vec::new();
+        for entry in entries {
             if let Some(run) = self.keys().run_in(KeyFolder::Head, &entry.key) {
                 let head = self.head_or_substitute(run, &entry)?;
                 head.check_length(seen.as_ref().and_then(|seen| seen.get(&run).copied()))?;
@@ -175,7 +206,7 @@ impl EtcdStore {
         let Some(head) = self.head_entry(run)? else {
             return Ok(RunTip::empty(run));
         };
-        let state = match head.summary() {
+        let state = match head.own_summary() {
             Some(state) => Some(state),
             None => self.fold(&head)?,
         };
@@ -233,8 +264,12 @@ impl EtcdStore {
     }
 
     fn describe(&self, head: &HeadEntry, input: Option<&KvEntry>) -> EtcdResult<EtcdRun> {
-        let input = input.and_then(|entry| entry.parse().ok());
-        let state = match head.summary().zip(input) {
+        let summary = head.summary();
+        let input = match input {
+            None if summary.is_some() => self.first_input(head.run)?,
+            input => input.and_then(|entry| entry.parse().ok()),
+        };
+        let state = match summary.zip(input) {
             Some((mut state, input)) => {
                 state.input = input;
                 Some(state)
@@ -246,6 +281,14 @@ impl EtcdStore {
             unit: head.unit().to_owned(),
             state,
         })
+    }
+
+    /// A large input is only in the first commit. Folding the history reports why it can't be read.
+    fn first_input(&self, run: RunId) -> EtcdResult<Option<Json>> {
+        let commit = self.get(&self.keys().commit(run, 1))?;
+        let records = commit.and_then(|entry| ChainCursor::start(run).advance(self, &entry).ok());
+        let state = records.and_then(|records| OpenRun::begin(records.first()?));
+        Ok(state.map(|state| state.input))
     }
 
     fn fold(&self, head: &HeadEntry) -> EtcdResult<Option<OpenRun>> {

@@ -11,7 +11,7 @@ use windlass_engine::journal::JournalId;
 use crate::address::EtcdAddress;
 use crate::api::{
     EtcdApi, KvCondition, KvEntry, KvOperation, KvOutcome, KvPage, KvRange, KvTransaction,
-    RetryLimit, to_json,
+    MAX_OPERATIONS, RetryLimit, to_json,
 };
 use crate::error::{EtcdError, EtcdResult};
 use crate::gateway::GatewayClient;
@@ -212,9 +212,28 @@ impl EtcdStore {
         &self,
         keys: [&str; N],
     ) -> EtcdResult<[Option<KvEntry>; N]> {
-        let reads = keys.map(|key| KvOperation::Read(KvRange::key(key)));
-        let found = self.transact(Vec::new(), reads.into())?.entries;
+        let found = self.read_keys(&keys, 0)?.entries;
         Ok(keys.map(|key| found.iter().find(|entry| entry.key == key).cloned()))
+    }
+
+    /// Reads any number of keys, as of a revision; 0 is now.
+    pub(crate) fn get_each(&self, keys: &[String], revision: i64) -> EtcdResult<Vec<KvEntry>> {
+        let mut entries = Vec::new();
+        for keys in keys.chunks(MAX_OPERATIONS) {
+            entries.extend(self.read_keys(keys, revision)?.entries);
+        }
+        Ok(entries)
+    }
+
+    /// Reads as many keys as one transaction takes.
+    pub(crate) fn read_keys(
+        &self,
+        keys: &[impl AsRef<str>],
+        revision: i64,
+    ) -> EtcdResult<KvOutcome> {
+        let ranges = keys.iter().map(|key| KvRange::key(key.as_ref()));
+        let reads = ranges.map(|range| KvOperation::Read(KvRange { revision, ..range }));
+        self.transact(Vec::new(), reads.collect())
     }
 
     /// All pages of a range, as of its revision or else that of the first page.

@@ -67,6 +67,8 @@ impl EtcdStore {
         let key = self.keys().of(KeyFolder::Head, run);
         let mut deletions = self.delete_contents(run);
         deletions.push(KvOperation::Delete(KvRange::key(&key)));
+        let indexed = self.keys().ended(head.unit(), run);
+        deletions.push(KvOperation::Delete(KvRange::key(&indexed)));
         let is_unchanged = KvCondition::ModifiedAt(key.clone(), head.modified());
         if !self.transact(vec![is_unchanged], deletions)?.succeeded && self.get(&key)?.is_some() {
             return Err(EtcdError::Rejected(format!(

@@ -1,7 +1,7 @@
 //! Follows a whole journal. The stream from etcd is only a shortcut: what was delivered is tracked
 //! by run and by key, so that reading the present state can replace any part of it.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -34,20 +34,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug)]
 pub enum JournalChange {
     /// Each run's events come in order, each once.
-    Recorded {
-        unit: String,
-        record: Record,
-    },
+    Recorded { unit: String, record: Record },
+    /// May be lost for a run that had ended, if the stream is.
     Removed(RunId),
     Claim {
         unit: String,
         holder: Option<LockOwner>,
     },
     /// A shared value was written or deleted.
-    Value {
-        key: String,
-        text: Option<String>,
-    },
+    Value { key: String, text: Option<String> },
     /// May come more than once.
     Request(InboxRequest),
     /// The claims, values and requests that existed at the start have been delivered.
@@ -62,11 +57,13 @@ impl EtcdStore {
     pub fn watch(&self) -> EtcdResult<mpsc::Receiver<JournalChange>> {
         let (changes, receiver) = mpsc::channel(BACKLOG);
         let revision = self.revision()?;
-        let heads = self.head_entries(revision)?;
+        let heads = self.open_entries(&[], revision)?;
         let watcher = JournalFollower {
             store: self.clone(),
             changes,
             runs: heads.iter().map(|head| (head.run, past(head))).collect(),
+            open: heads.iter().map(|head| head.run).collect(),
+            listed_at: revision,
             delivered: HashMap::new(),
             commit: None,
             revision,
@@ -95,7 +92,12 @@ fn past(head: &HeadEntry) -> (i64, ChainCursor) {
 struct JournalFollower {
     store: EtcdStore,
     changes: mpsc::Sender<JournalChange>,
+    /// Without those that had ended at the start.
     runs: HashMap<RunId, (i64, ChainCursor)>,
+    /// Those that may have events to come.
+    open: BTreeSet<RunId>,
+    /// When the heads were last read. A run that was created later may be unknown.
+    listed_at: i64,
     /// The revision of each claim, value and request that was delivered.
     delivered: HashMap<String, i64>,
     /// The latest commit in the stream. It counts once its head follows.
@@ -160,8 +162,8 @@ impl JournalFollower {
     fn resync(&mut self, revision: i64) -> EtcdResult<()> {
         self.synced_at = None;
         self.commit = None;
-        let heads = self.store.head_entries(revision)?;
-        let mut removed: HashSet<RunId> = self.runs.keys().copied().collect();
+        let mut removed = self.open.clone();
+        let heads = (self.store).some_heads(self.listed_at, removed.clone(), revision)?;
         for head in &heads {
             removed.remove(&head.run);
             self.on_head(head)?;
@@ -169,6 +171,7 @@ impl JournalFollower {
         for run in removed {
             self.on_removal(run);
         }
+        self.listed_at = revision;
         let mut deleted: HashSet<String> = self.delivered.keys().cloned().collect();
         for folder in [KeyFolder::Claim, KeyFolder::Value, KeyFolder::Inbox] {
             let range = KvRange::under(&self.store.keys().of(folder, ""));
@@ -208,6 +211,7 @@ impl JournalFollower {
         if (self.runs.get(&run)).is_some_and(|(created, _)| *created != head.created) {
             self.on_removal(run);
         }
+        self.open.insert(run);
         let start = || (head.created, ChainCursor::start(run));
         let (_, cursor) = self.runs.entry(run).or_insert_with(start);
         head.check_length(Some((head.created, cursor.last)))?;
@@ -228,6 +232,10 @@ impl JournalFollower {
             return Ok(());
         }
         match self.store.follow(cursor, head, &mut deliver) {
+            Ok(()) if head.position().ended => {
+                self.open.remove(&run);
+                Ok(())
+            }
             // It has been removed, which is reported in its turn.
             Err(EtcdError::Rejected(_)) => Ok(()),
             // It is among the store's damaged runs now.
@@ -239,9 +247,9 @@ impl JournalFollower {
     fn on_removal(&mut self, run: RunId) {
         self.store.lengths().remove(&run);
         self.store.damage().remove(&run);
-        if self.runs.remove(&run).is_some() {
-            self.emit(JournalChange::Removed(run));
-        }
+        self.runs.remove(&run);
+        self.open.remove(&run);
+        self.emit(JournalChange::Removed(run));
     }
 
     fn on_put(&mut self, entry: &KvEntry) -> EtcdResult<()> {

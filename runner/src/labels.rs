@@ -228,10 +228,8 @@ impl Runner {
     pub(crate) fn cluster_name(&self, id: &str, endpoint: &ClusterEndpoint) -> Option<String> {
         let known = KnownContext::of(id, endpoint)?;
         // No journal means no earlier name. Damage is reported when it is opened for writing.
-        let runs = self.view().map(|journal| journal.runs().runs);
-        let mut runs = runs.unwrap_or_default();
-        runs.retain(|run| run.cluster.as_deref() == Some(id));
-        next_name(&runs, &known, self.is_shared())
+        let runs = self.view().map(|journal| journal.runs_on(id).runs);
+        next_name(&runs.unwrap_or_default(), &known, self.is_shared())
     }
 }
 

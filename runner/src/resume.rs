@@ -486,14 +486,10 @@ fn paused(run: &OpenRun) -> Option<Failure> {
 /// The journal's runs that could be driven.
 fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>, Failure> {
     let Some(run) = only else {
-        let read = journal.runs();
+        let read = journal.open_runs();
         return match read.damage {
             Some(damage) => Err(damage.into()),
-            None => Ok(read
-                .runs
-                .into_iter()
-                .filter(|run| run.ended.is_none())
-                .collect()),
+            None => Ok(read.runs),
         };
     };
     let read = journal.run(run)?;

@@ -70,8 +70,7 @@ impl Runner {
             }
             let silent = silent_worker(self.unchecked_dir().ok()?);
             let why = format!("{}; {}", silent.message, silent.next);
-            let open = self.view().ok()?.runs().runs.into_iter();
-            let open = open.filter(|run| run.ended.is_none());
+            let open = self.view().ok()?.open_runs().runs.into_iter();
             Some(open.map(|run| (run.run, Some(why.clone()))).collect())
         };
         asked.await.unwrap_or_default()

@@ -1,8 +1,10 @@
 //! Hides in a run's records what `windlass export` would hide.
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use windlass_engine::archive::Redactor;
-use windlass_engine::{Event, Record};
+use windlass_engine::{OpenRun, Record};
 
 /// Remembers the secrets of one run, to find them in its other events.
 #[derive(Default)]
@@ -15,18 +17,29 @@ pub(crate) struct RunRedactor {
 impl RunRedactor {
     /// `None` if the record has no secret.
     pub(crate) fn record(&mut self, record: &Record) -> Option<Record> {
-        let mut value = serde_json::to_value(&record.event).expect("an event is JSON");
+        let event = self.redacted(&record.event)?;
+        Some(Record { event, ..*record })
+    }
+
+    /// For a run whose history is not at hand. The first pass learns its secrets.
+    pub(crate) fn state(&mut self, state: &mut OpenRun) {
+        if let Some(redacted) = self.redacted(state).and_then(|_| self.redacted(state)) {
+            *state = redacted;
+        }
+    }
+
+    fn redacted<T: Serialize + DeserializeOwned>(&mut self, raw: &T) -> Option<T> {
+        let mut value = serde_json::to_value(raw).expect("it came from JSON");
         if !self.redactor.redact(&mut value) {
             return None;
         }
         self.has_found = true;
         // A secret that equals a keyword of the event is hidden only where it looks like one.
-        let event = as_event(&value).or_else(|| {
-            let mut value = serde_json::to_value(&record.event).ok()?;
+        from_value(&value).or_else(|| {
+            let mut value = serde_json::to_value(raw).ok()?;
             Redactor::default().redact(&mut value);
-            as_event(&value)
-        })?;
-        Some(Record { event, ..*record })
+            from_value(&value)
+        })
     }
 
     /// Two passes, because a secret that a later event gives away may be in an earlier one.
@@ -50,6 +63,6 @@ impl RunRedactor {
 }
 
 /// By way of text, since an event holds raw JSON.
-fn as_event(value: &Value) -> Option<Event> {
+fn from_value<T: DeserializeOwned>(value: &Value) -> Option<T> {
     serde_json::from_str(&value.to_string()).ok()
 }

@@ -2,11 +2,13 @@
 //! for all readers.
 
 mod fleet;
+mod load;
 mod outage;
 mod scope;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -71,6 +73,9 @@ pub(crate) struct TrackerState {
     pub(crate) files: Option<Arc<ServedFiles>>,
     registry: Registry,
     runs: Mutex<TrackedRuns>,
+    has_ended_runs: AtomicBool,
+    /// Held while they are read.
+    reading_ended: tokio::sync::Mutex<()>,
     changes: broadcast::Sender<RunChange>,
     refreshes: mpsc::Sender<oneshot::Sender<()>>,
     log: LogSink,
@@ -174,6 +179,8 @@ impl Tracker {
             files,
             registry: offline_registry(),
             runs: Mutex::default(),
+            has_ended_runs: AtomicBool::new(false),
+            reading_ended: tokio::sync::Mutex::default(),
             changes: broadcast::Sender::new(BACKLOG),
             refreshes: sender,
             log,
@@ -271,7 +278,8 @@ impl Tracker {
         open
     }
 
-    /// The ended runs, oldest first, without the temporary changes that a later run took over.
+    /// The ended runs, oldest first, without the temporary changes that a later run took over. See
+    /// [`read_ended`](Self::read_ended).
     pub(crate) fn ended(&self) -> Vec<OpenRun> {
         let mut ended: Vec<_> = self.lock().ended.values().cloned().collect();
         ended.retain(|run| self.shows(run));
@@ -351,13 +359,6 @@ impl Tracker {
                 self.fall_behind()?;
                 self.ask_for_progress().await;
             }
-        }
-        Ok(())
-    }
-
-    fn catch_up(&self) -> Result<(), Failure> {
-        for record in self.runner.view()?.records() {
-            self.on_record(Arc::new(record?));
         }
         Ok(())
     }

@@ -113,8 +113,11 @@ struct RunList {
 
 impl RunList {
     async fn read(app: &App, args: &Args, journal: &JournalView) -> Result<Self, Failure> {
-        let mut read = journal.named_runs();
-        read.runs.retain(|run| !args.open || run.ended.is_none());
+        let mut read = if args.open {
+            journal.named(journal.open_runs())
+        } else {
+            journal.named_runs()
+        };
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
         let folded = if folds {

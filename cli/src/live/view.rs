@@ -292,13 +292,7 @@ impl<'a> LiveView<'a> {
         let Some(journal) = &self.journal else { return };
         let runs: Vec<RunId> = match self.focus {
             Some(run) => vec![run],
-            None => journal
-                .runs()
-                .runs
-                .iter()
-                .filter(|run| run.ended.is_none())
-                .map(|run| run.run)
-                .collect(),
+            None => journal.open_runs().runs.iter().map(|run| run.run).collect(),
         };
         let records: Vec<Record> = runs
             .into_iter()

@@ -56,11 +56,12 @@ fn put(key: &str, value: &[u8], lease: i64) -> String {
 
 pub(super) fn range(range: &KvRange) -> String {
     format!(
-        r#"{{{},"limit":"{}","revision":"{}","keys_only":{}}}"#,
+        r#"{{{},"limit":"{}","revision":"{}","keys_only":{},"min_create_revision":"{}"}}"#,
         bounds(range),
         range.limit,
         range.revision,
-        range.keys_only
+        range.keys_only,
+        range.created_from
     )
 }
 

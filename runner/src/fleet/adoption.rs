@@ -162,8 +162,7 @@ impl Runner {
     /// a fleet of its name still works on one of its clusters.
     pub(super) fn adopt_open_runs(&self, fleet: &mut FleetInput) -> Result<(), Failure> {
         let journal = self.view_if_present()?;
-        let mut open = journal.map(|it| it.runs().runs).unwrap_or_default();
-        open.retain(|run| run.ended.is_none());
+        let open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
         let FleetInput {
             name,
             workflow,

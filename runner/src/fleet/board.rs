@@ -1,4 +1,5 @@
-//! The state of a journal's runs, read once and then kept current from the worker's updates.
+//! The state of a journal's runs, read once and then kept current from the worker's updates. In
+//! etcd, a run that had ended by then is read when it is asked for.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use crate::report::parent::fleet_of;
 use crate::runner::Runner;
 
 pub(super) struct RunBoard {
+    runner: Runner,
     fleet: RunId,
     /// Receivers wake when a run ends or its [`need`] changes, and for each event of the fleet's own run.
     runs: watch::Sender<Result<BoardRuns, Failure>>,
@@ -27,8 +29,9 @@ impl RunBoard {
     /// Subscribe to the updates first, so that none is missed.
     pub(super) fn read(runner: &Runner, fleet: RunId) -> Result<Self, Failure> {
         Ok(Self {
+            runner: runner.clone(),
             fleet,
-            runs: watch::Sender::new(Ok(read_all(runner)?)),
+            runs: watch::Sender::new(Ok(catch_up(runner, BoardRuns::new(), None)?)),
         })
     }
 
@@ -37,15 +40,36 @@ impl RunBoard {
     }
 
     pub(super) fn state(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
+        self.load(run)?;
         self.with(|runs| runs.get(&run).map(|one| one.state.clone()))
     }
 
+    fn load(&self, run: RunId) -> Result<(), Failure> {
+        if self.with(|runs| runs.contains_key(&run))? {
+            return Ok(());
+        }
+        let mut found = BoardRuns::new();
+        for record in self.runner.view()?.records_of(run) {
+            apply(&mut found, &record?);
+        }
+        self.runs.send_if_modified(|board| {
+            if let (Ok(runs), Some(found)) = (board, found.remove(&run)) {
+                runs.entry(run).or_insert(found);
+            }
+            false
+        });
+        Ok(())
+    }
+
+    /// `found` looks at `run`.
     pub(super) async fn until<T>(
         &self,
+        run: RunId,
         found: impl Fn(&BoardRuns) -> Option<T>,
     ) -> Result<T, Failure> {
         let mut changes = self.runs.subscribe();
         loop {
+            self.load(run)?;
             if let Some(found) = self.with(&found)? {
                 return Ok(found);
             }
@@ -57,7 +81,6 @@ impl RunBoard {
     /// Applies updates until the worker is gone.
     pub(super) async fn follow(
         &self,
-        runner: &Runner,
         mut updates: broadcast::Receiver<Update>,
         on_change: impl Fn(),
     ) {
@@ -77,7 +100,8 @@ impl RunBoard {
                         return is_news || need(runs, record.run) != before;
                     }
                 }
-                *board = read_all(runner);
+                let known = board.as_mut().map(std::mem::take).unwrap_or_default();
+                *board = catch_up(&self.runner, known, record.as_ref().map(|it| it.run));
                 true
             });
             if is_news {
@@ -104,9 +128,15 @@ pub(super) fn need(runs: &BoardRuns, run: RunId) -> Option<String> {
     ))
 }
 
-fn read_all(runner: &Runner) -> Result<BoardRuns, Failure> {
-    let mut runs = BoardRuns::new();
-    for record in runner.view()?.records() {
+/// Reads the runs that are open, were open until now, or lack records.
+fn catch_up(
+    runner: &Runner,
+    mut runs: BoardRuns,
+    missed: Option<RunId>,
+) -> Result<BoardRuns, Failure> {
+    let open = runs.values().filter(|one| one.state.ended.is_none());
+    let known: Vec<RunId> = open.map(|one| one.state.run).chain(missed).collect();
+    for record in runner.view()?.records_of_open(&known) {
         apply(&mut runs, &record?);
     }
     Ok(runs)

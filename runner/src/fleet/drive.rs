@@ -77,7 +77,7 @@ impl FleetDrive {
     ) -> impl Future<Output = ()> + Send + 'static {
         let port = self.port.clone();
         let updates = self.updates.take().unwrap_or_else(|| port.handle.watch());
-        async move { port.board.follow(&port.runner, updates, on_change).await }
+        async move { port.board.follow(updates, on_change).await }
     }
 
     /// Whether the fleet only waits for people, and for children that have not ended. `recorded`

@@ -61,7 +61,12 @@ impl FleetPort for WorkerPort {
 
     fn next_need(&self, run: RunId, known: Option<String>) -> PortFuture<'_, Option<String>> {
         let changed = move |runs: &BoardRuns| Some(need(runs, run)).filter(|need| *need != known);
-        Box::pin(async move { self.board.until(changed).await.map_err(|e| transient(&e)) })
+        Box::pin(async move {
+            self.board
+                .until(run, changed)
+                .await
+                .map_err(|e| transient(&e))
+        })
     }
 
     fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth> {
@@ -144,7 +149,7 @@ impl WorkerPort {
             }
         }
         self.board
-            .until(|runs| end_in(&runs.get(&run)?.state))
+            .until(run, |runs| end_in(&runs.get(&run)?.state))
             .await
     }
 
@@ -245,7 +250,7 @@ impl WorkerPort {
         identity.map(|()| reached).map_err(|_| no_context(id))
     }
 
-    /// Reads the journal only if a run on this cluster is open, or may have left changes.
+    /// Connects again only if a run on this cluster is open, or may have left changes.
     async fn planner(
         &self,
         reached: &ReachedCluster,
@@ -257,8 +262,15 @@ impl WorkerPort {
                 && run.cluster.as_ref() == Some(&member.id)
                 && (run.ended.is_none() || !run.held.is_empty())
         };
-        let any_matters = |runs: &BoardRuns| runs.values().any(|one| matters(&one.state));
-        if child.follows.is_none() && !self.board.with(any_matters).map_err(unavailable)? {
+        let any_matters = if self.runner.is_shared() {
+            // Its board lacks the ended runs.
+            let read = self.runner.view().map_err(unavailable)?.runs_on(&member.id);
+            read.damage.is_some() || read.runs.iter().any(matters)
+        } else {
+            let any = |runs: &BoardRuns| runs.values().any(|one| matters(&one.state));
+            self.board.with(any).map_err(unavailable)?
+        };
+        if child.follows.is_none() && !any_matters {
             return Ok(Planner {
                 cluster: reached.cluster.clone(),
                 clock: reached.access.settings.clock.clone(),

@@ -24,11 +24,8 @@ impl Runner {
             history.apply(&record);
             state.apply(&record);
         }
-        let runs = journal.runs().runs.into_iter();
-        let open: BTreeMap<RunId, OpenRun> = runs
-            .filter(|run| run.ended.is_none())
-            .map(|run| (run.run, run))
-            .collect();
+        let runs = journal.open_runs().runs.into_iter();
+        let open: BTreeMap<RunId, OpenRun> = runs.map(|run| (run.run, run)).collect();
         let now = self.clock_of_run(&state).now();
         let child = |run| open.get(&run).cloned();
         let table = FleetTable::of(&state, &history, child, now);

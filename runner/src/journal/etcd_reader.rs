@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use windlass_engine::journal::{JournalError, ReadableRuns};
+use windlass_engine::journal::{JournalError, ReadableRuns, RunHead};
 use windlass_engine::{OpenRun, Record, RunId};
-use windlass_etcd::{EtcdRun, EtcdStore};
+use windlass_etcd::{EtcdError, EtcdRun, EtcdStore};
 
 /// Bounds the memory of a reader.
 const RECORDS_AT_ONCE: usize = 5_000;
@@ -59,8 +59,8 @@ impl Iterator for EtcdRecords {
     }
 }
 
-pub(super) fn heads(store: &EtcdStore) -> ReadableRuns {
-    match store.heads() {
+pub(super) fn readable(heads: Result<Vec<RunHead>, EtcdError>) -> ReadableRuns {
+    match heads {
         Ok(runs) => ReadableRuns { runs, damage: None },
         Err(error) => ReadableRuns {
             runs: Vec::new(),
@@ -70,15 +70,18 @@ pub(super) fn heads(store: &EtcdStore) -> ReadableRuns {
 }
 
 /// The state of each readable run, and the first error.
-pub(super) fn states(store: &EtcdStore) -> (Vec<OpenRun>, Option<JournalError>) {
-    let stored = match store.runs() {
+pub(super) fn states(
+    store: &EtcdStore,
+    stored: Result<Vec<EtcdRun>, EtcdError>,
+) -> (Vec<OpenRun>, Option<JournalError>) {
+    let stored = match stored {
         Ok(stored) => stored,
         Err(error) => return (Vec::new(), Some(error.into())),
     };
     let mut runs = Vec::new();
     let mut damage = None;
     for EtcdRun { head, state, .. } in stored {
-        // A summary has no state if that is too large, or if another version wrote it.
+        // A summary has no state if that is too large, or if it has another form.
         let folded = || store.history(head.run).map(|all| OpenRun::fold(&all));
         match state.map_or_else(folded, |state| Ok(Some(state))) {
             Ok(state) => runs.extend(state),
@@ -89,8 +92,10 @@ pub(super) fn states(store: &EtcdStore) -> (Vec<OpenRun>, Option<JournalError>) 
 }
 
 /// Every history as far as it is readable, merged in the order in which etcd took the records.
-pub(super) fn all_records(store: &EtcdStore) -> Vec<Result<Record, JournalError>> {
-    let ReadableRuns { runs, damage } = heads(store);
+pub(super) fn all_records(
+    store: &EtcdStore,
+    ReadableRuns { runs, damage }: ReadableRuns,
+) -> Vec<Result<Record, JournalError>> {
     let histories = runs
         .iter()
         .flat_map(|head| EtcdRecords::of(store, head.run));

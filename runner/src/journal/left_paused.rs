@@ -9,10 +9,9 @@ use super::view::JournalView;
 /// The ended runs of a cluster, oldest first, with the temporary changes that no later run took
 /// over. Those without any are left out.
 pub(crate) fn left_behind(journal: &JournalView, cluster: &ClusterId) -> Vec<OpenRun> {
-    let runs = journal.runs().runs;
+    let runs = journal.runs_on(cluster.as_str()).runs;
     let cluster = Some(cluster.to_string());
-    let has_left =
-        |run: &&OpenRun| run.ended.is_some() && run.cluster == cluster && !run.held.is_empty();
+    let has_left = |run: &&OpenRun| run.ended.is_some() && !run.held.is_empty();
     let mut leaving: Vec<OpenRun> = runs.iter().filter(has_left).cloned().collect();
     if leaving.is_empty() {
         return leaving;

@@ -12,10 +12,9 @@ const RUNS: usize = 3;
 /// In seconds, for the nodes outside the control plane. An open run is left out: it would change
 /// the plan from one minute to the next.
 pub(crate) fn node_times(journal: &JournalView, cluster: &ClusterId) -> Vec<u64> {
-    let updates = journal.runs().runs.into_iter().rev().filter(|run| {
-        run.ended.is_some()
-            && run.cluster.as_deref() == Some(cluster.as_str())
-            && [EUS_UPDATE, CLUSTER_UPDATE].contains(&run.workflow.as_str())
+    let runs = journal.runs_on(cluster.as_str()).runs;
+    let updates = runs.into_iter().rev().filter(|run| {
+        run.ended.is_some() && [EUS_UPDATE, CLUSTER_UPDATE].contains(&run.workflow.as_str())
     });
     let of_runs = updates.map(|run| {
         // Damage is reported when the journal is opened for writing.

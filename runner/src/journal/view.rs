@@ -15,7 +15,7 @@ use windlass_engine::journal::{
 use windlass_engine::remote::Remote;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, Event, OpenRun, Record, RunId, SystemClock, Timestamp};
-use windlass_etcd::EtcdStore;
+use windlass_etcd::{EtcdError, EtcdRun, EtcdStore};
 use windlass_workflows::Plan;
 
 use super::damaged::damage_obstacles;
@@ -118,7 +118,7 @@ impl JournalView {
     fn heads(&self) -> ReadableRuns {
         match &self.source {
             RecordSource::Folder(reader) => reader.runs(),
-            RecordSource::Etcd(store) => etcd_reader::heads(store),
+            RecordSource::Etcd(store) => etcd_reader::readable(store.heads()),
         }
     }
 
@@ -133,20 +133,54 @@ impl JournalView {
         heads
     }
 
+    /// Cheaper than [`open_runs`](Self::open_runs), since it decodes no event.
+    pub(crate) fn open_heads(&self) -> ReadableRuns {
+        let mut heads = match (&self.source, &self.scope) {
+            (RecordSource::Etcd(store), None) => etcd_reader::readable(store.open_heads(&[])),
+            (RecordSource::Etcd(_) | RecordSource::Folder(_), _) => self.heads_in_scope(),
+        };
+        heads.runs.retain(|head| !head.ended);
+        heads
+    }
+
     /// The runs, each reduced to its outstanding state.
     pub fn runs(&self) -> ReadRuns {
+        self.runs_where(|_| true, EtcdStore::runs)
+    }
+
+    /// The open runs. In etcd, it reads no others.
+    pub fn open_runs(&self) -> ReadRuns {
+        self.runs_where(|run| run.ended.is_none(), EtcdStore::open_runs)
+    }
+
+    /// The runs on a cluster, by its id. In etcd, it reads no others.
+    pub fn runs_on(&self, cluster: &str) -> ReadRuns {
+        let is_on = |run: &OpenRun| run.cluster.as_deref() == Some(cluster);
+        self.runs_where(is_on, |store| store.runs_of(cluster))
+    }
+
+    fn runs_where(
+        &self,
+        is_wanted: impl Fn(&OpenRun) -> bool,
+        from_etcd: impl FnOnce(&EtcdStore) -> Result<Vec<EtcdRun>, EtcdError>,
+    ) -> ReadRuns {
         let (mut runs, damage) = match &self.source {
             RecordSource::Folder(reader) => fold_all(reader),
-            RecordSource::Etcd(store) => etcd_reader::states(store),
+            RecordSource::Etcd(store) => etcd_reader::states(store, from_etcd(store)),
         };
+        runs.retain(is_wanted);
         runs.retain(|run| self.scope.as_ref().is_none_or(|scope| scope.covers(run)));
         runs.sort_by_key(|run| (run.started_at, run.run));
         ReadRuns { runs, damage }
     }
 
-    /// The same, with a name for each cluster that has one.
+    /// All runs, with a name for each cluster that has one.
     pub fn named_runs(&self) -> ReadRuns {
-        let mut read = self.runs();
+        self.named(self.runs())
+    }
+
+    /// Gives a name to each cluster that has one.
+    pub fn named(&self, mut read: ReadRuns) -> ReadRuns {
         if let Some(runner) = &self.names {
             runner.add_names(&mut read.runs);
         }
@@ -242,7 +276,20 @@ impl JournalView {
     pub fn records(&self) -> JournalRecords {
         match &self.source {
             RecordSource::Folder(reader) => Box::new(reader.records()),
-            RecordSource::Etcd(store) => Box::new(etcd_reader::all_records(store).into_iter()),
+            RecordSource::Etcd(store) => {
+                Box::new(etcd_reader::all_records(store, self.heads()).into_iter())
+            }
+        }
+    }
+
+    /// At least the records of the open runs, and of those in `also`. From etcd, it reads no others.
+    pub fn records_of_open(&self, also: &[RunId]) -> JournalRecords {
+        match &self.source {
+            RecordSource::Folder(_) => self.records(),
+            RecordSource::Etcd(store) => {
+                let heads = etcd_reader::readable(store.open_heads(also));
+                Box::new(etcd_reader::all_records(store, heads).into_iter())
+            }
         }
     }
 
@@ -288,13 +335,8 @@ impl JournalView {
 
     /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
-        let readable = self.heads_in_scope();
-        let open: Vec<RunId> = readable
-            .runs
-            .iter()
-            .filter(|head| !head.ended)
-            .map(|head| head.run)
-            .collect();
+        let readable = self.open_heads();
+        let open: Vec<RunId> = readable.runs.iter().map(|head| head.run).collect();
         match (open.as_slice(), readable.damage) {
             (_, Some(damage)) => Err(damage.into()),
             ([run], None) => Ok(*run),

@@ -145,10 +145,10 @@ async fn continued_run(
 /// The hosted cluster's last update, if it went to the same minor release, and ended early or left
 /// node pools out.
 fn continued_update(journal: &JournalView, cluster: &str, new: &HostedUpdate) -> Option<OpenRun> {
-    let mut newest_first = journal.runs().runs.into_iter().rev();
+    let mut newest_first = journal.runs_on(cluster).runs.into_iter().rev();
     let (old, run) = newest_first.find_map(|run| {
-        let is_here = run.workflow == HOSTED_UPDATE && run.cluster.as_deref() == Some(cluster);
-        let old: HostedUpdate = run.input.to().ok().filter(|_| is_here)?;
+        let is_update = run.workflow == HOSTED_UPDATE;
+        let old: HostedUpdate = run.input.to().ok().filter(|_| is_update)?;
         (old.terms.cluster == new.terms.cluster).then_some((old, run))
     })?;
     let has_left_work = match run.ended.as_ref()? {

@@ -99,7 +99,7 @@ impl Runner {
         cluster: &Cluster,
     ) -> Result<Vec<BlockingRun>, Failure> {
         let mut open = if self.is_shared() {
-            open_in_etcd(self)?
+            open_in_etcd(self, cluster.id().as_str())?
         } else {
             open_runs(self)
         };
@@ -134,19 +134,16 @@ impl Runner {
 /// The open runs, oldest first. An unreadable journal is left for the commands that need it to
 /// report.
 fn open_runs(runner: &Runner) -> Vec<OpenRun> {
-    let runs = runner
-        .view()
-        .map(|journal| journal.runs().runs)
-        .unwrap_or_default();
-    runs.into_iter().filter(|run| run.ended.is_none()).collect()
+    let runs = runner.view().map(|journal| journal.open_runs().runs);
+    runs.unwrap_or_default()
 }
 
 /// An etcd that does not answer is no proof that the cluster is free.
-fn open_in_etcd(runner: &Runner) -> Result<Vec<OpenRun>, Failure> {
+fn open_in_etcd(runner: &Runner, cluster: &str) -> Result<Vec<OpenRun>, Failure> {
     let Some(journal) = runner.view_if_present()? else {
         return Ok(Vec::new());
     };
-    let mut read = journal.runs();
+    let mut read = journal.runs_on(cluster);
     read.runs.retain(|run| run.ended.is_none());
     read.damage.map_or(Ok(read.runs), |error| Err(error.into()))
 }

@@ -39,8 +39,8 @@ impl Runner {
     pub fn check_leases(&self) -> RunnerFuture<'static, ()> {
         self.aside(|runner| async move {
             runner.hold_restored().await?;
-            let mut open = runner.view()?.runs().runs;
-            open.retain(|run| run.ended.is_none() && !run.awaits_recovery());
+            let mut open = runner.view()?.open_runs().runs;
+            open.retain(|run| !run.awaits_recovery());
             let reviews = runner.compare(&open).await?;
             let Some(stale) = reviews.iter().find(|review| review.is_stale) else {
                 return Ok(());
@@ -88,8 +88,8 @@ impl Runner {
             return Ok(Default::default());
         };
         let mut unheld = Vec::new();
-        for run in self.view()?.runs().runs {
-            if let Some(seq) = notice.runs.get(&run.run).filter(|_| run.ended.is_none()) {
+        for run in self.view()?.open_runs().runs {
+            if let Some(seq) = notice.runs.get(&run.run) {
                 unheld.extend(self.unless_held_from(run.run, *seq)?);
             }
         }

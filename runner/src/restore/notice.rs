@@ -37,10 +37,9 @@ impl RestoreNotice {
             let seq = is_new.then_some(&run.next_seq);
             Some((run.run, *seq.or(self.runs.get(&run.run))?))
         };
-        let open = open.iter().filter(|run| run.ended.is_none());
         let next = Self {
             sign: sign.to_owned(),
-            runs: open.filter_map(entry).collect(),
+            runs: open.iter().filter_map(entry).collect(),
         };
         serde_json::to_string(&next).map_err(|error| unusable(&error))
     }
@@ -81,7 +80,7 @@ impl Runner {
             return notice_in_etcd(&store, sign, only).map(drop);
         }
         let last = self.restore_notice()?.unwrap_or_default();
-        let text = last.next(sign, &self.view()?.runs().runs, only)?;
+        let text = last.next(sign, &self.view()?.open_runs().runs, only)?;
         let dir = self.unchecked_dir()?;
         let path = dir.join(FILE);
         let draft = path.with_extension("new");
@@ -153,7 +152,7 @@ impl Runner {
 /// False if another process has just left one.
 fn notice_in_etcd(store: &EtcdStore, sign: &str, only: Option<RunId>) -> Result<bool, Failure> {
     let last = RestoreNotice::parse(store.restore_notice()?)?.unwrap_or_default();
-    let runs = store.runs()?.into_iter();
+    let runs = store.open_runs()?.into_iter();
     let runs: Vec<OpenRun> = runs.filter_map(|run| run.state).collect();
     Ok(store.record_restore(&last.next(sign, &runs, only)?)?)
 }

@@ -157,7 +157,7 @@ impl Runner {
                     &runner.sound_history(run)?.unwrap_or_default(),
                 ));
             }
-            let mut held = runner.view()?.runs().runs;
+            let mut held = runner.view()?.open_runs().runs;
             held.retain(|run| wanted.contains(&run.run) && run.awaits_recovery());
             runner.compare(&held).await
         })

@@ -174,12 +174,14 @@ impl Runner {
 
     /// Fails if the lease knows more of one of the cluster's open runs than the journal.
     pub(crate) fn refuse_stale_runs(&self, positions: &RunPositions) -> Result<(), Failure> {
-        for state in self.view()?.runs().runs {
-            let is_due = state.ended.is_none() && !state.awaits_recovery();
-            if let Some(witness) = positions.on_lease(state.run).filter(|_| is_due) {
+        for run in self.view()?.open_heads().runs.iter().map(|head| head.run) {
+            let Some(witness) = positions.on_lease(run) else {
+                continue;
+            };
+            let history = self.history(run)?;
+            if OpenRun::fold(&history).is_some_and(|state| !state.awaits_recovery()) {
                 let witness = RunPosition::parse(&witness);
-                let course = RunCourse::of(&self.history(state.run)?, witness);
-                self.refuse_stale(state.run, &course, witness)?;
+                self.refuse_stale(run, &RunCourse::of(&history, witness), witness)?;
             }
         }
         Ok(())

@@ -22,6 +22,7 @@ pub(super) struct WorkerNotice {
     pub(super) units: BTreeSet<String>,
     /// The runs of its units that it leaves alone, and any run that it can't drive.
     pub(super) undriven: BTreeMap<RunId, Option<String>>,
+    /// This and `status` change often, so each run has a notice of its own with only these.
     pub(super) progress: Vec<Progress>,
     pub(super) status: BTreeMap<RunId, String>,
     #[serde(default)]
@@ -41,7 +42,7 @@ pub(super) struct Reachability {
 #[derive(Default)]
 pub(crate) struct JournalBoard {
     pub(super) open: BTreeMap<RunId, OpenRun>,
-    /// Of ended runs too.
+    /// Also of the runs that have ended since the board was read.
     pub(super) last_seq: BTreeMap<RunId, u64>,
     pub(crate) claims: BTreeMap<String, LockOwner>,
     /// By key.
@@ -71,7 +72,7 @@ impl JournalBoard {
 
     pub(super) fn of_runs(store: &EtcdStore) -> Result<Self, EtcdError> {
         let mut board = Self::default();
-        for stored in store.runs()? {
+        for stored in store.open_runs()? {
             let run = stored.head.run;
             board.last_seq.insert(run, stored.head.last_seq);
             let open = stored.state.filter(|state| state.ended.is_none());
@@ -133,10 +134,12 @@ impl JournalBoard {
 
     /// As [`WorkerHandle::undriven`](windlass_engine::WorkerHandle::undriven), for all workers.
     pub(crate) fn undriven(&self) -> BTreeMap<RunId, Option<String>> {
+        let has_news = |notice: &&WorkerNotice| !notice.undriven.is_empty();
+        let workers: Vec<&WorkerNotice> = self.notices.values().filter(has_news).collect();
         let entry = |state: &OpenRun| {
             let run = state.run;
             let unit = unit_of(state);
-            let mut notices = self.notices.values();
+            let mut notices = workers.iter();
             if self.claims.contains_key(&unit) {
                 let holder = notices.find(|notice| notice.units.contains(&unit))?;
                 return Some((run, holder.undriven.get(&run)?.clone()));

@@ -175,13 +175,14 @@ async fn exclusion(
     request: &Request,
 ) -> Result<Option<Refusal>, Failure> {
     let store = store.clone();
-    let runs = unblocked(move || store.runs()).await?;
-    if runs.iter().any(|stored| stored.head.run == request.run) {
+    let run = request.run;
+    let unit = unit.to_owned();
+    let read = move || Ok::<_, windlass_etcd::EtcdError>((store.run(run)?, store.runs_of(&unit)?));
+    let (same, runs) = unblocked(read).await?;
+    if same.is_some() {
         return Ok(Some(Refusal::RunExists { run: request.run }));
     }
-    let open = runs
-        .into_iter()
-        .filter(|stored| stored.unit == unit && !stored.head.ended);
+    let open = runs.into_iter().filter(|stored| !stored.head.ended);
     let other = open
         .filter_map(|stored| stored.state)
         .find(|state| (rules.excludes)(state, request));

@@ -1,7 +1,7 @@
 //! Tells other machines that this worker lives, and what it is waiting for.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use windlass_engine::{RunId, WorkerHandle};
@@ -33,18 +33,31 @@ impl WorkerNotice {
 
     /// Writes it unless etcd has it. The read also shows that etcd answers.
     pub(super) fn publish(mut self, member: &JournalMember) -> Result<(), Failure> {
-        let mut text = self.text()?;
-        if text.len() > LONGEST_NOTICE {
-            self.progress.clear();
-            text = self.text()?;
-        }
+        let of_runs = self.split_off_runs(member);
+        let text = self.text()?;
         let key = member.notice_key();
         let stored = member.store().value(&key)?;
         member.check_health()?;
         if stored.is_none_or(|stored| stored.text != text) {
             member.session().put_value(&key, &text)?;
         }
-        Ok(())
+        publish_runs(member, of_runs)
+    }
+
+    /// By key. They have the form of a worker's notice, so that earlier builds show them too.
+    fn split_off_runs(&mut self, member: &JournalMember) -> BTreeMap<String, Self> {
+        let mut notices = BTreeMap::new();
+        let key = |run: RunId| format!("{}/{run}", member.notice_key());
+        let empty = || Self::new(member, false);
+        for progress in std::mem::take(&mut self.progress) {
+            let notice = notices.entry(key(progress.run)).or_insert_with(empty);
+            notice.progress.push(progress);
+        }
+        for (run, text) in std::mem::take(&mut self.status) {
+            let notice = notices.entry(key(run)).or_insert_with(empty);
+            notice.status.insert(run, text);
+        }
+        notices
     }
 
     fn text(&self) -> Result<String, Failure> {
@@ -72,6 +85,40 @@ impl WorkerNotice {
         self.undriven.extend(damage);
         self.status.retain(|run, _| is_ours(run));
     }
+}
+
+/// Writes what differs from the board. So it also writes again what an expired lease took along.
+fn publish_runs(
+    member: &JournalMember,
+    mut wanted: BTreeMap<String, WorkerNotice>,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    let own = format!("{}/", member.notice_key());
+    for notice in wanted.values_mut() {
+        if notice.text()?.len() > LONGEST_NOTICE {
+            notice.progress.clear();
+        }
+    }
+    let mut changes: Vec<(String, Option<WorkerNotice>)> = Vec::new();
+    {
+        let stored = &member.0.board.borrow().notices;
+        let keys = stored.keys().filter(|key| key.starts_with(&own));
+        let gone = keys.filter(|key| !wanted.contains_key(*key));
+        changes.extend(gone.map(|key| (key.clone(), None)));
+        wanted.retain(|key, notice| stored.get(key) != Some(notice));
+    }
+    changes.extend(wanted.into_iter().map(|(key, notice)| (key, Some(notice))));
+    for (key, notice) in changes {
+        match notice {
+            Some(notice) => member.session().put_value(&key, &notice.text()?)?,
+            None => member.store().delete_value(&key)?,
+        }
+        // The next round goes on. A longer one would pass for an outage of etcd.
+        if began.elapsed() > PUBLISH_EVERY {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// `problem` receives why the last attempt failed, or `None`.

@@ -82,6 +82,7 @@ impl JournalRelay {
         if let Some(RelayedGroup { member, wanted, .. }) = &group {
             WorkerNotice::new(member, wanted.is_none()).publish(member)?;
             board = member.0.board.clone();
+            update_index(store);
         }
         let changes = store.watch()?;
         runner.shared_contexts.follow(store)?;
@@ -247,7 +248,8 @@ impl JournalRelay {
             let answer = deliver(&store, &rules, own, &request).await?;
             let is_new = answer.is_ok() && is_start(&request);
             // The answer stands even if its effect is announced later.
-            if let Ok(Some(stored)) = unblocked(move || store.run(run)).await {
+            let is_followed = answer.is_ok() || board.borrow().last_seq(run) > 0;
+            if is_followed && let Ok(Some(stored)) = unblocked(move || store.run(run)).await {
                 let echo = board.wait_for(|board| board.last_seq(run) >= stored.head.last_seq);
                 drop(tokio::time::timeout(ECHO_LIMIT, echo).await);
             }
@@ -357,7 +359,7 @@ impl JournalRelay {
         let mut before = None;
         self.board
             .send_modify(|board| before = board.set_notice(key.to_owned(), text));
-        let is_own = |group: &RelayedGroup| group.member.notice_key() == key;
+        let is_own = |group: &RelayedGroup| key.starts_with(&group.member.notice_key());
         let board = self.board.borrow();
         let notice = board.notices.get(key);
         let Some(notice) = notice.filter(|_| !self.group.as_ref().is_some_and(is_own)) else {
@@ -414,6 +416,7 @@ impl JournalRelay {
         self.read_inboxes();
         let store = self.store.clone();
         let board = self.board.subscribe();
+        let is_worker = self.group.is_some();
         self.tasks.spawn(unblocked(move || {
             let mut missed = Vec::new();
             let mut repaired = Vec::new();
@@ -421,7 +424,11 @@ impl JournalRelay {
                 repaired.extend(store.damage_of(run)?.is_none().then_some(run));
             }
             let damaged = store.damaged_runs();
-            for head in store.heads()? {
+            if is_worker {
+                update_index(&store);
+            }
+            let open: Vec<RunId> = board.borrow().open.keys().copied().collect();
+            for head in store.open_heads(&open)? {
                 let known = board.borrow().last_seq(head.run);
                 if head.last_seq > known && !damaged.contains_key(&head.run) {
                     store.replay(head.run, known, &mut |record| {
@@ -464,6 +471,13 @@ impl JournalRelay {
             outage: &outage.failure(address),
             cause: problem.as_deref().filter(|_| outage == JournalOutage::Away),
         });
+    }
+}
+
+/// Reads are right without it, and the next one reports what is wrong with etcd.
+fn update_index(store: &EtcdStore) {
+    if let Err(error) = store.update_index() {
+        tracing::debug!("the index of open runs stays behind: {error}");
     }
 }
 

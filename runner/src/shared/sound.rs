@@ -59,12 +59,13 @@ impl Journal for SoundRuns {
         }
     }
 
+    /// Only the open ones. The engine needs the others for continued runs, which no workflow has.
     fn runs(&mut self) -> Result<Vec<RunHead>, JournalError> {
         // The first call is made before a signal can end a wait, so it must give up by itself.
         if !std::mem::replace(&mut self.is_listed, true) {
-            return Ok(self.member.store().heads()?);
+            return Ok(self.member.store().open_heads(&[])?);
         }
-        self.journal.runs()
+        Ok(self.member.session().open_heads()?)
     }
 
     fn replay(

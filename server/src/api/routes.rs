@@ -94,8 +94,12 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     let open = tracker.open();
     let mut ended = if only_open {
         Vec::new()
-    } else {
+    } else if tracker.knows_ended() {
         tracker.ended()
+    } else {
+        let message = "the ended runs can't be read from etcd now";
+        let next = "try again, or ask for the open runs with ?open=true";
+        return Err(Failure::new(FailureClass::Unavailable, message, next).into());
     };
     tracker.runner().add_names(&mut ended);
     let mut runs: Vec<_> = open.iter().map(|run| run.state()).chain(&ended).collect();

@@ -167,6 +167,9 @@ impl<'a> Visit<'a> {
         }
         let seen = || self.site.tracker.seen_by(self.call.caller.clone());
         let tracker = &seen();
+        if !matches!(self.call.segments().as_slice(), ["events" | "metrics"]) {
+            tracker.read_ended().await;
+        }
         Ok(match self.call.segments().as_slice() {
             ["api", ..] => whole(aside(seen(), self.call.clone(), api::respond).await),
             ["events" | "metrics" | "healthz" | "readyz"] if is_post => {

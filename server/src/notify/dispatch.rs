@@ -128,8 +128,12 @@ async fn await_turn(tracker: &Tracker, dir: &Path) -> LedgerStore {
         return LedgerStore::File(dir.join(ledger::FILE));
     };
     loop {
+        // A run may have ended while no server was there to say so.
+        tracker.read_ended().await;
         // The worker reports an etcd that does not answer.
-        if let Ok(Ok(claim)) = member.claim(UNIT).await {
+        if tracker.knows_ended()
+            && let Ok(Ok(claim)) = member.claim(UNIT).await
+        {
             tracker.log("this server sends the notifications");
             return LedgerStore::Shared {
                 member,

@@ -23,6 +23,7 @@ struct ProxyOrders {
     /// Each text costs one request its answer.
     texts: Mutex<Vec<String>>,
     swallowed: AtomicUsize,
+    received: AtomicUsize,
     is_closed: AtomicBool,
     /// The first request with this text sets `is_cut`.
     cut_at: Mutex<Option<String>>,
@@ -87,6 +88,11 @@ impl EtcdProxy {
     /// How many connections a cut has closed.
     pub fn dropped(&self) -> usize {
         self.orders.dropped.load(Ordering::SeqCst)
+    }
+
+    /// The bytes that the member has sent so far.
+    pub fn received(&self) -> usize {
+        self.orders.received.load(Ordering::SeqCst)
     }
 
     fn listen(
@@ -168,7 +174,8 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
                 orders.passes(&request)
             });
         });
-        pump(member, client, |_| {
+        pump(member, client, |bytes| {
+            orders.received.fetch_add(bytes.len(), Ordering::SeqCst);
             orders.outwait_stall();
             has_answered.store(true, Ordering::SeqCst);
             let swallows = is_doomed.load(Ordering::SeqCst);

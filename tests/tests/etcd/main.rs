@@ -1,6 +1,7 @@
 //! The journal in etcd, on real members.
 #![cfg(test)]
 
+mod archive;
 mod commands;
 mod damaged;
 mod members;

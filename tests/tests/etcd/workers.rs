@@ -204,6 +204,31 @@ fn await_claimed(server: &Served, value: u8) {
     await_text(&sample, || server.get("/metrics").body);
 }
 
+/// Catches: each change of a run's progress rewrites that of all runs, or its key outlives the run.
+#[test]
+fn progress_has_a_key_for_each_run() {
+    let Some(site) = SharedSite::start() else {
+        return;
+    };
+    let _server = site.server();
+    let run = site.start_detached();
+    let notices = || site.store.values("worker/").unwrap();
+    // By key: the worker's own comes first.
+    let both = poll("the run's key", || {
+        Some(notices()).filter(|it| it.len() == 2)
+    });
+    let [own, of_run] = [0, 1].map(|n| serde_json::from_str::<Value>(&both[n].text).unwrap());
+    assert_eq!(both[1].key, format!("{}/{run}", both[0].key));
+    assert_eq!((&own["progress"], &own["status"]), (&json!([]), &json!({})));
+    assert!(of_run["status"][run.to_string()].is_string(), "{of_run}");
+    site.laptop
+        .succeed(&["cancel", &run.to_string(), "--reason", "enough"]);
+    try_until("the run's key to be deleted", || {
+        let left = notices();
+        (left.len() == 1).then_some(()).ok_or(format!("{left:?}"))
+    });
+}
+
 #[test]
 fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed() {
     let Some(site) = SharedSite::start() else {

@@ -7,6 +7,7 @@ mod claims;
 mod contract;
 mod faults;
 mod inbox;
+mod index;
 mod memory;
 mod runs;
 mod support;

@@ -140,6 +140,20 @@ fn add_members(clusters: &mut KnownClusters, fleet: &OpenRun, input: &FleetInput
         let cluster = entry(clusters, (member.id.clone(), hosted));
         cluster.name.get_or_insert_with(|| member.name.clone());
         cluster.learn_input(&member.input, fleet.started_at);
+        if let Some(version) = member.forecast.as_ref().and_then(|it| it.from.clone()) {
+            cluster.saw(version, fleet.started_at);
+        }
+    }
+    // What a fleet found at the target may be a hosted cluster, which its id does not tell.
+    let done = input.waves.iter().flat_map(|wave| &wave.done);
+    for done in done.filter(|_| !input.workflow.starts_with("hosted-")) {
+        let cluster = entry(clusters, (done.id.clone(), None));
+        cluster.name.get_or_insert_with(|| done.name.clone());
+        if let Some(release) = done.why.strip_prefix("it is at ") {
+            let version = release.split([' ', ',', ';']).next().unwrap_or_default();
+            cluster.saw(version.to_owned(), fleet.started_at);
+            cluster.target = None;
+        }
     }
 }
 
@@ -159,7 +173,9 @@ fn add_open_fleet(clusters: &mut KnownClusters, tracker: &Tracker, fleet: &Arc<T
             .get(&row.cluster_id)
             .and_then(|input| hosted_cluster(input));
         let key = (row.cluster_id.clone(), hosted.map(String::from));
-        entry(clusters, key).fleet = Some((fleet.clone(), row));
+        if let Some(cluster) = clusters.get_mut(&key) {
+            cluster.fleet = Some((fleet.clone(), row));
+        }
     }
 }
 

@@ -168,8 +168,10 @@ fn row(tracker: &Tracker, cluster: &KnownCluster) -> Markup {
                 (text::line(&doing, TEXT_WIDTH))
                 @if let Some(need) = cluster.need(tracker) { br; b { (text::line(&need, TEXT_WIDTH)) } }
             }
-            small { (window(cluster, &time)) }
-            small { @if let Some((_, at)) = &cluster.version { "seen " (time.age(*at)) " ago" } }
+            small data-label="Window:" { (window(cluster, &time)) }
+            small data-label="Version seen" {
+                @if let Some((_, at)) = &cluster.version { (time.age(*at)) " ago" }
+            }
         }
     }
 }

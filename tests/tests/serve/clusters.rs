@@ -109,6 +109,28 @@ fn a_cluster_has_its_last_known_version_its_need_and_its_window() {
 }
 
 #[test]
+fn a_cluster_that_a_fleet_found_at_its_target_is_listed_without_a_run() {
+    let mut served = Served::new();
+    let done = json!([{"name": "by-hand", "id": "a", "why": "it is at 4.18.5"}]);
+    let waves = json!([{"name": "all", "clusters": [], "done": done}]);
+    let input = json!({"name": "q1", "workflow": "eus-update", "strategy": {}, "waves": waves});
+    let start = Event::RunStarted {
+        workflow: "fleet".to_owned(),
+        revision: 1,
+        build: "0.1.0".to_owned(),
+        input: Json::of(&input).unwrap(),
+        cluster: None,
+        by: "ana".to_owned(),
+    };
+    synthetic::write(&served.journal(), [vec![start, completed()]]);
+    served.serve(&[]);
+    assert_says(
+        &served.get("/clusters").body,
+        &["4.18.5 1", "by-hand no run yet"],
+    );
+}
+
+#[test]
 fn a_run_without_labels_still_tells_its_version() {
     let mut served = Served::new();
     recorded(&served, "eus-update-r2-windows-canary-harsh");

@@ -151,7 +151,7 @@ fn a_name_with_two_meanings_changes_nothing() {
 fn only_plain_web_addresses_in_a_gate_are_links() {
     let mut served = Served::new();
     let text = "Read (https://example.com/a?b=1&c). Not javascript:alert(1), \
-                https://example.com@example.org, https://ex\u{430}mple.com or https://a\"onclick=x";
+                https://trusted.test@example.org, https://ex\u{430}mple.com or https://a\"onclick=x";
     let run = synthetic::gated(&served.journal(), text);
     served.serve(&[]);
     let page = served.get(&format!("/runs/{run}")).body;

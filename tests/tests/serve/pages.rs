@@ -1,7 +1,9 @@
 //! What the pages say, and what their forms do, without a browser.
 
 use chrono::{TimeDelta, Utc};
-use windlass_engine::{Event, RunId};
+use windlass_engine::view::RunView;
+use windlass_engine::{Event, Record, RunId};
+use windlass_runner::report::schedule::RunSchedule;
 use windlass_tests::served::{HttpAnswer, Served, poll, synthetic};
 
 use crate::html::{SECRET, assert_says, recorded, with_secret};
@@ -242,6 +244,37 @@ fn what_an_ended_run_left_behind_comes_with_its_command() {
         &page(&served, "/"),
         &["changes to revert by hand", "oc patch mcp/worker"],
     );
+}
+
+#[test]
+fn a_step_that_goes_well_is_offered_no_override() {
+    let mut served = Served::new();
+    served.simulate(1, &["--nodes", "3+2", "--speed", "30"]);
+    served.serve(&[]);
+    served.start(0, &["cluster-update", "--to", "latest", "--yes"]);
+    let answer = poll("a step that goes well", || {
+        let answer = served.get("/api/v1/runs/sim/explain").body;
+        answer.contains("nothing is wrong").then_some(answer)
+    });
+    assert!(
+        answer.contains(" --follow") && !answer.contains("--reason"),
+        "{answer}"
+    );
+}
+
+#[test]
+fn the_deadline_of_a_pause_ends_with_it() {
+    let served = Served::new();
+    crate::html::recorded(&served, "cluster-update-r1-calm");
+    let records = served.records(served.runs()[0]);
+    let is_unpause = |record: &Record| matches!(&record.event, Event::ChangeGivenBack { key, .. } if key == "pool/worker/paused");
+    let unpaused = records.iter().position(is_unpause).unwrap();
+    let has_deadline = |records: &[Record]| {
+        let schedule = RunSchedule::of(&RunView::fold(records).unwrap());
+        let mut deadlines = schedule.known_deadlines().iter();
+        deadlines.any(|one| one.what.starts_with("pool worker "))
+    };
+    assert!(has_deadline(&records[..unpaused]) && !has_deadline(&records[..=unpaused]));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use windlass_engine::view::{Decision, RunView};
 use windlass_engine::{Record, RunEnd};
 use windlass_runner::report::cluster_history::ClusterHistory;
-use windlass_runner::report::fleet::FleetTable;
+use windlass_runner::report::fleet::{FleetRowState, FleetTable};
 use windlass_runner::report::format;
 use windlass_runner::report::logbook::bound_to;
 use windlass_runner::report::parent::fleet_of;
@@ -85,7 +85,10 @@ pub(super) fn clusters(view: &RunView, records: &[Record]) -> Markup {
                             th scope="row" { (text::shown(&row.cluster)) }
                             td { span class={ "state " (colour(row.state)) } { (row.state.as_str()) } }
                             td { @if let Some(run) = row.run { code { (format!("{run:#}")) } } }
-                            td.reason { (text::shown(&row.reason)) }
+                            td.reason {
+                                // What an open run is doing is in its own history.
+                                @if row.state != FleetRowState::Running { (text::shown(&row.reason)) }
+                            }
                         }
                     }
                 }

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use windlass_engine::{Event, OpenRun, RunEnd, RunId};
 use windlass_workflows::fleet::{AppliedFile, CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::journal::{JournalView, PLAN_SIGNAL};
-use crate::report::fleet::FleetRowState;
+use crate::labels;
+use crate::report::fleet::{FleetRow, FleetRowState};
 use crate::report::parent::fleet_of;
 use crate::runner::Runner;
 
@@ -22,20 +23,25 @@ pub struct FileRun {
     pub clusters: BTreeMap<String, String>,
 }
 
-/// The runs of files on some clusters, newest first.
+/// The reason with which a run is ended for a new one. That is no stop.
+pub const FILE_CHANGED: &str = "its file has changed";
+
+/// The runs of the files with one name, and the open fleets of others.
 pub struct FileRuns {
     runner: Runner,
-    pub runs: Vec<FileRun>,
-    /// The latest run of each of those clusters.
+    /// Newest first.
+    own: Vec<FileRun>,
+    others: Vec<FileRun>,
+    /// By cluster id.
     latest: BTreeMap<String, OpenRun>,
 }
 
 impl Runner {
-    /// `is_meant` is given a cluster's id and name.
-    pub fn file_runs(&self, is_meant: impl Fn(&str, &str) -> bool) -> Result<FileRuns, Failure> {
+    pub fn file_runs(&self, name: &str) -> Result<FileRuns, Failure> {
         let mut found = FileRuns {
             runner: self.clone(),
-            runs: Vec::new(),
+            own: Vec::new(),
+            others: Vec::new(),
             latest: BTreeMap::new(),
         };
         let Some(journal) = self.view_if_present()? else {
@@ -46,35 +52,34 @@ impl Runner {
             return Err(damage.into());
         }
         for state in read.runs.into_iter().rev() {
-            if let Some(input) = fleet_input(&state) {
-                let members = input
-                    .members()
-                    .map(|(_, one)| (one.id.clone(), one.name.clone()));
-                let clusters: BTreeMap<String, String> = members.collect();
-                if clusters.iter().any(|(id, name)| is_meant(id, name)) {
-                    let file = input.file.unwrap_or(AppliedFile {
-                        name: input.name,
-                        lines: Vec::new(),
-                    });
-                    found.runs.push(FileRun {
-                        state,
-                        file,
-                        clusters,
-                    });
-                }
-            } else if let Some(id) = state.cluster.clone().filter(|id| is_meant(id, "")) {
-                found
-                    .latest
-                    .entry(id.clone())
-                    .or_insert_with(|| state.clone());
-                if let Some(file) = file_of(&journal, state.run) {
-                    let clusters = [(id.clone(), self.run_label(&state))].into();
-                    found.runs.push(FileRun {
-                        state,
-                        file,
-                        clusters,
-                    });
-                }
+            let (file, clusters) = if let Some(input) = fleet_input(&state) {
+                let members = input.members();
+                let clusters = members.map(|(_, one)| (one.id.clone(), one.name.clone()));
+                let clusters = clusters.collect();
+                let unrecorded = AppliedFile {
+                    name: input.name,
+                    lines: Vec::new(),
+                };
+                (input.file.unwrap_or(unrecorded), clusters)
+            } else if let Some(id) = &state.cluster {
+                (found.latest.entry(id.clone())).or_insert_with(|| state.clone());
+                let has_file = labels::file(&state).is_some();
+                let Some(file) = has_file.then(|| file_of(&journal, state.run)).flatten() else {
+                    continue;
+                };
+                (file, [(id.clone(), self.run_label(&state))].into())
+            } else {
+                continue;
+            };
+            let run = FileRun {
+                state,
+                file,
+                clusters,
+            };
+            if run.file.name == name {
+                found.own.push(run);
+            } else if run.state.ended.is_none() {
+                found.others.push(run);
             }
         }
         Ok(found)
@@ -96,94 +101,72 @@ fn file_of(journal: &JournalView, run: RunId) -> Option<AppliedFile> {
 }
 
 impl FileRuns {
-    /// The open run of the file with this name.
-    pub fn open(&self, name: &str) -> Option<&FileRun> {
-        (self.runs.iter()).find(|run| run.state.ended.is_none() && run.file.name == name)
+    /// The open runs with the file's name.
+    pub fn open(&self) -> impl Iterator<Item = &FileRun> {
+        self.own.iter().filter(|run| run.state.ended.is_none())
     }
 
-    /// The last runs of a file, back to its last change.
-    fn unchanged<'a>(&'a self, file: &'a AppliedFile) -> impl Iterator<Item = &'a FileRun> {
-        let named = self.runs.iter().filter(|run| run.file.name == file.name);
-        named.take_while(move |run| run.file == *file)
-    }
-
-    /// The clusters that the file, as it is now, was carried out on: the run by the cluster's id.
-    pub fn completed(&self, file: &AppliedFile) -> Result<BTreeMap<String, RunId>, Failure> {
+    /// By cluster id, the last run of the file that has completed there, and the file as it was.
+    pub fn completed(&self) -> Result<BTreeMap<String, (RunId, &AppliedFile)>, Failure> {
         let mut completed = BTreeMap::new();
-        for FileRun {
-            state, clusters, ..
-        } in self.unchanged(file)
-        {
-            if let Some(table) = self.runner.fleet_table(state.run)? {
-                let journal = self.runner.view()?;
-                for row in table.clusters {
-                    let Some(run) = row.run else { continue };
-                    let is_completed = || {
-                        let ended = journal.run(run).ok().and_then(|read| read.view.state.ended);
-                        matches!(ended, Some(RunEnd::Completed(_)))
-                    };
-                    if row.state == FleetRowState::Done || is_completed() {
-                        completed.insert(row.cluster_id, run);
-                    }
+        for run in self.own.iter().rev() {
+            let candidates: Vec<RunId> = match self.runner.fleet_table(run.state.run)? {
+                Some(table) => table.clusters.iter().filter_map(|row| row.run).collect(),
+                None => vec![run.state.run],
+            };
+            let journal = self.runner.view()?;
+            for candidate in candidates {
+                let state = match journal.run(candidate) {
+                    // It never began, or was pruned.
+                    Err(failure) if failure.kind == FailureClass::NotFound => continue,
+                    read => read?.view.state,
+                };
+                if let (Some(id), Some(RunEnd::Completed(_))) = (state.cluster, state.ended) {
+                    completed.insert(id, (candidate, &run.file));
                 }
-            } else if matches!(state.ended, Some(RunEnd::Completed(_))) {
-                completed.extend(clusters.keys().map(|id| (id.clone(), state.run)));
             }
         }
         Ok(completed)
     }
 
-    /// How people have stopped the work of this file on `clusters`, by id, since it last changed:
-    /// one sentence for each cancellation, rejection and skip.
-    pub fn stops(
-        &self,
-        file: &AppliedFile,
-        clusters: &BTreeSet<&str>,
-    ) -> Result<Vec<String>, Failure> {
-        let Some(last) = self.unchanged(file).next() else {
-            return Ok(Vec::new());
-        };
-        let ahead = last
-            .clusters
-            .iter()
-            .filter(|(id, _)| clusters.contains(id.as_str()));
-        let (ids, names): (Vec<&String>, Vec<&String>) = ahead.unzip();
-        let latest = ids.iter().filter_map(|id| self.latest.get(*id));
-        let mut runs = vec![&last.state];
-        // A run that the file's last fleet took over began before it.
-        runs.extend(
-            latest.filter(|run| run.run != last.state.run && run.last_at >= last.state.started_at),
-        );
-        let journal = self.runner.view()?;
+    /// How people have stopped the file's last run on each of `clusters`, by id: one sentence for
+    /// each cancellation, rejection and skip.
+    pub fn stops(&self, clusters: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
+        let mut stopped: BTreeMap<RunId, (&OpenRun, Vec<&String>)> = BTreeMap::new();
+        for id in clusters {
+            let Some(last) = self.own.iter().find(|run| run.clusters.contains_key(*id)) else {
+                continue;
+            };
+            // A run that a fleet has adopted began before it.
+            let own = (self.latest.get(*id)).filter(|run| run.last_at >= last.state.started_at);
+            if own.is_some_and(|run| matches!(run.ended, Some(RunEnd::Completed(_)))) {
+                continue;
+            }
+            for run in own.into_iter().chain([&last.state]) {
+                let (_, names) = stopped.entry(run.run).or_insert((run, Vec::new()));
+                names.push(&last.clusters[*id]);
+            }
+        }
         let mut stops = Vec::new();
-        for run in runs {
-            for record in journal.records_of(run.run) {
+        for (id, (run, names)) in stopped {
+            let label = self.runner.run_label(run);
+            for record in self.runner.view()?.records_of(id) {
                 let stop = stop_in(&record?.event, &names);
-                let label = self.runner.run_label(run);
-                stops.extend(stop.map(|stop| format!("{label}, run {:#}: {stop}", run.run)));
+                stops.extend(stop.map(|stop| format!("{label}, run {id:#}: {stop}")));
             }
         }
         Ok(stops)
     }
 
     /// An open fleet of another file that has not finished one of `clusters`, with its name.
-    pub fn rival(
-        &self,
-        name: &str,
-        clusters: &BTreeSet<&str>,
-    ) -> Result<Option<(&FileRun, String)>, Failure> {
+    pub fn rival(&self, clusters: &BTreeSet<&str>) -> Result<Option<(&FileRun, String)>, Failure> {
         use FleetRowState::{Done, Failed, Skipped};
-        let open = self.runs.iter().filter(|run| run.state.ended.is_none());
-        for run in open.filter(|run| run.file.name != name) {
-            let rows = self.runner.fleet_table(run.state.run)?;
-            let shared = rows
-                .into_iter()
-                .flat_map(|table| table.clusters)
-                .find(|row| {
-                    clusters.contains(row.cluster_id.as_str())
-                        && ![Done, Failed, Skipped].contains(&row.state)
-                });
-            if let Some(row) = shared {
+        let is_shared = |id: &String| clusters.contains(id.as_str());
+        for run in (self.others.iter()).filter(|run| run.clusters.keys().any(is_shared)) {
+            let table = self.runner.fleet_table(run.state.run)?;
+            let mut rows = table.into_iter().flat_map(|table| table.clusters);
+            let is_ahead = |row: &FleetRow| ![Done, Failed, Skipped].contains(&row.state);
+            if let Some(row) = rows.find(|row| is_shared(&row.cluster_id) && is_ahead(row)) {
                 return Ok(Some((run, row.cluster)));
             }
         }
@@ -196,6 +179,9 @@ fn stop_in(event: &Event, clusters: &[&String]) -> Option<String> {
         return Some("a person had stopped it before the journal was restored".to_owned());
     }
     let (what, by, reason) = if let Event::CancelRequested { by, reason } = event {
+        if reason.as_ref().is_some_and(|it| it.ends_with(FILE_CHANGED)) {
+            return None;
+        }
         ("cancelled".to_owned(), by.clone(), reason.clone())
     } else if let Event::GateRejected {
         gate, by, reason, ..

@@ -82,7 +82,7 @@ mod workers;
 
 pub use access::{ClusterAccess, ClusterEndpoint};
 pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
-pub use applied::{FileRun, FileRuns};
+pub use applied::{FILE_CHANGED, FileRun, FileRuns};
 pub use contexts::KnownContext;
 pub use elsewhere::RunElsewhere;
 pub use event::RunnerEvent;
@@ -97,7 +97,7 @@ pub use journal::{
 pub use open_pool::open_pool_warning;
 pub use plan::{
     BlockingRun, ClusterStanding, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun,
-    WorkflowInput, refuse_missing_programs,
+    WorkflowInput, has_goal, refuse_missing_programs,
 };
 pub use replica::{
     IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica, is_replica_chosen,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use windlass_activities::fleet::Withdrawal;
 use windlass_engine::{OpenRun, RunId};
-use windlass_runner::{Failure, FailureClass, FileRun, ResumeOptions, Resumed};
+use windlass_runner::{FILE_CHANGED, Failure, FailureClass, FileRun, ResumeOptions, Resumed};
 use windlass_workflows::FLEET;
 
 use crate::app::App;
@@ -15,8 +15,6 @@ use crate::live::drive::drive;
 /// A run that has changed nothing ends within moments, if its worker reaches the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLLS: u32 = 1200;
-
-const REASON: &str = "its file has changed";
 
 pub(crate) struct FileChange {
     pub(crate) run: OpenRun,
@@ -49,11 +47,11 @@ impl FileChange {
     pub(crate) async fn replace(&self, app: &App, by: &str) -> Result<(), Failure> {
         let run = self.run.run;
         if self.run.workflow == FLEET {
-            return app.runner.hand_over_fleet(run, by, REASON).await;
+            return app.runner.hand_over_fleet(run, by, FILE_CHANGED).await;
         }
         let clock = app.runner.clock_of_run(&self.run);
         let send = |request| async { app.runner.send(request, &clock).await.map(drop) };
-        if app.runner.withdraw(run, by, REASON, send).await? == Withdrawal::GoesOn {
+        if app.runner.withdraw(run, by, FILE_CHANGED, send).await? == Withdrawal::GoesOn {
             return Err(under_way(run));
         }
         await_end(app, run).await

@@ -2,18 +2,20 @@
 //! `plan -f` and the server all decide here.
 
 mod change;
+mod past;
 mod proposal;
 mod render;
 mod review;
 mod served;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use windlass_engine::OpenRun;
 use windlass_runner::rollout::Labels;
-use windlass_runner::{ClusterStanding, Failure, FailureClass, FileRun, FileRuns};
+use windlass_runner::{ClusterStanding, Failure, FailureClass, FileRun};
 
 pub(crate) use change::FileChange;
+use past::FilePast;
 pub(crate) use proposal::{ApplyTerms, Proposal, ProposedWork};
 pub(crate) use served::FilesOnDisk;
 
@@ -39,59 +41,80 @@ pub(crate) enum Application {
 impl Application {
     /// Reads the clusters and the journal; changes nothing.
     pub(crate) async fn of(app: &App, file: &FleetFile) -> Result<Self, Failure> {
+        let runs = app.runner.file_runs(&file.name)?;
+        let past = FilePast::of(file, runs)?;
         if file.is_for_one_cluster() {
-            Box::pin(Self::of_one(app, file)).await
+            Box::pin(Self::of_one(app, file, &past)).await
         } else {
-            Box::pin(Self::of_fleet(app, file)).await
+            Box::pin(Self::of_fleet(app, file, &past)).await
         }
     }
 
-    async fn of_one(app: &App, file: &FleetFile) -> Result<Self, Failure> {
+    async fn of_one(app: &App, file: &FleetFile, past: &FilePast) -> Result<Self, Failure> {
         let options = file.options_of("", &Labels::new());
         let procedure = file.procedure.parse(&options, &Config::load()?)?;
         let input = procedure.input();
         let input = input.map_err(|failure| file.procedure.locate(&options, &failure))?;
         let access = app.cluster_access();
-        let id = app
-            .runner
-            .planner(&access)
-            .await?
-            .cluster()
-            .id()
-            .to_string();
-        let runs = app.runner.file_runs(|other, _| other == id)?;
-        if let Some(open) = runs.open(&file.name) {
+        let planner = app.runner.planner(&access).await?;
+        let id = planner.cluster().id().to_string();
+        drop(planner);
+        if let Some(open) = past.runs.open().find(|run| run.clusters.contains_key(&id)) {
             return Self::of_open(app, file, open, Vec::new());
+        }
+        let done = |why| {
+            let name = access.named_context().map(str::to_owned);
+            let name = name.unwrap_or_else(|| app.runner.cluster_label(Some(&id)));
+            Ok(Self::Nothing([(name, why)].into()))
+        };
+        if let Some(why) = past.done.get(&id) {
+            return done(why.clone());
         }
         let starter = app.runner.starter(&access).await?;
         starter.refuse_open_run(&input)?;
         let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
         let prepared = match procedure.standing(starter.planner()).await? {
             ClusterStanding::Work(prepared) => *prepared,
-            ClusterStanding::Done(why) => {
-                let name = app.runner.cluster_label(Some(&id));
-                return Ok(Self::Nothing([(name, why)].into()));
-            }
+            ClusterStanding::Done(why) => return done(why),
         };
         starter.refuse_plain_http(&prepared)?;
+        let stops = past.stops(&[id.as_str()].into())?;
         let work = ProposedWork::One { starter, prepared };
-        Self::of_work(file, &runs, &[id.as_str()].into(), work)
+        Ok(Self::Start(Box::new(Proposal::new(file, work, stops))))
     }
 
-    async fn of_fleet(app: &App, file: &FleetFile) -> Result<Self, Failure> {
-        let plan = FleetPlan::of_fleet(app, file).await?;
-        let is_blocked = |name: &str| plan.blocked.iter().any(|one| one.name == name);
-        let runs =
-            (app.runner).file_runs(|id, name| plan.members.contains_key(id) || is_blocked(name))?;
-        if let Some(open) = runs.open(&file.name) {
+    async fn of_fleet(app: &App, file: &FleetFile, past: &FilePast) -> Result<Self, Failure> {
+        let plan = match FleetPlan::beyond(app, file, &past.done).await {
+            Ok(plan) => plan,
+            // An open run needs neither its hub nor its canary to be planned again.
+            Err(failure) => {
+                let same = past.runs.open().find(|run| run.file == file.applied);
+                let same = same.filter(|_| failure.kind != FailureClass::Usage);
+                let open = same.ok_or_else(|| failure.clone())?;
+                app.ui
+                    .info(&format!("can't plan again: {}", failure.message));
+                return Self::of_open(app, file, open, Vec::new());
+            }
+        };
+        let is_in_file = |(id, name): (&String, &String)| {
+            let mut blocked = plan.blocked.iter();
+            plan.members.contains_key(id)
+                || plan.done.iter().any(|one| one.id == *id)
+                || blocked.any(|one| one.id.as_ref().map_or(one.name == *name, |it| it == id))
+        };
+        if let Some(open) = (past.runs.open()).find(|run| run.clusters.iter().any(is_in_file)) {
             let members = plan.input.members().map(|(_, member)| member);
             let outside = members.filter(|one| !open.clusters.contains_key(&one.id));
             let outside = outside.map(|one| one.name.clone()).collect();
             return Self::of_open(app, file, open, outside);
         }
-        let ids: Vec<String> = plan.members.keys().cloned().collect();
-        let ids = ids.iter().map(String::as_str).collect();
-        Self::of_work(file, &runs, &ids, ProposedWork::Fleet(plan))
+        if plan.members.is_empty() && plan.blocked.is_empty() {
+            let done = plan.done.into_iter().map(|one| (one.name, one.why));
+            return Ok(Self::Nothing(done.collect()));
+        }
+        let stops = past.stops(&plan.members.keys().map(String::as_str).collect())?;
+        let work = ProposedWork::Fleet(plan);
+        Ok(Self::Start(Box::new(Proposal::new(file, work, stops))))
     }
 
     fn of_open(
@@ -105,28 +128,6 @@ impl Application {
         }
         let run = Box::new(open.state.clone());
         Ok(Self::Open { run, outside })
-    }
-
-    fn of_work(
-        file: &FleetFile,
-        runs: &FileRuns,
-        clusters: &BTreeSet<&str>,
-        work: ProposedWork,
-    ) -> Result<Self, Failure> {
-        if let Some((rival, cluster)) = runs.rival(&file.name, clusters)? {
-            let run = rival.state.run;
-            let name = &rival.file.name;
-            return Err(Failure::new(
-                FailureClass::Busy,
-                format!("fleet {name}, run {run:#}, is open and has not finished {cluster}"),
-                format!(
-                    "if this is its file, keep `name: {name}`; else wait, or leave the cluster \
-                     out there: windlass skip {run:#} {cluster} --reason '…'"
-                ),
-            ));
-        }
-        let stops = runs.stops(&file.applied, clusters)?;
-        Ok(Self::Start(Box::new(Proposal::new(file, work, stops))))
     }
 
     /// What `--digest` must be for it to go ahead; `None` if it needs no consent.

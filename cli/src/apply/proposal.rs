@@ -14,7 +14,7 @@ pub(crate) struct Proposal {
     /// The gates that the file approves in advance.
     pub(crate) approvals: Vec<String>,
     pub(crate) warnings: Vec<String>,
-    /// How people stopped this work before. Starting it again needs a person or the digest.
+    /// How this work was stopped or done before. Starting it again needs a person or the digest.
     pub(crate) stops: Vec<String>,
     file: AppliedFile,
     reason: Option<String>,

@@ -115,7 +115,7 @@ impl Proposal {
             text.line(format!("warning: {warning}"));
         }
         if !self.stops.is_empty() {
-            text.line("\nthis starts again what people have stopped");
+            text.line("\nthis starts again what was stopped or done before");
         }
         for stop in &self.stops {
             text.line(format!("  {stop}"));

@@ -186,7 +186,7 @@ async fn confirm(app: &App, proposal: &Proposal) -> Result<bool, Failure> {
         let cause = if proposal.stops.is_empty() {
             "there is no terminal to confirm on. --digest starts exactly this plan, --yes any"
         } else {
-            "--yes does not start again what a person has stopped"
+            "--yes does not start again what was stopped or done before"
         };
         return Err(needs_digest(cause, &proposal.digest()));
     }

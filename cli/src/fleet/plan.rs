@@ -64,8 +64,12 @@ pub(crate) struct BlockedCluster {
 }
 
 impl FleetPlan {
-    pub(crate) async fn of(app: &App, file: &FleetFile) -> Result<Self, Failure> {
-        let (found, blocked) = sorted_out(survey(app, file).await?)?;
+    pub(super) async fn of(
+        app: &App,
+        file: &FleetFile,
+        done: &BTreeMap<String, String>,
+    ) -> Result<Self, Failure> {
+        let (found, blocked) = sorted_out(survey(app, file, done).await?)?;
         // Simulated clusters have a clock of their own.
         let first = found.first().map(|first| first.endpoint.clone());
         let clock = first.map_or_else(|| app.clock(), |one| access_to(one, &[]).settings.clock);

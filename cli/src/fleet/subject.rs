@@ -1,5 +1,6 @@
 //! `fleet` on the command line, in the place of a workflow.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use windlass_runner::Failure;
@@ -46,6 +47,15 @@ impl FleetArgs {
 impl FleetPlan {
     /// The plan of a file that names its clusters.
     pub(crate) async fn of_fleet(app: &App, file: &FleetFile) -> Result<Self, Failure> {
+        Self::beyond(app, file, &BTreeMap::new()).await
+    }
+
+    /// The same, if the clusters with these ids are known to be done, each with a sentence.
+    pub(crate) async fn beyond(
+        app: &App,
+        file: &FleetFile,
+        done: &BTreeMap<String, String>,
+    ) -> Result<Self, Failure> {
         if file.is_for_one_cluster() {
             let message = "the file has no key clusters, so it describes no fleet";
             return Err(Failure::usage(
@@ -57,6 +67,6 @@ impl FleetPlan {
             let message = "--context does not apply to a fleet: its file names the clusters";
             return Err(Failure::usage(message, "leave out --context"));
         }
-        Box::pin(Self::of(app, file)).await
+        Box::pin(Self::of(app, file, done)).await
     }
 }

@@ -42,7 +42,11 @@ pub(crate) struct SurveyedCluster {
     pub(crate) standing: Result<MemberStanding, Failure>,
 }
 
-pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, Failure> {
+pub(crate) async fn survey(
+    app: &App,
+    file: &FleetFile,
+    done: &BTreeMap<String, String>,
+) -> Result<FleetSurvey, Failure> {
     let (clusters, hubs) = discover(app, file).await?;
     let config = Config::load()?;
     let mut procedures = BTreeMap::new();
@@ -67,7 +71,8 @@ pub(crate) async fn survey(app: &App, file: &FleetFile) -> Result<FleetSurvey, F
         .into_iter()
         .enumerate()
         .map(async |(index, (found, words))| {
-            let planned = plan_one(app, &found, &procedures[&words], &earlier, &turns).await;
+            let planned =
+                plan_one(app, &found, &procedures[&words], (&earlier, done), &turns).await;
             let (id, standing) = match planned {
                 Ok((id, standing)) => (Some(id), standing),
                 Err(failure) => (None, Err(failure)),
@@ -162,7 +167,7 @@ async fn plan_one(
     app: &App,
     cluster: &DiscoveredCluster,
     procedure: &Procedure,
-    earlier: &EarlierFleet,
+    (earlier, done): (&EarlierFleet, &BTreeMap<String, String>),
     turns: &Semaphore,
 ) -> Result<(String, Result<MemberStanding, Failure>), Failure> {
     if let Some(obstacle) = &cluster.obstacle {
@@ -172,6 +177,9 @@ async fn plan_one(
     let access = crate::app::access_to(cluster.endpoint.clone(), &app.global.allow_http);
     let planner = within(CONNECT_LIMIT, app.runner.planner(&access)).await?;
     let id = planner.cluster().id().to_string();
+    if let Some(why) = done.get(&id) {
+        return Ok((id, Ok(MemberStanding::Done(why.clone()))));
+    }
     // The semaphore is never closed.
     let _turn = turns.acquire().await;
     let standing = procedure.member_standing(&app.runner, (planner, &access), earlier);

@@ -16,5 +16,5 @@ pub use input::{WorkflowInput, refuse_missing_programs};
 pub use open_run::BlockingRun;
 pub use planner::Planner;
 pub use prepared::PreparedRun;
-pub use standing::ClusterStanding;
+pub use standing::{ClusterStanding, has_goal};
 pub(crate) use survey::Survey;

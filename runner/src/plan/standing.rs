@@ -5,10 +5,12 @@ use windlass_activities::network::NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubern
 use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::update::goal::FindReached;
 use windlass_activities::update::target::{ResolveTarget, Wanted};
-use windlass_workflows::HOSTED_UPDATE;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
+use windlass_workflows::{
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
+};
 
 use super::input::WorkflowInput;
 use super::planner::Planner;
@@ -117,6 +119,19 @@ impl Planner {
         let name = update.terms.cluster;
         Ok(at_rest.map(|path| format!("hosted cluster {name} is at {}", path.from.version)))
     }
+}
+
+/// Whether a cluster shows that the workflow has nothing left to do; see [`Planner::standing`].
+pub fn has_goal(workflow: &str) -> bool {
+    [
+        CLUSTER_UPDATE,
+        EUS_UPDATE,
+        HOSTED_UPDATE,
+        KURYR_TO_OVN,
+        OVN_TO_SDN,
+        SDN_TO_OVN,
+    ]
+    .contains(&workflow)
 }
 
 impl WorkflowInput {

@@ -9,4 +9,5 @@ mod outages;
 mod restore;
 mod store;
 mod storm;
+mod team;
 mod workers;

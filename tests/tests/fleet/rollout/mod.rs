@@ -1,5 +1,6 @@
 //! Describing, planning, starting and rehearsing a fleet.
 
+mod apply;
 mod file;
 mod hubs;
 mod mock_hub;

@@ -1,0 +1,190 @@
+//! `windlass apply`, repeated as CI would.
+
+use std::process::Output;
+
+use chrono::{Days, NaiveDate, Utc};
+use serde_json::Value;
+use windlass_engine::Event;
+use windlass_tests::served::{Served, poll, try_until};
+
+use super::support::{simulated, stderr, write};
+
+const ONE: &str = "name: patch\nworkflow: cluster-update\noptions:\n  to: latest\n";
+
+/// A day so far ahead that runs wait for it, and change nothing.
+fn day(ahead: u64) -> NaiveDate {
+    Utc::now().date_naive() + Days::new(ahead)
+}
+
+fn calendar(day: NaiveDate) -> String {
+    format!("zone: UTC\nonce:\n- {{from: {day} 00:00, until: {day} 23:00}}\n")
+}
+
+fn apply(served: &Served, more: &[&str]) -> Output {
+    served.run(&[&["apply", "-f", "patch.yaml"], more].concat())
+}
+
+fn plan(served: &Served) -> Value {
+    try_until("a plan without blockers", || {
+        let output = served.run(&["plan", "-f", "patch.yaml", "-o", "json"]);
+        assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
+        let plan = serde_json::from_slice(&output.stdout).ok();
+        plan.filter(|_| output.status.success())
+            .ok_or_else(|| stderr(&output))
+    })
+}
+
+fn digest(served: &Served) -> String {
+    plan(served)["digest"].as_str().unwrap().to_owned()
+}
+
+#[track_caller]
+fn assert_ends(output: &Output, code: i32, words: &str) {
+    let text = stderr(output) + &String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    assert!(text.contains(words), "{text}");
+}
+
+fn requests(served: &Served, cluster: usize) -> usize {
+    let is_request = |write: &&Value| {
+        write["code"] == 200 && write["body"].to_string().contains("/spec/desiredUpdate\"")
+    };
+    served.audit(cluster).iter().filter(is_request).count()
+}
+
+/// Catches: `--yes` approves gates; a repeat starts a second run, or undoes a person's no.
+#[test]
+fn one_cluster_is_started_continued_and_then_done() {
+    let served = simulated(1);
+    write(&served, "patch.yaml", &ONE.replace("latest", "4.16.25"));
+    plan(&served);
+    assert_ends(&apply(&served, &[]), 3, "--digest");
+    assert_eq!(served.runs(), []);
+
+    let gate = "waiting for approval at gate release-pool-worker";
+    assert_ends(&apply(&served, &["--yes"]), 3, gate);
+    assert_ends(&apply(&served, &["--yes"]), 3, gate);
+    assert_eq!(served.runs().len(), 1);
+
+    let approving = ONE.replace("latest", "4.16.25") + "approve: release-*\n";
+    write(&served, "other.yaml", &approving);
+    let changed = served.run(&["apply", "-f", "other.yaml", "--yes"]);
+    assert_ends(&changed, 3, "+ approve: release-*");
+    assert_ends(&changed, 3, "is under way");
+
+    served.succeed(&[
+        "reject",
+        "latest",
+        "release-pool-worker",
+        "--reason",
+        "not tonight",
+    ]);
+    assert_ends(&apply(&served, &["--yes"]), 1, "rejected");
+    assert_ends(&apply(&served, &["--yes"]), 3, "rejected by ana");
+    assert_eq!(served.runs().len(), 1);
+
+    write(&served, "patch.yaml", &approving);
+    assert_ends(&apply(&served, &["--yes"]), 3, "rejected by ana");
+    assert_ends(
+        &apply(&served, &["--digest", &digest(&served)]),
+        0,
+        "completed",
+    );
+    assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
+    assert_eq!((served.runs().len(), requests(&served, 0)), (2, 1));
+}
+
+/// Catches: a comment counts as a change, an included file does not, or `--yes` replaces a run.
+#[test]
+fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
+    let mut served = simulated(2);
+    served.serve(&[]);
+    let fleet = "clusters: {contexts: sim-*}\n";
+    let window = format!("window: {} 00:00-23:00 UTC", day(34));
+    write(&served, "calendar.yaml", &calendar(day(30)));
+    write(
+        &served,
+        "patch.yaml",
+        &format!("{ONE}  windows: calendar.yaml\n{fleet}"),
+    );
+    let reviewed = digest(&served);
+    let args = ["--detach", "--digest", &reviewed];
+    assert_ends(&apply(&served, &args), 0, "");
+    let child = poll("a cluster's run", || served.runs().get(1).copied());
+
+    let tidied = format!("# tidied\n{fleet}reason: CHG-1\n{ONE}  windows: 'calendar.yaml'\n");
+    write(&served, "patch.yaml", &tidied.replace('\n', "\r\n"));
+    assert_ends(&apply(&served, &args), 0, "of this file is open");
+    write(&served, "calendar.yaml", &calendar(day(32)));
+    assert_ends(
+        &apply(&served, &args),
+        3,
+        "+ options.windows: calendar.yaml has",
+    );
+
+    write(
+        &served,
+        "other.yaml",
+        &format!("{}  {window}\n{fleet}", ONE.replace("patch", "other")),
+    );
+    let other = served.run(&["apply", "-f", "other.yaml", "--yes", "--detach"]);
+    assert_ends(&other, 5, "fleet patch");
+
+    write(&served, "patch.yaml", &format!("{ONE}  {window}\n{fleet}"));
+    let refused = apply(&served, &["--yes", "--detach"]);
+    assert_ends(&refused, 3, &format!("+ options.{window}"));
+    assert_eq!(served.runs().len(), 2);
+    let agreed = apply(
+        &served,
+        &["--yes", "--detach", "--digest", &digest(&served)],
+    );
+    assert_ends(&agreed, 0, "has ended");
+    assert!(matches!(
+        served.await_end(child),
+        Event::RunCancelled { .. }
+    ));
+    let second = poll("the new fleet's first run", || {
+        served.runs().get(3).copied()
+    });
+
+    // A person's cancel holds against the next pipeline, and against the digest of the review.
+    let new_fleet = served.runs()[2];
+    served.succeed(&["cancel", &new_fleet.to_string(), "--reason", "withdrawn"]);
+    served.await_end(second);
+    served.await_end(new_fleet);
+    assert_ends(&apply(&served, &["--yes", "--detach"]), 3, "withdrawn");
+    assert_eq!(served.runs().len(), 4);
+    assert_eq!((requests(&served, 0), requests(&served, 1)), (0, 0));
+}
+
+/// Catches: each pipeline restarts the control plane again, since a restart has no goal.
+#[test]
+fn a_workflow_without_a_goal_runs_once_under_each_name() {
+    let mut served = Served::new();
+    served.simulate(
+        1,
+        &["--nodes", "3+3", "--speed", "1000", "--with", "hosted"],
+    );
+    let file = "workflow: hosted-restart\noptions: {cluster: clusters/shop}\napprove: '*'\n";
+    write(&served, "patch.yaml", file);
+    plan(&served);
+    assert_ends(&apply(&served, &["--yes"]), 0, "completed");
+    assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
+    let fleet = format!("{file}clusters: {{contexts: sim}}\n");
+    write(&served, "patch.yaml", &fleet);
+    assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
+    write(
+        &served,
+        "patch.yaml",
+        &fleet.replace("shop}", "shop, alerts: 'off'}"),
+    );
+    assert_ends(
+        &apply(&served, &["--yes"]),
+        3,
+        "has completed, with other options",
+    );
+    write(&served, "patch.yaml", &format!("{fleet}name: again\n"));
+    assert_ends(&apply(&served, &["--yes"]), 0, "completed");
+    assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
+    assert_eq!(served.runs().len(), 3);
+}

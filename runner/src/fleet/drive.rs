@@ -19,6 +19,14 @@ pub(crate) fn fleet_key(run: &OpenRun) -> Option<String> {
     (run.workflow == FLEET).then(|| format!("run/{}", run.run))
 }
 
+fn awaited_run(command: &OpenCommand) -> Option<RunId> {
+    let OpenCommand::Activity(step) = command else {
+        return None;
+    };
+    let wait = (step.name == AwaitChild::NAME.as_str()).then(|| step.input.to::<AwaitChild>());
+    Some(wait?.ok()?.run)
+}
+
 pub(crate) struct FleetDrive {
     pub(crate) run: RunId,
     pub(crate) clock: Arc<dyn Clock>,
@@ -60,9 +68,17 @@ impl FleetDrive {
         fleet::register(Registry::new(), self.port.clone()).scrubbing()
     }
 
+    /// The runs that it has started or adopted.
     pub(crate) fn open_children(&self) -> Vec<OpenRun> {
         let of = |runs: &BoardRuns| {
-            let children = runs.values().filter(|one| one.fleet == Some(self.run));
+            let steps = runs.get(&self.run).into_iter();
+            let steps = steps.flat_map(|fleet| fleet.state.open.values());
+            let members = self.port.input.members();
+            let adopted = members.filter_map(|(_, one)| Some(one.adopts?.run));
+            let adopted: Vec<RunId> = adopted.chain(steps.filter_map(awaited_run)).collect();
+            let children = runs
+                .values()
+                .filter(|one| one.fleet == Some(self.run) || adopted.contains(&one.state.run));
             let open = children.filter(|one| one.state.ended.is_none());
             open.map(|one| one.state.clone()).collect()
         };

@@ -135,19 +135,6 @@ impl WorkerPort {
                 RunEnd::Cancelled(_) => ChildEnd::Cancelled,
             })
         };
-        let is_own = |runs: &BoardRuns| {
-            runs.get(&run)
-                .is_some_and(|it| it.fleet == Some(self.fleet))
-        };
-        if !self.board.with(is_own)? {
-            // This worker may neither drive nor watch a run that was adopted. In a shared journal
-            // the first offer is for the one, and the second for the other.
-            self.handle.offer(run);
-            self.handle.offer(run);
-            if let Some(end) = end_in(&self.runner.state_of(run)?) {
-                return Ok(end);
-            }
-        }
         self.board
             .until(run, |runs| end_in(&runs.get(&run)?.state))
             .await
@@ -213,11 +200,17 @@ impl WorkerPort {
         let run = open.id();
         let found = self.runner.adoptable(name, workflow, &ours.input, run);
         let found = found.map_err(unavailable)?.ok_or_else(|| open.refusal())?;
-        if self.runner.state_of(run).map_err(unavailable)?.cancelling {
-            self.end_of(run).await.map_err(unavailable)?;
-            return Err(try_again(&format!("run {run:#} has just been cancelled")));
+        // This worker may neither drive nor watch it yet. In a shared journal the first offer is
+        // for the one, and the second for the other.
+        self.handle.offer(run);
+        self.handle.offer(run);
+        let state = self.runner.state_of(run).map_err(unavailable)?;
+        match (state.ended, state.cancelling) {
+            (None, false) => return Ok(ChildStart::Adopted(found.adoption)),
+            (None, true) => drop(self.end_of(run).await.map_err(unavailable)?),
+            (Some(_), _) => {}
         }
-        Ok(ChildStart::Adopted(found.adoption))
+        Err(try_again(&format!("run {run:#} has just ended")))
     }
 
     /// What a person has refused once is asked again, also if it was approved in advance.

@@ -5,6 +5,7 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
+use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::hosted::hosted_cluster;
 
 use crate::report::columns::columns;
@@ -121,6 +122,9 @@ pub fn step(run: &OpenRun) -> Option<String> {
         OpenCommand::Timer { due_at } => format!("wait until {}", local_time::moment(*due_at)),
         OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => {
             "wait for the maintenance window".to_owned()
+        }
+        OpenCommand::Signal { signal } if signal == CLUSTER_SIGNAL => {
+            "wait for its clusters".to_owned()
         }
         OpenCommand::Signal { signal } => format!("wait for signal {signal}"),
         OpenCommand::Gate { gate, .. } => format!("gate {gate}"),

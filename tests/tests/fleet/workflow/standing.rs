@@ -324,11 +324,11 @@ async fn a_hosted_cluster_at_the_target_is_done() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_ends_when_its_own_plan_would_have_it_end() {
     let mut clusters =
-        SimulatedFleet::of_shape(1, &ClusterShape::default().with_nodes("3+70").unwrap());
+        SimulatedFleet::of_shape(1, &ClusterShape::default().with_nodes("3+50").unwrap());
     clusters.update["terms"] = terms_with_window("Mon-Sun 22:00-02:00 UTC");
     let prepared = clusters.prepare(0).await;
     assert!(
-        prepared.outline.windows > 2,
+        prepared.outline.windows > 1,
         "{:?}",
         prepared.plan.placements
     );

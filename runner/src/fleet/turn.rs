@@ -81,10 +81,16 @@ impl MemberPlan {
 
     /// Of a plan of an earlier build only the digest is known, so any difference makes it all new.
     fn news(&self, now: &PreparedRun) -> Vec<String> {
-        if self.scope.is_empty() && now.plan.is_approved_by(&self.digest) {
-            return Vec::new();
+        let mut lines = self.scope.news(&now.plan.scope);
+        if self.scope.is_empty() {
+            if now.plan.is_approved_by(&self.digest) {
+                return Vec::new();
+            }
+            let why =
+                "only the digest of the approved plan is on record, so this is all of the new one";
+            lines.insert(0, why.to_owned());
         }
-        self.scope.news(&now.plan.scope)
+        lines
     }
 }
 

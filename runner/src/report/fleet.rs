@@ -8,6 +8,7 @@ use windlass_activities::fleet::{CheckMember, Withdrawal};
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, OpenCommand, OpenRun, Phase, RunId, Timestamp};
+use windlass_workflows::WINDOW_SIGNAL;
 use windlass_workflows::fleet::{
     CLUSTER_SIGNAL, ClusterAction, ClusterOverride, DoneCluster, FleetHistory, FleetMember,
     FleetProgress, FleetWave, MemberProgress, MemberState, change_gate, is_change_gate, is_stopped,
@@ -376,6 +377,20 @@ impl FleetRow {
     }
 }
 
+/// When the window opens that a run waits for.
+fn window_at(run: &OpenRun) -> Option<Timestamp> {
+    let mut awaits_window = false;
+    let mut timers = Vec::new();
+    for open in run.open.values() {
+        match open {
+            OpenCommand::Signal { signal } => awaits_window |= signal == WINDOW_SIGNAL,
+            OpenCommand::Timer { due_at } => timers.push(*due_at),
+            OpenCommand::Activity(_) | OpenCommand::Gate { .. } => {}
+        }
+    }
+    timers.into_iter().max().filter(|_| awaits_window)
+}
+
 struct RowSources<'a> {
     fleet: &'a OpenRun,
     planned: &'a FleetMember,
@@ -476,6 +491,11 @@ impl RowSources<'_> {
             _ if self.fleet.ended.is_some() || state.needs_person() => None,
             MemberState::Pending | MemberState::Starting => Some(expected + self.soak),
             MemberState::Running { .. } => {
+                if let Some((child, opens)) = self.child.and_then(|it| Some((it, window_at(it)?))) {
+                    // How much is left is known only before the first window.
+                    let left = opens.since(self.now) + expected + self.soak;
+                    return child.held.is_empty().then_some(left);
+                }
                 let spent = self.now.since(self.member.started_at?);
                 Some(expected.checked_sub(spent)? + self.soak)
             }

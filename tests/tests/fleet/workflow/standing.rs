@@ -194,6 +194,8 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     worker.handle().stop();
     finish(worker).await;
 
+    let left = clusters.table(old).clusters[1].time_left_seconds.unwrap();
+    assert!(left > 5 * 24 * 3600, "its window opens on Saturday: {left}");
     let adopts = format!("adopts {}", child(old, 0));
     assert_eq!(standing(&clusters, 0, "night").await, adopts);
     assert_eq!(standing(&clusters, 0, "other").await, adopts);

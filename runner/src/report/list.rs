@@ -171,9 +171,9 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
     let header = [
         "RUN".to_owned(),
-        "CLUSTER".to_owned(),
         "WORKFLOW".to_owned(),
         "STATE".to_owned(),
+        "CLUSTER".to_owned(),
         started,
         "STEP".to_owned(),
     ];
@@ -189,11 +189,11 @@ pub fn table(runs: &[OpenRun], workers: &JournalWorkers, width: Option<usize>) -
         );
         [
             name,
-            labels::cell(run),
             subject(run),
             held_up(run, workers.obstacle(run.run))
                 .unwrap_or_else(|| state(run, workers.of(run)))
                 .to_owned(),
+            labels::cell(run),
             started,
             step,
         ]

@@ -65,7 +65,10 @@ impl Runner {
                 plan: Some(start.digest),
             };
             let labels = reason.as_deref().map(reason_signal);
-            let labels = labels.map(|signal| user_request(run, None, signal));
+            let labels = labels.map(|signal| Request {
+                by: by.clone(),
+                ..user_request(run, None, signal)
+            });
             let mut others = hold_request(run).into_iter().chain(labels);
             let request = Request {
                 by,

@@ -9,6 +9,7 @@ use windlass_runner::Failure;
 use windlass_runner::report::format;
 
 use super::controls::stale_notice;
+use super::glance::StateLabel;
 use super::layout::{self, PageContent};
 use super::routes::{no_such_page, redirect, status_of};
 use super::text;
@@ -27,7 +28,7 @@ pub(super) async fn respond(
     path: &[&str],
 ) -> Result<HttpReply, Failure> {
     let content = match (call.method == Method::POST, path) {
-        (false, []) => list(&files::list(tracker).await?),
+        (false, []) => list(tracker, &files::list(tracker).await?),
         (false, [id]) => one(tracker, &files::find(tracker, id).await?, None),
         (true, [id, action @ ("plan" | "start")]) => {
             return submit(tracker, call, id, action).await;
@@ -107,7 +108,12 @@ fn explanation(failure: &Failure) -> Markup {
     }
 }
 
-fn list(files: &[FileView]) -> PageContent {
+fn list(tracker: &Tracker, files: &[FileView]) -> PageContent {
+    let open = tracker.open();
+    let state = |run: &OpenRun| match open.iter().find(|one| one.state().run == run.run) {
+        Some(tracked) => StateLabel::of(tracked),
+        None => StateLabel::of_status(RunStatus::of(run)),
+    };
     let body = html! {
         header.heading { h1 { "Files" } }
         @if files.is_empty() {
@@ -126,7 +132,7 @@ fn list(files: &[FileView]) -> PageContent {
                                 (text::shown(&failure.message))
                             } @else if let Some(run) = &view.run {
                                 a href={ "/runs/" (run.run) } { (format!("run {:#}", run.run)) }
-                                ": " (RunStatus::of(run).as_str())
+                                " " (state(run))
                             }
                         }
                     }
@@ -243,6 +249,9 @@ fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&s
                 } @else {
                     p { b { "You also approve these gates in advance: " } (gates) }
                 }
+            }
+            @if !is_replace && tracker.caller().rule_on(&plan.clusters).applies() {
+                p { "The run will change nothing until its plan is approved." }
             }
             @if !plan.blocked.is_empty() {
                 label.check {

@@ -198,9 +198,8 @@ fn people_see_and_start_only_the_files_of_their_clusters() {
     consent["leave_out_blocked"] = true.into();
     let started = ana.act("all.yml", "start", &consent);
     assert_eq!(started["state"], "open", "{started}");
-    for position in 0..2 {
-        let run = windlass_tests::served::poll("a run", || served.runs().get(position).copied());
-        assert_eq!(start_of(&served, run).1, [""; 0]);
-    }
-    assert_eq!(start_of(&served, served.runs()[0]).0, "ana");
+    let fleet = served.runs()[0];
+    assert_eq!(start_of(&served, fleet), ("ana".to_owned(), Vec::new()));
+    let history = served.succeed(&["history", &fleet.to_string()]);
+    assert!(!history.contains("ana@"), "the server's user: {history}");
 }

@@ -1,4 +1,5 @@
 //! `windlass serve`: the real command, its page in a real browser, its API and its messages.
+#![cfg(test)]
 
 mod api;
 mod browser;

@@ -80,7 +80,8 @@ impl FileChange {
         } else {
             "Applying it cancels that run, which has changed nothing, and plans anew."
         });
-        text.line(format!("\ndigest {}", self.digest));
+        text.push('\n');
+        text.line(format!("digest {}", self.digest));
         text
     }
 }
@@ -115,7 +116,8 @@ impl Proposal {
             text.line(format!("warning: {warning}"));
         }
         if !self.stops.is_empty() {
-            text.line("\nthis starts again what was stopped or done before");
+            text.push('\n');
+            text.line("this starts again what was stopped or done before");
         }
         for stop in &self.stops {
             text.line(format!("  {stop}"));

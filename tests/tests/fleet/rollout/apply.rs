@@ -1,10 +1,13 @@
 //! `windlass apply`, repeated as CI would.
 
-use std::process::Output;
+use std::process::{Output, Stdio};
+use std::sync::mpsc;
 
 use chrono::{Days, NaiveDate, Utc};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use windlass_engine::Event;
+use windlass_tests::TIMEOUT;
 use windlass_tests::served::{Served, poll, try_until};
 
 use super::support::{simulated, stderr, write};
@@ -21,7 +24,20 @@ fn calendar(day: NaiveDate) -> String {
 }
 
 fn apply(served: &Served, more: &[&str]) -> Output {
-    served.run(&[&["apply", "-f", "patch.yaml"], more].concat())
+    let mut command = served.command(&[&["apply", "-f", "patch.yaml"], more].concat());
+    let child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let pid = Pid::from_child(&child);
+    let (sender, ended) = mpsc::channel();
+    std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
+    // A run that is stuck keeps the command waiting.
+    ended.recv_timeout(TIMEOUT).unwrap_or_else(|_| {
+        kill_process(pid, Signal::KILL).unwrap();
+        ended.recv().unwrap()
+    })
 }
 
 fn plan(served: &Served) -> Value {
@@ -161,10 +177,7 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
 #[test]
 fn a_workflow_without_a_goal_runs_once_under_each_name() {
     let mut served = Served::new();
-    served.simulate(
-        1,
-        &["--nodes", "3+3", "--speed", "1000", "--with", "hosted"],
-    );
+    served.simulate(1, &["--speed", "1000", "--with", "hosted"]);
     let file = "workflow: hosted-restart\noptions: {cluster: clusters/shop}\napprove: '*'\n";
     write(&served, "patch.yaml", file);
     plan(&served);

@@ -50,7 +50,7 @@ fn a_server_drives_a_run_through_any_context_for_its_cluster_or_start_says_why_n
     );
     assert!(
         ana.succeed(&["explain"])
-            .starts_with("Held up: the kubeconfig")
+            .contains("\nHeld up: the kubeconfig")
     );
 
     // Neither the recorded name nor the current context leads there.

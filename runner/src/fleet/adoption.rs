@@ -107,6 +107,9 @@ impl Runner {
         input: &Json,
         run: RunId,
     ) -> Result<Option<AdoptableRun>, Failure> {
+        if self.damage_of(run)?.is_some() {
+            return Ok(None);
+        }
         let journal = self.view()?;
         let view = journal.run(run)?.view;
         let state = &view.state;

@@ -50,7 +50,11 @@ impl RunBoard {
         }
         let mut found = BoardRuns::new();
         for record in self.runner.view()?.records_of(run) {
-            apply(&mut found, &record?);
+            match record {
+                // The fleet waits until it is set aside, and goes on with its other clusters.
+                Err(error) if crate::is_of_one_run(&error) => break,
+                record => apply(&mut found, &record?),
+            };
         }
         self.runs.send_if_modified(|board| {
             if let (Ok(runs), Some(found)) = (board, found.remove(&run)) {

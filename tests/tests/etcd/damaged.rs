@@ -155,7 +155,7 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
     {
         let id = run.to_string();
         let mut before = keys_and_values(&etcd, run);
-        before.retain(|entry| !entry["key"].as_str().unwrap().starts_with("/p/open/"));
+        before.retain(|entry| !entry["key"].as_str().unwrap().starts_with("/p/ended/"));
         let done = user.succeed(&["-o", "json", "journal", "set-aside", &id]);
         let done: Value = serde_json::from_str(&done).unwrap();
         let export = std::fs::read_to_string(done["export"].as_str().unwrap()).unwrap();

@@ -107,7 +107,7 @@ fn a_server_yields_its_cluster_only_to_one_that_has_reached_it() {
     // The first one has the simulator.
     let _simulator = std::mem::replace(&mut site.laptop, laptop);
     let run = site.start_detached();
-    site.await_view(run, |view| !view.steps.is_empty());
+    site.await_gate(run, FIRST_GATE);
     let claim = || site.store.claims().unwrap().into_values().next();
     let held = claim();
 
@@ -120,7 +120,7 @@ fn a_server_yields_its_cluster_only_to_one_that_has_reached_it() {
     // The length of the outage is the input: three times what a holder waits at this speed.
     std::thread::sleep(Duration::from_secs(5));
     assert_eq!(claim(), held);
-    await_text("blocked", || site.laptop.succeed(&["list"]));
+    site.assert_driven_by(run, &holder);
 
     assert!(other.terminate().success());
     other_link.heal();

@@ -48,10 +48,8 @@ fn a_server_drives_a_run_through_any_context_for_its_cluster_or_start_says_why_n
         String::from_utf8_lossy(&list.stdout).contains("blocked"),
         "{list:?}"
     );
-    assert!(
-        ana.succeed(&["explain"])
-            .contains("\nHeld up: the kubeconfig")
-    );
+    let explained = ana.succeed(&["explain"]);
+    assert!(explained.contains("Held up: the kubeconfig"), "{explained}");
 
     // Neither the recorded name nor the current context leads there.
     assert!(server.terminate().success());

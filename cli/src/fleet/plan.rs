@@ -77,7 +77,7 @@ impl FleetPlan {
         let candidates: Vec<_> = found.iter().map(|one| one.candidate.clone()).collect();
         let has_work = found
             .iter()
-            .any(|one| matches!(one.standing, MemberStanding::Work(..)));
+            .any(|one| !matches!(one.standing, MemberStanding::Done(_)));
         let mut found: Vec<_> = found.into_iter().map(Some).collect();
         let mut plan = Self {
             input: FleetInput {
@@ -123,9 +123,14 @@ impl FleetPlan {
     fn add(&mut self, found: FoundCluster, wave: &mut FleetWave) {
         let name = found.candidate.names[0].clone();
         let id = found.id;
-        let (prepared, adopts) = match found.standing {
+        let (prepared, adopts, at_target) = match found.standing {
             MemberStanding::Done(why) => return wave.done.push(DoneCluster { name, id, why }),
-            MemberStanding::Work(prepared, adopts) => (*prepared, adopts),
+            MemberStanding::Work(prepared, adopts) => (*prepared, adopts, None),
+            MemberStanding::Unchecked {
+                prepared,
+                adoption,
+                why,
+            } => (*prepared, Some(adoption), Some(why)),
         };
         let PreparedRun { plan, outline, .. } = &prepared;
         wave.clusters.push(FleetMember {
@@ -144,6 +149,7 @@ impl FleetPlan {
                 ..MemberForecast::default()
             }),
             adopts,
+            at_target,
         });
         let member = PlannedMember {
             endpoint: found.endpoint,

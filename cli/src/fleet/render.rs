@@ -63,7 +63,11 @@ pub(crate) fn text(plan: &FleetPlan) -> String {
         }
         for member in &wave.clusters {
             if let Some(Adoption { run, .. }) = member.adopts {
-                text.line(format!("  {} goes on with run {run:#}", member.name));
+                let what = match member.at_target {
+                    Some(_) => "is soaked and checked after",
+                    None => "goes on with",
+                };
+                text.line(format!("  {} {what} run {run:#}", member.name));
             }
         }
     }

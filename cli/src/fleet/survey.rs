@@ -178,7 +178,8 @@ async fn plan_one(
     let planner = within(CONNECT_LIMIT, app.runner.planner(&access)).await?;
     let id = planner.cluster().id().to_string();
     if let Some(why) = done.get(&id) {
-        return Ok((id, Ok(MemberStanding::Done(why.clone()))));
+        let standing = app.runner.standing_without_work(earlier, &id, why.clone());
+        return Ok((id, standing));
     }
     // The semaphore is never closed.
     let _turn = turns.acquire().await;

@@ -13,6 +13,7 @@ use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::labels;
 use crate::plan::{BlockingRun, Planner, PreparedRun, WorkflowInput};
+use crate::report::fleet::FleetTable;
 use crate::report::parent::fleet_of;
 use crate::rollout::WorkProfile;
 use crate::runner::{Runner, RunnerFuture};
@@ -20,7 +21,7 @@ use crate::runner::{Runner, RunnerFuture};
 /// What a new fleet takes from those that had its name.
 pub struct EarlierFleet {
     name: String,
-    /// The runs whose soak time and check the last one has not seen through, by cluster id.
+    /// The runs whose soak time and check none of them has seen through, by cluster id.
     unchecked: BTreeMap<String, RunId>,
 }
 
@@ -29,6 +30,13 @@ pub enum MemberStanding {
     Done(String),
     /// With an adoption, the plan is the one that its run has recorded.
     Work(Box<PreparedRun>, Option<Adoption>),
+    /// It lacks only its soak time and check, although its run has failed or was cancelled. The plan
+    /// is that run's.
+    Unchecked {
+        prepared: Box<PreparedRun>,
+        adoption: Adoption,
+        why: String,
+    },
 }
 
 /// An open run that a fleet may wait for.
@@ -42,13 +50,60 @@ impl Runner {
     /// `soaks` says whether the new fleet checks its clusters after a soak time.
     pub fn earlier_fleet(&self, name: &str, soaks: bool) -> Result<EarlierFleet, Failure> {
         self.check_journal_dir()?;
-        let journal = self.view_if_present()?.filter(|_| soaks);
-        let runs = journal.map(|journal| journal.runs().runs);
-        let last = runs.iter().flatten().rfind(|run| is_fleet_named(run, name));
-        let table = last.map(|run| self.fleet_table(run.run)).transpose()?;
-        Ok(EarlierFleet {
-            name: name.to_owned(),
-            unchecked: table.flatten().map(|it| it.unchecked()).unwrap_or_default(),
+        let mut unchecked = BTreeMap::new();
+        if soaks {
+            for (_, table) in self.fleets_named(name)? {
+                for row in &table.clusters {
+                    unchecked.remove(&row.cluster_id);
+                }
+                unchecked.extend(table.unchecked());
+            }
+        }
+        let name = name.to_owned();
+        Ok(EarlierFleet { name, unchecked })
+    }
+
+    /// Oldest first.
+    fn fleets_named(&self, name: &str) -> Result<Vec<(OpenRun, FleetTable)>, Failure> {
+        let runs = self.view_if_present()?.map(|journal| journal.runs().runs);
+        let mut fleets = Vec::new();
+        for run in runs.into_iter().flatten() {
+            if is_fleet_named(&run, name) {
+                fleets.extend(self.fleet_table(run.run)?.map(|table| (run, table)));
+            }
+        }
+        Ok(fleets)
+    }
+
+    /// Of the cluster with this id, which needs no run because of `why`.
+    pub fn standing_without_work(
+        &self,
+        earlier: &EarlierFleet,
+        id: &str,
+        why: String,
+    ) -> Result<MemberStanding, Failure> {
+        let Some(&run) = earlier.unchecked.get(id) else {
+            return Ok(MemberStanding::Done(why));
+        };
+        let state = match self.state_of(run) {
+            // One that was pruned ended long ago.
+            Err(failure) if failure.kind == FailureClass::NotFound => {
+                return Ok(MemberStanding::Done(why));
+            }
+            state => state?,
+        };
+        let prepared = self.recorded_plan(run, None)?;
+        let is_outdated = false;
+        let adoption = Adoption { run, is_outdated };
+        let has_failed = state.cancelling || matches!(state.ended, Some(RunEnd::Failed(_)));
+        Ok(if has_failed {
+            MemberStanding::Unchecked {
+                prepared,
+                adoption,
+                why,
+            }
+        } else {
+            MemberStanding::Work(prepared, Some(adoption))
         })
     }
 
@@ -69,20 +124,17 @@ impl Runner {
                     Some(found) if found.is_of_namesake && !self.has_changed_cluster(run)? => {
                         planner.open.retain(|open| open.id() != run);
                     }
-                    Some(found) => return self.adopted(found.adoption, &ours),
+                    Some(AdoptableRun { adoption, .. }) => {
+                        let prepared =
+                            self.recorded_plan(run, adoption.is_outdated.then_some(&ours))?;
+                        return Ok(MemberStanding::Work(prepared, Some(adoption)));
+                    }
                     None => {}
                 }
             }
             let reached = planner.reached(&mut input).await;
             if let Ok(Some(why)) = reached {
-                let unchecked = earlier.unchecked.get(planner.cluster.id().as_str());
-                return match unchecked.filter(|run| self.has_completed(**run)) {
-                    Some(&run) => {
-                        let is_outdated = false;
-                        self.adopted(Adoption { run, is_outdated }, &input)
-                    }
-                    None => Ok(MemberStanding::Done(why)),
-                };
+                return self.standing_without_work(earlier, planner.cluster.id().as_str(), why);
             }
             let starter = self.starter_with(planner, access).await?;
             starter.refuse_open_run(&input)?;
@@ -91,12 +143,6 @@ impl Runner {
             starter.refuse_plain_http(&prepared)?;
             Ok(MemberStanding::Work(Box::new(prepared), None))
         })
-    }
-
-    fn has_completed(&self, run: RunId) -> bool {
-        // One that was pruned ended long ago.
-        let read = self.view().and_then(|journal| journal.run(run));
-        read.is_ok_and(|read| matches!(read.view.state.ended, Some(RunEnd::Completed(_))))
     }
 
     /// `input` is the fleet's own for the run's cluster.
@@ -128,15 +174,20 @@ impl Runner {
         }))
     }
 
-    fn adopted(&self, adoption: Adoption, ours: &WorkflowInput) -> Result<MemberStanding, Failure> {
+    /// `ours` takes the place of the run's input.
+    fn recorded_plan(
+        &self,
+        run: RunId,
+        ours: Option<&WorkflowInput>,
+    ) -> Result<Box<PreparedRun>, Failure> {
         let journal = self.view()?;
-        let state = journal.run(adoption.run)?.view.state;
-        let mut plan = journal.plan_of(adoption.run).unwrap_or_default();
+        let state = journal.run(run)?.view.state;
+        let mut plan = journal.plan_of(run).unwrap_or_default();
         plan.workflow.clone_from(&state.workflow);
         plan.cluster = state.cluster.clone().unwrap_or_default();
         plan.warnings.clear();
         let mut input = state.input.clone();
-        if adoption.is_outdated {
+        if let Some(ours) = ours {
             input = ours.json()?;
             plan.scope.options = digest_of_options(&input);
             plan.digest = plan.digest_of_content();
@@ -152,17 +203,16 @@ impl Runner {
             p50_seconds: if state.ended.is_some() { 0 } else { work },
             ..Outline::default()
         };
-        let prepared = PreparedRun {
+        Ok(Box::new(PreparedRun {
             plan,
             outline,
             input,
             revision: state.revision,
-        };
-        Ok(MemberStanding::Work(Box::new(prepared), Some(adoption)))
+        }))
     }
 
     /// Marks the runs that have opened, or were left open, since the fleet was planned. Fails if
-    /// a fleet of its name still works on one of its clusters.
+    /// a fleet of its name still works on one of its clusters, or has left a run on another one.
     pub(super) fn adopt_open_runs(&self, fleet: &mut FleetInput) -> Result<(), Failure> {
         let journal = self.view_if_present()?;
         let open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
@@ -172,9 +222,9 @@ impl Runner {
             waves,
             ..
         } = fleet;
-        for run in open {
+        for run in &open {
             let mut members = waves.iter_mut().flat_map(|wave| &mut wave.clusters);
-            if let Some(other) = fleet_input(&run).filter(|other| other.name == *name) {
+            if let Some(other) = fleet_input(run).filter(|other| other.name == *name) {
                 if members.any(|ours| other.members().any(|(_, theirs)| theirs.id == ours.id)) {
                     return Err(Failure::new(
                         FailureClass::Busy,
@@ -190,7 +240,37 @@ impl Runner {
                 member.adopts = found.map(|found| found.adoption);
             }
         }
-        Ok(())
+        self.refuse_runs_left_out(fleet, open)
+    }
+
+    /// The fleet would give such a run no place, and start other clusters beside it.
+    fn refuse_runs_left_out(
+        &self,
+        fleet: &FleetInput,
+        mut open: Vec<OpenRun>,
+    ) -> Result<(), Failure> {
+        let is_outside = |id: &String| fleet.members().all(|(_, one)| one.id != *id);
+        open.retain(|run| !run.cancelling && run.cluster.as_ref().is_some_and(is_outside));
+        if open.is_empty() {
+            return Ok(());
+        }
+        let name = &fleet.name;
+        let earlier = self.fleets_named(name)?;
+        let ended = earlier.iter().filter(|(state, _)| state.ended.is_some());
+        let left: Vec<RunId> = ended.flat_map(|(_, table)| table.open_runs()).collect();
+        let Some(state) = open.iter().find(|state| left.contains(&state.run)) else {
+            return Ok(());
+        };
+        let run = state.run;
+        let cluster = self.run_label(state);
+        Err(Failure::new(
+            FailureClass::Busy,
+            format!(
+                "run {run:#} of an earlier fleet {name} is open on {cluster}, which this plan \
+                 leaves out"
+            ),
+            format!("wait until it has ended, or stop it: windlass cancel {run:#}"),
+        ))
     }
 }
 

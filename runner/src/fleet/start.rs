@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MAX_PAYLOAD_BYTES;
@@ -9,16 +10,25 @@ use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::fleet::{FLEET, FleetInput, REVISION};
 
 use crate::approval::{hold_request, starts_held};
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureClass};
 use crate::identity::BUILD;
+use crate::journal::StartLock;
 use crate::labels::reason_signal;
 use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
+use crate::shared::{JournalMember, UnitClaim, unblocked};
 use crate::start::{StartOptions, Started, mirror_is_taken};
 
 /// Leaves room for the other fields of the event.
 const INPUT_LIMIT: usize = MAX_PAYLOAD_BYTES - 4096;
+
+/// In etcd, this unit is claimed while a fleet's start is checked and recorded.
+const START_UNIT: &str = "start-fleet";
+
+/// Outlasts the lease of a process that has died with the claim.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLLS: u32 = 1200;
 
 #[derive(Clone, Debug)]
 pub struct FleetStart {
@@ -39,22 +49,36 @@ impl Runner {
     ) -> RunnerFuture<'a, (RunId, Started)> {
         Box::pin(async move {
             self.check_journal_dir()?;
-            self.adopt_open_runs(&mut start.input)?;
+            // Before a journal is created for it.
+            checked(&start.input)?;
             start.input.digest.clone_from(&start.digest);
             let by = start.options.requester();
             let StartOptions {
                 approvals,
                 reason,
                 replica,
+                file,
                 ..
             } = start.options;
-            let mut members = start.input.members();
-            let in_advance = members.any(|(_, member)| !member.approvals.is_empty());
+            let in_advance =
+                (start.input.members()).any(|(_, member)| !member.approvals.is_empty());
             let run = self.id_under_rules(
                 RunId::generate(clock.now()),
                 &self.member_names(&start.input),
                 in_advance || !approvals.is_empty(),
             )?;
+            let session = match self.worker().await {
+                None => Some(Session::open(self, clock, Some(run), &replica)?),
+                Some(_) if replica.changes_anything() => return Err(mirror_is_taken()),
+                Some(_) => None,
+            };
+            // Another fleet may have started since this one was planned, or be starting now.
+            let _turn = StartLock::take(self.journal_dir()?).await?;
+            let _shared_turn = self.claim_start().await?;
+            self.adopt_open_runs(&mut start.input)?;
+            if let Some(file) = file {
+                self.refuse_rival(&file.name, &start.input)?;
+            }
             let action = Action::Start {
                 workflow: FLEET.to_owned(),
                 revision: REVISION,
@@ -74,15 +98,11 @@ impl Runner {
                 by,
                 ..user_request(run, reason, action)
             };
-            if self.worker().await.is_none() {
-                let mut session = Session::open(self, clock, Some(run), &replica)?;
+            if let Some(mut session) = session {
                 session.replicas.attach_directory(clock).await?;
                 session.record(&request)?;
                 others.try_for_each(|request| session.record(&request))?;
                 return Ok((run, Started::Here(Box::new(session))));
-            }
-            if replica.changes_anything() {
-                return Err(mirror_is_taken());
             }
             let mut delivery = self.send(request, clock).await?;
             for request in others {
@@ -93,6 +113,40 @@ impl Runner {
                 Delivery::Worker | Delivery::Offline => (run, Started::HandedOver),
             })
         })
+    }
+
+    /// [`StartLock`] for all machines of a shared journal. Released when dropped.
+    async fn claim_start(&self) -> Result<Option<(UnitClaim, JournalMember)>, Failure> {
+        let Some(store) = self.etcd()? else {
+            return Ok(None);
+        };
+        let member = unblocked(move || JournalMember::join(&store)).await?;
+        for _ in 0..POLLS {
+            if let Ok(claim) = member.claim(START_UNIT).await? {
+                return Ok(Some((claim, member)));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(Failure::new(
+            FailureClass::Busy,
+            "the start of another fleet on this journal does not finish",
+            "end its command, then retry",
+        ))
+    }
+
+    fn refuse_rival(&self, file: &str, fleet: &FleetInput) -> Result<(), Failure> {
+        let ids = fleet.members().map(|(_, one)| one.id.as_str()).collect();
+        let runs = self.file_runs(file)?;
+        let Some((rival, cluster)) = runs.rival(&ids)? else {
+            return Ok(());
+        };
+        let name = &rival.file.name;
+        let run = rival.state.run;
+        Err(Failure::new(
+            FailureClass::Busy,
+            format!("fleet {name}, run {run:#}, has started since the plan, and has {cluster} too"),
+            "apply the file again when it has finished that cluster",
+        ))
     }
 }
 

@@ -290,7 +290,9 @@ impl FleetTable {
     /// cluster id.
     pub(crate) fn unchecked(&self) -> BTreeMap<String, RunId> {
         let members = self.progress.input.members().zip(&self.progress.members);
-        let open = members.filter(|(_, one)| one.is_under_way() || one.is_counted_failure());
+        let open = members.filter(|(_, one)| {
+            one.state == MemberState::Pending || one.is_under_way() || one.is_counted_failure()
+        });
         open.filter_map(|((_, planned), one)| Some((planned.id.clone(), one.run?)))
             .collect()
     }

@@ -109,6 +109,9 @@ pub struct FleetMember {
     /// The run that the fleet waits for from its start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopts: Option<Adoption>,
+    /// Why it needs only its soak time and check, however the adopted run has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_target: Option<String>,
 }
 
 /// A [`PlanScope`] whose lines are positions in [`FleetInput::covered`].
@@ -224,6 +227,7 @@ impl Default for FleetMember {
             approved: None,
             forecast: None,
             adopts: None,
+            at_target: None,
         }
     }
 }

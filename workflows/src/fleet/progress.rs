@@ -171,12 +171,16 @@ impl FleetProgress {
     /// Adopted runs take their places at once, whatever their wave. Returns their clusters.
     pub(super) fn adopt_runs(&mut self, now: Timestamp) -> Vec<usize> {
         let members = self.input.members().enumerate();
-        let adoptions = members.filter_map(|(index, (_, one))| Some((index, one.adopts?)));
+        let adoptions = members
+            .filter_map(|(index, (_, one))| Some((index, (one.adopts?, one.at_target.clone()))));
         let (positions, adoptions): (Vec<_>, Vec<_>) = adoptions.unzip();
-        for (index, adoption) in positions.iter().zip(adoptions) {
+        for (index, (adoption, at_target)) in positions.iter().zip(adoptions) {
             self.members[*index].started_at = Some(now);
             self.members[*index].state = MemberState::Starting;
             self.on_start(*index, ChildStart::Adopted(adoption), now);
+            if let Some(why) = at_target {
+                self.on_start(*index, ChildStart::AtTarget(why), now);
+            }
         }
         positions
     }

@@ -237,9 +237,13 @@ impl PlanScope {
     }
 
     /// The name that a gate of a later plan has in this one. Hops are numbered from the release
-    /// that a run starts with.
+    /// that a run starts with. They have no name here unless they are the rest of this plan's way.
     pub fn name_of_gate(&self, now: &Self, gate: &str) -> Option<String> {
-        let hops_done = self.releases().count().checked_sub(now.releases().count());
+        let [way, rest] = [self, now].map(|scope| {
+            let minors = scope.releases().map(|it| it.split('.').take(2).collect());
+            minors.collect::<Vec<Vec<&str>>>()
+        });
+        let hops_done = way.strip_suffix(rest.as_slice()).map(<[_]>::len);
         if gate == "operators-before" && hops_done != Some(0) {
             return Some(format!("operators-hop-{}", hops_done?));
         }
@@ -325,6 +329,16 @@ mod tests {
         assert_eq!(name("operators-before"), "operators-hop-1");
         assert_eq!(name("release-pool-worker"), "release-pool-worker");
         assert_eq!(rest.name_of_gate(&whole, "ack-hop-1"), None);
+        let newer = scope(&[EUS[1], "release 4.18 (pinned before its hop)"], 4);
+        assert_eq!(
+            whole.name_of_gate(&newer, "ack-hop-1").unwrap(),
+            "ack-hop-2"
+        );
+        let beyond = [EUS[2], "release 4.19.3 (d)", "release 4.20.1 (e)"];
+        for other in [scope(&beyond, 4), scope(&beyond[..2], 4)] {
+            assert_eq!(whole.name_of_gate(&other, "ack-hop-1"), None);
+            assert_eq!(whole.name_of_gate(&other, "operators-before"), None);
+        }
     }
 
     #[test]

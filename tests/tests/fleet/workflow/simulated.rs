@@ -100,8 +100,17 @@ impl SimulatedFleet {
         let members = input.waves.iter_mut().flat_map(|wave| &mut wave.clusters);
         for (cluster, member) in members.enumerate() {
             let standing = self.standing(cluster, &input.name).await.unwrap();
-            let MemberStanding::Work(prepared, adopts) = standing else {
-                panic!("cluster {cluster} is done");
+            let (prepared, adopts) = match standing {
+                MemberStanding::Work(prepared, adopts) => (prepared, adopts),
+                MemberStanding::Unchecked {
+                    prepared,
+                    adoption,
+                    why,
+                } => {
+                    member.at_target = Some(why);
+                    (prepared, Some(adoption))
+                }
+                MemberStanding::Done(why) => panic!("cluster {cluster} is done: {why}"),
             };
             prepared.refuse_blocked().unwrap();
             member.adopts = adopts;
@@ -116,15 +125,23 @@ impl SimulatedFleet {
 
     /// Without a worker, it is only recorded.
     pub async fn start(&self, input: FleetInput) -> RunId {
+        self.try_start(input).await.unwrap()
+    }
+
+    /// As `apply` does, if the input has a file.
+    pub async fn try_start(&self, input: FleetInput) -> Result<RunId, Failure> {
         let start = FleetStart {
-            input,
             digest: "approved".to_owned(),
-            options: StartOptions::default(),
+            options: StartOptions {
+                file: input.file.clone(),
+                ..StartOptions::default()
+            },
+            input,
         };
         let clock = access_to(&self.sims[0]).settings.clock;
-        let (run, started) = self.runner.start_fleet(start, &clock).await.unwrap();
+        let (run, started) = self.runner.start_fleet(start, &clock).await?;
         close(started).await;
-        run
+        Ok(run)
     }
 
     /// Records the same update as a run of its own.

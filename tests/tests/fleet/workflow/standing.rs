@@ -8,19 +8,19 @@ use windlass_activities::windows::Calendar;
 use windlass_engine::control::Action;
 use windlass_engine::{Json, RunEnd, RunId};
 use windlass_runner::rollout::WorkProfile;
-use windlass_runner::{FleetStart, MemberStanding, ServeOptions, StartOptions};
+use windlass_runner::{MemberStanding, ServeOptions};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::shape::{AdminGate, NetworkPlugin};
 use windlass_sim::store::resources::MACHINESETS;
 use windlass_sim::{ClusterShape, Sim};
 use windlass_workflows::fleet::{
-    ApprovedScope, CLUSTER_SIGNAL, ClusterAction, ClusterCount, ClusterOverride, RolloutStrategy,
-    child_id,
+    AppliedFile, ApprovedScope, CLUSTER_SIGNAL, ClusterAction, ClusterCount, ClusterOverride,
+    RolloutStrategy, child_id,
 };
 
 use super::children::{child, finish, send};
 use super::scripted::{HOUR, MINUTE, tolerating};
-use super::simulated::{SimulatedFleet, access_to};
+use super::simulated::SimulatedFleet;
 
 async fn add_worker(sim: &Sim) {
     let set = sim.store().list(&MACHINESETS).remove(0);
@@ -66,11 +66,12 @@ fn open_gates(clusters: &SimulatedFleet, run: RunId) -> Vec<String> {
         .collect()
 }
 
-/// `done: WHY`, `adopts RUN`, `work: GATES`, or the refusal.
+/// `done: WHY`, `adopts RUN`, `soaks after RUN`, `work: GATES`, or the refusal.
 async fn standing(clusters: &SimulatedFleet, cluster: usize, fleet: &str) -> String {
     match clusters.standing(cluster, fleet).await {
         Ok(MemberStanding::Done(why)) => format!("done: {why}"),
         Ok(MemberStanding::Work(_, Some(adoption))) => format!("adopts {}", adoption.run),
+        Ok(MemberStanding::Unchecked { adoption, .. }) => format!("soaks after {}", adoption.run),
         Ok(MemberStanding::Work(prepared, None)) => {
             prepared.refuse_blocked().unwrap();
             format!("work: {}", prepared.plan.gates().join(" "))
@@ -201,14 +202,8 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     assert_eq!(standing(&clusters, 0, "other").await, adopts);
     assert!(standing(&clusters, 1, "night").await.starts_with("work: "));
     assert!(standing(&clusters, 1, "other").await.contains("is open"));
-    let twice = FleetStart {
-        input: first_plan,
-        digest: String::new(),
-        options: StartOptions::default(),
-    };
-    let clock = access_to(&clusters.sims[0]).settings.clock;
-    let refusal = clusters.runner.start_fleet(twice, &clock).await.err();
-    assert!(refusal.unwrap().message.starts_with("fleet night is open"));
+    let refusal = clusters.try_start(first_plan.clone()).await.unwrap_err();
+    assert!(refusal.message.starts_with("fleet night is open"));
 
     for _ in 0..2 {
         let handed_over = clusters
@@ -222,6 +217,13 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     ));
     let cancelled = [0, 1].map(|cluster| clusters.state(child(old, cluster)).cancelling);
     assert_eq!(cancelled, [false, true]);
+
+    // The cancelled run is no obstacle; the one that goes on would hold no place.
+    let mut without = first_plan;
+    without.waves[1].clusters.clear();
+    let refusal = clusters.try_start(without).await.unwrap_err();
+    let left_open = format!("run {:#} of an earlier fleet night is open", child(old, 0));
+    assert!(refusal.message.starts_with(&left_open), "{refusal:?}");
 
     // With other terms, and with the adopted run in the last wave.
     clusters.update["pause_days"] = json!(15);
@@ -272,6 +274,78 @@ async fn a_canary_that_was_not_checked_is_soaked_again_by_the_next_fleet() {
     assert_eq!(clusters.rows(new), ["soaking"]);
     sleep(2 * HOUR).await;
     assert!(standing(&clusters, 0, "night").await.starts_with("done: "));
+    worker.handle().stop();
+    finish(worker).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canary_whose_run_failed_at_the_target_is_soaked_by_a_later_fleet() {
+    let clusters = SimulatedFleet::of(2);
+    let soak = RolloutStrategy {
+        min_success_seconds: 6 * 3600,
+        ..tolerating(0)
+    };
+    let mut elsewhere = clusters.plan(&[1, 1], soak.clone()).await;
+    elsewhere.waves.remove(0);
+    elsewhere.waves[0].clusters[0].approvals.clear();
+    let mut input = clusters.plan(&[1], soak.clone()).await;
+    input.waves[0].clusters[0].approvals.clear();
+    let old = clusters.start(input).await;
+    finish(clusters.resume(None).await).await;
+    let gate = open_gates(&clusters, child(old, 0)).remove(0);
+    send(&clusters, child(old, 0), Action::Reject { gate }).await;
+    finish(clusters.resume(None).await).await;
+    assert!(clusters.rows(old)[0].starts_with("failed"));
+    clusters.start_alone(0, true).await;
+    finish(clusters.resume(None).await).await;
+    // A fleet in between does not have the canary.
+    for fleet in [old, clusters.start(elsewhere).await] {
+        let handed_over = clusters.runner.hand_over_fleet(fleet, "ana", "test");
+        handed_over.await.unwrap();
+    }
+
+    let soaks = format!("soaks after {}", child(old, 0));
+    assert_eq!(standing(&clusters, 0, "night").await, soaks);
+    // As for a workflow without a goal, which only the journal knows to be done.
+    let earlier = clusters.runner.earlier_fleet("night", true).unwrap();
+    let id = clusters.sims[0].cluster_id();
+    let found = clusters
+        .runner
+        .standing_without_work(&earlier, id, String::new());
+    assert!(matches!(found, Ok(MemberStanding::Unchecked { .. })));
+
+    let new = clusters.start(clusters.plan(&[1], soak).await).await;
+    assert_eq!(clusters.rows(new), ["soaking"]);
+    finish(clusters.resume(Some(new)).await).await;
+    let state = clusters.state(new);
+    assert!(state.last_at.since(state.started_at) >= 6 * HOUR);
+    assert_eq!(clusters.table(new).summary(), "1 of 1 clusters done");
+    assert!(standing(&clusters, 0, "night").await.starts_with("done: "));
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_fleets_that_are_applied_at_once_only_one_starts() {
+    let clusters = SimulatedFleet::of(1);
+    let input = clusters.plan(&[1], tolerating(0)).await;
+    let apply = |name: &str| {
+        let mut input = input.clone();
+        name.clone_into(&mut input.name);
+        input.file = Some(AppliedFile {
+            name: name.to_owned(),
+            lines: Vec::new(),
+        });
+        clusters.try_start(input)
+    };
+    let worker = clusters
+        .runner
+        .serve(ServeOptions::default())
+        .await
+        .unwrap();
+    let outcomes: [_; 3] = tokio::join!(apply("night"), apply("night"), apply("other")).into();
+    let refusals = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
+    let refusals = refusals.filter(|refusal| refusal.message.starts_with("fleet "));
+    assert_eq!(refusals.count(), 2, "{outcomes:?}");
+    assert!(outcomes.iter().any(Result::is_ok), "{outcomes:?}");
     worker.handle().stop();
     finish(worker).await;
 }

@@ -63,6 +63,9 @@ impl Runner {
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
+            if let Some(hold) = self.missing_hold(&request)? {
+                self.record_request(hold, clock).await?;
+            }
             self.refuse_unverified(&request)?;
             let run = request.run;
             let is_decision = match &request.what {

@@ -13,7 +13,7 @@ use windlass_workflows::fleet::AppliedFile;
 use windlass_workflows::local::LocalUse;
 
 use crate::access::ClusterAccess;
-use crate::approval::{hold_request, starts_held};
+use crate::approval::{RuledCluster, hold_request, starts_held};
 use crate::claim::ClusterClaim;
 use crate::connect::COPIES;
 use crate::contexts::KnownContext;
@@ -204,8 +204,15 @@ impl Starter {
             let Planner { cluster, clock, .. } = &self.planner;
             let run = RunId::generate(clock.now());
             let name = prepared.outline.cluster_name.clone();
-            let names = [name.unwrap_or_else(|| cluster.id().to_string())];
-            let run = (self.runner).id_under_rules(run, &names, !options.approvals.is_empty())?;
+            let id = cluster.id().as_str();
+            let name = name.unwrap_or_else(|| id.to_owned());
+            let ruled = [RuledCluster::new(
+                id,
+                name,
+                input.workflow(),
+                &prepared.input,
+            )];
+            let run = (self.runner).id_under_rules(run, &ruled, !options.approvals.is_empty())?;
             let mut requests = Vec::from(self.requests(run, prepared, &options)?);
             requests.splice(1..1, hold_request(run));
             let dir = self.runner.journal_dir()?;

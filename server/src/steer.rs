@@ -3,6 +3,7 @@
 mod approval;
 mod recovery;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_engine::control::{Action, Refusal, Request, text_digest};
@@ -118,7 +119,7 @@ impl Steering {
     }
 
     /// Skipping a cluster lets a fleet go on without its result, as approving its gate would. A
-    /// retry needs no approver: it repeats an approved step, and never one that may have happened.
+    /// step's retry needs no approver: it never repeats a step that may have happened.
     fn check_rights(&self, rights: &RunRights<'_>, run: &TrackedRun) -> Result<(), Failure> {
         match self {
             Self::Approve { gate, .. } => {
@@ -129,13 +130,12 @@ impl Steering {
                 action: ClusterAction::Skip,
                 ..
             } => rights.approve(None),
+            Self::Cluster { cluster, .. } => rights.retry(cluster),
             Self::Unpause { .. } => rights.unpause(),
             Self::Note { .. } => rights.note(),
-            Self::Pause { .. }
-            | Self::Cluster { .. }
-            | Self::Resume
-            | Self::Retry { .. }
-            | Self::Cancel => rights.require(Role::Operator),
+            Self::Pause { .. } | Self::Resume | Self::Retry { .. } | Self::Cancel => {
+                rights.require(Role::Operator)
+            }
         }
     }
 
@@ -215,10 +215,13 @@ pub(crate) async fn send(
             let ends = matches!(action, Action::Cancel);
             return recovery::recover(tracker, &current, reason, ends).await;
         }
+        if matches!(action, Action::Unpause) && ApprovalSubject::pause(current.state()).is_some() {
+            // A name may select another run by now.
+            seen.ok_or_else(|| missing("the approval of a held run", "digest"))?;
+        }
         if with_children {
-            // All or nothing: a child's pause may need another role than the fleet's.
-            for child in fleet(tracker, &current)?.open_children(!pauses) {
-                let child = tracker.run(child)?;
+            // All or nothing.
+            for child in children(tracker, &current, !pauses)? {
                 steering.check_rights(&RunRights::of(tracker, &child), &child)?;
             }
         }
@@ -229,8 +232,8 @@ pub(crate) async fn send(
             tracker.refresh().await;
         }
         if with_children {
-            for child in fleet(tracker, &*tracker.run(run)?)?.open_children(!pauses) {
-                match submit(tracker, &*tracker.run(child)?, reason, action.clone()).await? {
+            for child in children(tracker, &*tracker.run(run)?, !pauses)? {
+                match submit(tracker, &child, reason, action.clone()).await? {
                     Ok(()) | Err(Refusal::RunEnded { .. }) => {}
                     Err(refusal) => return Err(refusal.into()),
                 }
@@ -326,6 +329,20 @@ fn fleet(tracker: &Tracker, run: &TrackedRun) -> Result<FleetTable, Failure> {
         let message = format!("run {:#} is not a fleet", run.state().run);
         Failure::usage(message, "name the fleet's run")
     })
+}
+
+/// Leaves out those that wait for an approver, since the fleet does not show what they ask.
+fn children(
+    tracker: &Tracker,
+    run: &TrackedRun,
+    paused: bool,
+) -> Result<Vec<Arc<TrackedRun>>, Failure> {
+    let open = fleet(tracker, run)?.open_children(paused).into_iter();
+    let mut children = open
+        .map(|child| tracker.run(child))
+        .collect::<Result<Vec<_>, _>>()?;
+    children.retain(|child| ApprovalSubject::pause(child.state()).is_none());
+    Ok(children)
 }
 
 fn changed(run: &TrackedRun) -> Failure {

@@ -476,9 +476,11 @@ impl Tracker {
             let redacted = redactor.record(&raw);
             let has_new_secret = redacted.is_some();
             let record = redacted.map_or(raw, Arc::new);
+            let tracked = Arc::new(self.begin(&record)?);
+            let name = windlass_runner::labels::cluster(tracked.state()).map(str::to_owned);
             let followed = FollowedRun {
-                tracked: Arc::new(self.begin(&record)?),
-                logbook: Logbook::plain(),
+                tracked,
+                logbook: Logbook::plain().on_cluster(name),
                 redactor,
                 has_new_secret,
             };

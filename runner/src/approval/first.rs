@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Timestamp};
+use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
 
 use crate::failure::{Failure, FailureClass};
 
@@ -14,8 +15,17 @@ const SIGNAL: &str = "first-approval";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ApprovalSubject {
-    Gate { name: String, step: CommandId },
-    Pause { since: Timestamp },
+    Gate {
+        name: String,
+        step: CommandId,
+    },
+    Pause {
+        since: Timestamp,
+    },
+    /// Of a fleet's cluster. It is open until the next decision on that cluster.
+    Retry {
+        cluster: String,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,6 +44,12 @@ impl ApprovalSubject {
     pub fn of(run: &OpenRun, action: &Action) -> Option<Self> {
         if let Action::Approve { gate, .. } = action {
             return Self::gate(run, gate);
+        }
+        if let Action::Signal { signal, payload } = action
+            && let Some(wanted) = decision(signal, payload)
+        {
+            let cluster = wanted.cluster;
+            return (wanted.action == ClusterAction::Retry).then_some(Self::Retry { cluster });
         }
         let recovers = matches!(action, Action::Signal { signal, payload }
             if signal == RECOVERY_SIGNAL && !matches!(payload.to(), Ok(Recovery::End(_))));
@@ -61,9 +77,14 @@ impl ApprovalSubject {
         let current = match self {
             Self::Gate { name, .. } => Self::gate(run, name),
             Self::Pause { .. } => Self::pause(run),
+            Self::Retry { .. } => return run.ended.is_none(),
         };
         current.as_ref() == Some(self)
     }
+}
+
+fn decision(signal: &str, payload: &Json) -> Option<ClusterOverride> {
+    (signal == CLUSTER_SIGNAL).then(|| payload.to().ok())?
 }
 
 impl fmt::Display for ApprovalSubject {
@@ -71,6 +92,7 @@ impl fmt::Display for ApprovalSubject {
         match self {
             Self::Gate { name, .. } => write!(formatter, "gate {name}"),
             Self::Pause { .. } => formatter.write_str("the end of the pause"),
+            Self::Retry { cluster } => write!(formatter, "the retry of cluster {cluster}"),
         }
     }
 }
@@ -90,6 +112,14 @@ impl FirstApproval {
     pub fn collect(found: &mut Vec<Self>, event: &Event, run: &OpenRun) {
         found.extend(Self::of(event));
         found.retain(|first| first.subject.is_open(run));
+        if let Event::SignalReceived {
+            signal, payload, ..
+        } = event
+            && let Some(ClusterOverride { cluster, .. }) = decision(signal, payload)
+        {
+            let decided = ApprovalSubject::Retry { cluster };
+            found.retain(|first| first.subject != decided);
+        }
     }
 
     pub fn action(&self) -> Result<Action, Failure> {

@@ -4,8 +4,9 @@
 
 use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
+use windlass_workflows::fleet::CLUSTER_SIGNAL;
 
-use super::ApprovalSubject;
+use super::{ApprovalSubject, RuledCluster};
 use crate::adopt;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
@@ -59,10 +60,14 @@ impl Runner {
     pub(crate) fn id_under_rules(
         &self,
         run: RunId,
-        clusters: &[String],
+        clusters: &[RuledCluster],
         approves_in_advance: bool,
     ) -> Result<RunId, Failure> {
-        let Some(rule) = self.approval_rules()?.describe(clusters) else {
+        let rules = self.approval_rules()?;
+        if !rules.is_empty() {
+            self.refuse_renaming(&rules, clusters)?;
+        }
+        let Some(rule) = rules.describe(&RuledCluster::names(clusters)) else {
             return Ok(run);
         };
         if approves_in_advance {
@@ -77,10 +82,27 @@ impl Runner {
         Ok(RunId::from_bytes(bytes))
     }
 
+    /// The hold that must come before a request, if the run's starter did not get to send it. Any
+    /// other record would make the start look complete.
+    pub(crate) fn missing_hold(&self, request: &Request) -> Result<Option<Request>, Failure> {
+        let Some(hold) = hold_request(request.run) else {
+            return Ok(None);
+        };
+        let is_hold = matches!(request.what, Action::Pause) && request.by == hold.by;
+        if is_hold || matches!(request.what, Action::Start { .. } | Action::Cancel) {
+            return Ok(None);
+        }
+        let run = self.view()?.run(request.run)?.view.state;
+        Ok(awaits_hold(&run).then_some(hold))
+    }
+
     /// Refuses an approval from the command line where a rule applies.
     pub fn refuse_unverified(&self, request: &Request) -> Result<(), Failure> {
         let is_approval = matches!(request.what, Action::Approve { .. });
-        if !is_approval && !matches!(request.what, Action::Unpause) {
+        let may_be_one = is_approval
+            || matches!(request.what, Action::Unpause)
+            || matches!(&request.what, Action::Signal { signal, .. } if signal == CLUSTER_SIGNAL);
+        if !may_be_one {
             return Ok(());
         }
         let rules = self.approval_rules()?;
@@ -88,8 +110,8 @@ impl Runner {
             return Ok(());
         }
         let run = self.view()?.run(request.run)?.view.state;
-        match rules.describe(&self.cluster_names(&run)) {
-            Some(rule) if is_approval || ApprovalSubject::pause(&run).is_some() => {
+        match rules.describe(&self.ruled_names(&run)) {
+            Some(rule) if is_approval || ApprovalSubject::of(&run, &request.what).is_some() => {
                 Err(Failure::new(
                     FailureClass::Forbidden,
                     format!("{rule}, and the command line can't prove who you are"),

@@ -5,9 +5,12 @@
 
 mod first;
 mod hold;
+mod names;
 mod rules;
 
 pub use first::{ApprovalSubject, FirstApproval, is_same_person};
 pub(crate) use hold::hold_request;
 pub use hold::{START_HOLD, awaits_hold, holds_start, needs_approver, starts_held};
+pub use names::LEFT_OUT;
+pub(crate) use names::RuledCluster;
 pub use rules::{ApprovalRule, ApprovalRules};

@@ -4,14 +4,9 @@ use std::fs;
 use std::io::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::OpenRun;
 use windlass_engine::journal::private;
-use windlass_workflows::fleet::{FleetInput, FleetMember};
 
-use crate::contexts::is_generated;
 use crate::failure::{Failure, FailureClass};
-use crate::fleet::fleet_input;
-use crate::labels::name_in_fleet;
 use crate::rollout::NamePattern;
 use crate::runner::Runner;
 
@@ -36,6 +31,12 @@ pub struct ApprovalRule {
 impl ApprovalRules {
     pub fn is_empty(&self) -> bool {
         self.not_starter.is_empty() && self.two_approvers.is_empty()
+    }
+
+    /// Whether it has each pattern that the other has.
+    pub fn includes(&self, other: &Self) -> bool {
+        let has = |ours: &[String], theirs: &[String]| theirs.iter().all(|it| ours.contains(it));
+        has(&self.not_starter, &other.not_starter) && has(&self.two_approvers, &other.two_approvers)
     }
 
     /// A rule for one of a fleet's clusters holds for the fleet.
@@ -77,23 +78,6 @@ impl ApprovalRule {
 }
 
 impl Runner {
-    /// The names that roles and rules are matched against: a run's cluster, or all of a fleet's.
-    pub fn cluster_names(&self, run: &OpenRun) -> Vec<String> {
-        match fleet_input(run) {
-            Some(input) => self.member_names(&input),
-            None => vec![self.run_label(run)],
-        }
-    }
-
-    /// The names that the runs of a fleet's clusters get.
-    pub(crate) fn member_names(&self, fleet: &FleetInput) -> Vec<String> {
-        let name = |member: &FleetMember| {
-            let known = is_generated(&member.name).then(|| self.known_context(&member.id));
-            name_in_fleet(&member.name, known.flatten().as_ref())
-        };
-        fleet.members().map(|(_, member)| name(member)).collect()
-    }
-
     /// What a server last recorded. A journal that does not exist has none.
     pub fn approval_rules(&self) -> Result<ApprovalRules, Failure> {
         let text = match self.etcd() {

@@ -64,7 +64,7 @@ impl Runner {
                 (start.input.members()).any(|(_, member)| !member.approvals.is_empty());
             let run = self.id_under_rules(
                 RunId::generate(clock.now()),
-                &self.member_names(&start.input),
+                &self.ruled_members(&start.input),
                 in_advance || !approvals.is_empty(),
             )?;
             let session = match self.worker().await {

@@ -89,6 +89,19 @@ impl Caller {
         self.rules.on(clusters)
     }
 
+    /// A start is held by the journal's rules, which a failed reload or another server may have
+    /// left weaker than this server's.
+    pub(crate) fn check_rules_are_recorded(&self, recorded: &ApprovalRules) -> Result<(), Failure> {
+        if recorded.includes(&self.rules) {
+            return Ok(());
+        }
+        Err(Failure::new(
+            FailureClass::Forbidden,
+            "this server has a rule about approvals that the journal lacks",
+            "give all servers the same --roles-file, then send this one SIGHUP",
+        ))
+    }
+
     /// Fails unless it has the role on each of the clusters.
     pub(crate) fn require(
         &self,

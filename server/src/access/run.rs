@@ -2,6 +2,7 @@
 
 use windlass_runner::approval::{ApprovalRule, ApprovalSubject, FirstApproval, is_same_person};
 use windlass_runner::{Failure, FailureClass};
+use windlass_workflows::fleet::MemberState;
 
 use super::caller::Role;
 use crate::tracker::{TrackedRun, Tracker};
@@ -10,6 +11,8 @@ pub(crate) struct RunRights<'a> {
     tracker: &'a Tracker,
     run: &'a TrackedRun,
     clusters: Vec<String>,
+    /// With the hosted clusters, which have rules but no roles.
+    ruled: Vec<String>,
     pub(crate) rule: ApprovalRule,
 }
 
@@ -17,10 +20,12 @@ impl<'a> RunRights<'a> {
     /// Those of the caller that the tracker is limited to.
     pub(crate) fn of(tracker: &'a Tracker, run: &'a TrackedRun) -> Self {
         let clusters = tracker.runner().cluster_names(run.state());
+        let ruled = tracker.runner().ruled_names(run.state());
         Self {
             tracker,
             run,
-            rule: tracker.caller().rules.on(&clusters),
+            rule: tracker.caller().rules.on(&ruled),
+            ruled,
             clusters,
         }
     }
@@ -39,6 +44,20 @@ impl<'a> RunRights<'a> {
             Some(subject) => self.approve(Some(&subject)),
             None => self.require(Role::Operator),
         }
+    }
+
+    /// The retry of a fleet's cluster can start a new run, whose first hop no gate precedes. So it is
+    /// an approval under a rule, and where it undoes an approver's skip.
+    pub(crate) fn retry(&self, cluster: &str) -> Result<(), Failure> {
+        let fleet = self.run.watched.fleet.iter();
+        let mut members = fleet.flat_map(|fleet| &fleet.progress.members);
+        let is_skipped = members
+            .any(|one| one.name == cluster && matches!(one.state, MemberState::Skipped { .. }));
+        if !is_skipped && !self.rule.applies() {
+            return self.require(Role::Operator);
+        }
+        let cluster = cluster.to_owned();
+        self.approve(Some(&ApprovalSubject::Retry { cluster }))
     }
 
     /// Without a subject it is a decision of one approver, such as to skip a cluster.
@@ -87,7 +106,7 @@ impl<'a> RunRights<'a> {
     /// Another server of the journal may have been given stricter rules than this one.
     pub(crate) fn check_rules_are_current(&self) -> Result<(), Failure> {
         let recorded = self.tracker.runner().approval_rules()?;
-        if self.rule.includes(recorded.on(&self.clusters)) {
+        if self.rule.includes(recorded.on(&self.ruled)) {
             return Ok(());
         }
         Err(Failure::new(
@@ -98,6 +117,11 @@ impl<'a> RunRights<'a> {
     }
 
     fn is_barred(&self, name: &str) -> Result<bool, Failure> {
-        Ok(self.rule.not_starter && is_same_person(&self.tracker.starter(self.run)?, name))
+        if !self.rule.not_starter {
+            return Ok(false);
+        }
+        let mut starters = self.tracker.adopters(self.run.state().run);
+        starters.push(self.tracker.starter(self.run)?);
+        Ok(starters.iter().any(|starter| is_same_person(starter, name)))
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use windlass_engine::secrets::{scrub, scrub_value};
 use windlass_engine::{Clock as _, RunId, SystemClock};
 use windlass_runner::report::format;
-use windlass_runner::{Failure, FailureClass, on_own_thread_with};
+use windlass_runner::{Failure, FailureClass, Runner, on_own_thread_with};
 
 use super::listing::{latest_runs, name_of, served};
 use super::outcome::{FileJob, FileOutcome, as_refusal, mark};
@@ -98,7 +98,8 @@ pub(crate) async fn submit(
     tracker.drivers.refuse_in_outage()?;
     let mut outcome = begin(tracker, &view.file, consent)?.outcome;
     let ended = tokio::time::timeout(wait, outcome.wait_for(Option::is_some)).await;
-    Ok(ended.ok().and_then(|ended| Option::clone(&*ended.ok()?)))
+    let ended = ended.ok().and_then(|ended| Option::clone(&*ended.ok()?));
+    Ok(ended.map(|ended| ended.seen_by(tracker.caller())))
 }
 
 fn begin(
@@ -153,9 +154,12 @@ async fn run(
     let source = served.source.clone();
     let own = file.clone();
     let caller = tracker.caller().clone();
+    let runner = tracker.runner().clone();
     let work = on_own_thread_with("plan", move || async move {
         let mut result = JobResult::default();
-        let done = result.reach(&*source, &own, &caller, consent).await;
+        let done = result
+            .reach(&runner, &*source, &own, &caller, consent)
+            .await;
         (result, done.err())
     });
     let ended = match work {
@@ -181,6 +185,7 @@ async fn run(
 impl JobResult {
     async fn reach(
         &mut self,
+        runner: &Runner,
         source: &dyn MaintenanceFiles,
         file: &MaintenanceFile,
         caller: &Caller,
@@ -193,6 +198,9 @@ impl JobResult {
         };
         consent.check(plan)?;
         let action = plan.action;
+        if action == FileAction::Start {
+            caller.check_rules_are_recorded(&runner.approval_rules()?)?;
+        }
         let terms = FileTerms {
             by: caller.name.clone(),
             reason: consent.reason,

@@ -86,6 +86,7 @@ pub(crate) async fn list(tracker: &Tracker) -> Result<Vec<FileView>, Failure> {
         let run = name_of(file).and_then(|name| runs.get(name));
         let FileWork { job, last } = served.work().get(&file.id).cloned().unwrap_or_default();
         let last = last.filter(|last| last.is_current(file, run));
+        let last = last.map(|last| last.seen_by(caller));
         let namesakes = files.iter().filter(|one| name_of(one) == name_of(file));
         let is_only = namesakes.count() == 1;
         Some(FileView {

@@ -8,6 +8,7 @@ use windlass_engine::{OpenRun, RunId, Timestamp};
 use windlass_runner::{Failure, FailureClass};
 
 use super::source::{FilePlan, MaintenanceFile};
+use crate::access::Caller;
 
 #[derive(Clone)]
 pub(crate) struct FileJob {
@@ -29,6 +30,37 @@ pub(crate) struct FileOutcome {
 }
 
 impl FileOutcome {
+    /// Without a plan, nothing says which clusters or runs a refusal names.
+    pub(super) fn seen_by(self: Arc<Self>, caller: &Caller) -> Arc<Self> {
+        let is_limited = self.plan.is_none() && !caller.sees_all();
+        let Some(kind) = self
+            .failure
+            .as_ref()
+            .filter(|_| is_limited)
+            .map(|it| it.kind)
+        else {
+            return self;
+        };
+        let message = if kind == FailureClass::Forbidden {
+            format!("{} lacks a role on one of the file's clusters", self.by)
+        } else if kind == FailureClass::Busy {
+            "another run is at work on one of the file's clusters".to_owned()
+        } else {
+            return self;
+        };
+        Arc::new(Self {
+            by: self.by.clone(),
+            plan: None,
+            failure: Some(Failure::new(
+                kind,
+                message,
+                "ask a viewer of all clusters which",
+            )),
+            basis: self.basis.clone(),
+            ..*self
+        })
+    }
+
     pub(super) fn is_current(&self, file: &MaintenanceFile, run: Option<&OpenRun>) -> bool {
         self.basis.0 == file.text && self.basis.1 == run.map(mark)
     }

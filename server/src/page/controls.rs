@@ -245,9 +245,14 @@ impl RunForms<'_> {
     /// The controls for one cluster of a fleet.
     pub(super) fn clusters(&self, fleet: &FleetTable) -> Markup {
         html! {
-            @if self.rights.require(Role::Operator).is_ok() {
-                (self.cluster_control(&RETRY_CLUSTER, fleet, ClusterAction::Retry))
+            @for first in &self.run.watched.first_approvals {
+                @if let ApprovalSubject::Retry { cluster } = &first.subject {
+                    p.tally {
+                        "Approvals to retry " (text::shown(cluster)) ": 1 of 2: " (text::shown(&first.by))
+                    }
+                }
             }
+            (self.cluster_control(&RETRY_CLUSTER, fleet, ClusterAction::Retry))
             @if self.rights.approve(None).is_ok() {
                 (self.cluster_control(&SKIP_CLUSTER, fleet, ClusterAction::Skip))
             }
@@ -261,7 +266,9 @@ impl RunForms<'_> {
         fleet: &FleetTable,
         action: ClusterAction,
     ) -> Markup {
-        let allowed = || fleet.clusters.iter().filter(|row| row.allows(action));
+        let may = |name: &str| action == ClusterAction::Skip || self.rights.retry(name).is_ok();
+        let allowed =
+            || (fleet.clusters.iter()).filter(|row| row.allows(action) && may(&row.cluster));
         if allowed().next().is_none() {
             return Markup::default();
         }

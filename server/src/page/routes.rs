@@ -4,6 +4,7 @@ use http::header::LOCATION;
 use http::{HeaderValue, Method, StatusCode};
 use maud::html;
 use windlass_engine::RunId;
+use windlass_runner::approval::ApprovalSubject;
 use windlass_runner::{Failure, FailureClass};
 
 use super::controls::RefusedForm;
@@ -82,10 +83,19 @@ async fn submit(
     let sent = async { steer::send(tracker, run, reason, seen, steering?).await };
     let sent = sent.await;
     let is_paused = || tracker.run(run).is_ok_and(|it| it.state().paused.is_some());
+    let awaits_second = |cluster: &str| {
+        let cluster = cluster.to_owned();
+        let subject = ApprovalSubject::Retry { cluster };
+        let given = tracker
+            .run(run)
+            .map(|it| it.watched.first_approvals.clone());
+        given.is_ok_and(|given| given.iter().any(|first| first.subject == subject))
+    };
     let done = match form.get("gate").filter(|gate| is_plain_name(gate)) {
         Some(gate) => format!("done={action}&gate={gate}"),
         // It was the first of two approvals.
         None if action == "unpause" && is_paused() => "done=approve".to_owned(),
+        None if form.get("cluster").is_some_and(awaits_second) => "done=approve".to_owned(),
         None => format!("done={action}"),
     };
     match sent {

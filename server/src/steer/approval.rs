@@ -34,7 +34,11 @@ pub(super) async fn submit(
         return send(action).await;
     };
     let rights = RunRights::of(tracker, run);
-    rights.approve(Some(&subject))?;
+    if let ApprovalSubject::Retry { cluster } = &subject {
+        rights.retry(cluster)?;
+    } else {
+        rights.approve(Some(&subject))?;
+    }
     rights.check_rules_are_current()?;
     if rights.completes(&subject, &run.watched.first_approvals)? {
         return send(action).await;

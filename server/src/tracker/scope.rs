@@ -24,7 +24,7 @@ impl Tracker {
 
     /// A fleet shows all its clusters, so it takes a role on each.
     pub(crate) fn shows(&self, run: &OpenRun) -> bool {
-        let names = || self.runner.cluster_names(run);
+        let names = || self.runner.shown_names(run);
         self.caller.sees_all() || names().iter().all(|name| self.caller.sees(name))
     }
 
@@ -65,6 +65,23 @@ impl Tracker {
             Err(failure) if failure.kind == FailureClass::Unavailable => Err(failure),
             Ok(_) | Err(_) => Err(no_such_run(text)),
         }
+    }
+
+    /// Who started the open fleets that wait for a run, or will at its cluster's turn.
+    pub(crate) fn adopters(&self, run: RunId) -> Vec<String> {
+        let starter = |fleet: &TrackedRun| {
+            let progress = &fleet.watched.fleet.as_ref()?.progress;
+            let planned = progress.input.members();
+            let adopted = planned.filter_map(|(_, one)| Some(one.adopts.as_ref()?.run));
+            let mut runs = adopted.chain(progress.members.iter().filter_map(|one| one.run));
+            runs.any(|one| one == run)
+                .then(|| fleet.watched.view.by.clone())
+        };
+        let runs = self.lock();
+        runs.open
+            .values()
+            .filter_map(|it| starter(&it.tracked))
+            .collect()
     }
 
     /// Who started a run, or its fleet. The caller need not see that fleet.

@@ -109,6 +109,13 @@ pub fn write(journal: &Path, histories: impl IntoIterator<Item = Vec<Event>>) ->
     runs
 }
 
+/// Writes a history under a given id.
+pub fn write_as(journal: &Path, run: RunId, events: Vec<Event>) {
+    let mut journal = open(journal);
+    append(&mut journal, run, 1, events);
+    Box::new(journal).close().expect("the journal closes");
+}
+
 /// A process that a parallel test spawns holds the lock, too, between fork and exec.
 fn open(dir: &Path) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);

@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_engine::RunId;
 
 use super::client::{HttpAnswer, HttpRequest};
@@ -35,6 +35,14 @@ pub fn request(served: &Served, name: &str, method: &str, path: &str) -> HttpReq
 pub fn act(served: &Served, name: &str, run: RunId, action: &str, body: &Value) -> HttpAnswer {
     let path = format!("/api/v1/runs/{run}/{action}");
     request(served, name, "POST", &path).json(body).send()
+}
+
+/// Approves the plan of a held run, as it is now.
+#[track_caller]
+pub fn approve_plan(served: &Served, name: &str, run: RunId) -> HttpAnswer {
+    let status = request(served, name, "GET", &format!("/api/v1/runs/{run}")).send();
+    let digest = status.header("windlass-state-digest");
+    act(served, name, run, "unpause", &json!({"digest": digest}))
 }
 
 fn write(served: &Served, name: &str, text: &str) {

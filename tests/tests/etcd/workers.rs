@@ -479,7 +479,9 @@ fn two_approvers_may_use_two_servers_at_the_same_moment() {
         });
     }
     poll("the refusal by a server without the rules", || {
-        let answer = without_rules.post(&format!("{path}/unpause"), &json!({}));
+        let status = without_rules.get(&path);
+        let seen = json!({"digest": status.header("windlass-state-digest")});
+        let answer = without_rules.post(&format!("{path}/unpause"), &seen);
         answer
             .body
             .contains("this server was not given")
@@ -491,7 +493,7 @@ fn two_approvers_may_use_two_servers_at_the_same_moment() {
     std::thread::scope(|scope| {
         for (server, name) in servers.iter().zip(["ben", "cy"]) {
             scope.spawn(move || {
-                let answer = team::act(server, name, run, "unpause", &json!({}));
+                let answer = team::approve_plan(server, name, run);
                 assert_eq!(answer.status, 200, "{}", answer.body);
             });
         }

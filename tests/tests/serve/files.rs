@@ -202,4 +202,25 @@ fn people_see_and_start_only_the_files_of_their_clusters() {
     assert_eq!(start_of(&served, fleet), ("ana".to_owned(), Vec::new()));
     let history = served.succeed(&["history", &fleet.to_string()]);
     assert!(!history.contains("ana@"), "the server's user: {history}");
+
+    let refusal = ben.act("one.yaml", "plan", &nothing)["error"].to_string();
+    assert!(refusal.contains("another run is at work"), "{refusal}");
+    let whole = ana.get("/one.yaml").json()["error"].to_string();
+    assert!(whole.contains("fleet all"), "{whole}");
+}
+
+#[test]
+fn nothing_starts_while_the_journal_lacks_a_rule_of_the_server() {
+    let served = serving("require not-starter sim-1\n");
+    let ana = Person(&served, "ana");
+    let consent = consent(&ana.ready("one.yaml", 0));
+    std::fs::remove_file(served.journal().join("approval-rules.json")).unwrap();
+    ana.post("/one.yaml/start", &consent);
+    try_until("the refusal", || {
+        let now = ana.get("/one.yaml").body;
+        now.contains("that the journal lacks")
+            .then_some(())
+            .ok_or(now)
+    });
+    assert_eq!(served.runs(), []);
 }

@@ -49,9 +49,15 @@ fn assert_refused(served: &Served, args: &[&str], why: &str) {
 
 /// A fleet on the clusters `dev-1` and `prod-1`, which is paused so that nothing drives it.
 fn fleet(served: &Served) -> RunId {
+    fleet_with(served, |_| {})
+}
+
+fn fleet_with(served: &Served, change: impl Fn(&mut Value)) -> RunId {
     let member = |name: &str| json!({"name": name, "id": name, "login": "", "input": {}, "plan": "", "expected_seconds": 1});
     let waves = json!([{"name": "all", "clusters": [member("dev-1"), member("prod-1")]}]);
-    let input = json!({"name": "spring", "workflow": "eus-update", "strategy": {}, "waves": waves});
+    let mut input =
+        json!({"name": "spring", "workflow": "eus-update", "strategy": {}, "waves": waves});
+    change(&mut input);
     let events = json!([
         {"RunStarted": {"workflow": "fleet", "revision": 1, "build": "0.1.0", "input": input, "by": "ana"}},
         {"RunPaused": {"by": "ana", "reason": "not yet"}},
@@ -296,7 +302,9 @@ fn a_fleet_starts_no_cluster_until_two_have_approved_its_plan() {
     );
     apply("plain.yaml", "its plan needs approval");
     let fleet = served.runs()[0];
-    let approve = |name| team::act(&served, name, fleet, "unpause", &json!({})).status;
+    let unseen = team::act(&served, "ana", fleet, "unpause", &json!({}));
+    assert!(unseen.body.contains("needs a digest"), "{}", unseen.body);
+    let approve = |name| team::approve_plan(&served, name, fleet).status;
     assert_eq!(approve("ana"), 200);
     assert_eq!(approve("ana"), 403);
     let status = served.succeed(&["status", &fleet.to_string()]);
@@ -309,4 +317,111 @@ fn a_fleet_starts_no_cluster_until_two_have_approved_its_plan() {
     served.await_history("its first step", child, |records| {
         records.iter().find_map(|it| it.event.asked())
     });
+}
+
+#[test]
+fn a_fleet_is_hidden_by_the_clusters_that_it_only_names() {
+    let mut served = Served::new();
+    let plain = fleet(&served);
+    let done = fleet_with(&served, |input| {
+        input["waves"][0]["done"] = json!([{"name": "vault", "id": "v", "why": "it is at 4.18.5"}]);
+    });
+    let blocked = fleet_with(&served, |input| {
+        input["warnings"] = json!(["vault is left out: it is degraded"]);
+    });
+    team::serve(&mut served, "ana viewer *-1 vault\nben viewer *-1\n", &[]);
+    let status = |name, run: RunId| get(&served, name, &format!("/api/v1/runs/{run}")).status;
+    let statuses = |name| [plain, done, blocked].map(|run| status(name, run));
+    assert_eq!(statuses("ana"), [200; 3]);
+    assert_eq!(statuses("ben"), [200, 404, 404]);
+}
+
+#[test]
+fn only_an_approver_undoes_a_skip() {
+    let mut served = Served::new();
+    let run = fleet(&served);
+    team::serve(&mut served, "ben operator *\ncy approver *\n", &[]);
+    let body = json!({"cluster": "prod-1", "reason": "because"});
+    let act = |name, action| team::act(&served, name, run, action, &body);
+    assert_eq!(act("cy", "skip").status, 200);
+    assert_forbidden(&act("ben", "retry"), "ben lacks the role approver");
+    assert_eq!(act("cy", "retry").status, 200);
+}
+
+#[test]
+fn under_a_rule_the_retry_of_a_cluster_is_an_approval() {
+    let mut served = Served::new();
+    let run = fleet(&served);
+    let roles = "* operator *\nben approver *\ncy approver *\nrequire two-approvers prod-*\n";
+    team::serve(&mut served, roles, &[]);
+    let body = json!({"cluster": "prod-1", "reason": "because"});
+    let act = |name, action| team::act(&served, name, run, action, &body);
+    assert_forbidden(&act("ana", "retry"), "ana lacks the role approver");
+    // The second round shows that an approval is used up.
+    for _ in 0..2 {
+        assert_eq!(act("ben", "skip").status, 200);
+        let retry = ["retry", &run.to_string(), "prod-1", "--reason", "because"];
+        assert_refused(&served, &retry, "can't prove who you are");
+        assert_eq!(act("ben", "retry").status, 200);
+        assert_forbidden(&act("ben", "retry"), "ben has approved already");
+        let page = get(&served, "cy", &format!("/runs/{run}")).body;
+        assert!(page.contains("retry prod-1: 1 of 2: ben"), "{page}");
+        assert_eq!(act("cy", "retry").status, 200);
+    }
+}
+
+#[test]
+fn the_starter_of_a_fleet_cannot_approve_in_a_run_that_it_adopts() {
+    let mut served = Served::new();
+    let sample = synthetic::gated(&served.journal(), TEXT);
+    let records = served.records(sample).into_iter();
+    let mut events: Vec<Event> = records.map(|record| record.event).collect();
+    if let Event::RunStarted { by, .. } = &mut events[0] {
+        "ben".clone_into(by);
+    }
+    let run = synthetic::write(&served.journal(), [events])[0];
+    fleet_with(&served, |input| {
+        input["waves"][0]["clusters"][1]["adopts"] = json!({"run": run, "is_outdated": false});
+    });
+    team::serve(&mut served, "* approver *\nrequire not-starter *\n", &[]);
+    let approve = |name| team::act(&served, name, run, "approve", &at_gate(TEXT));
+    assert_forbidden(&approve("ana"), "ana started");
+    assert_forbidden(&approve("ben"), "ben started");
+    assert_eq!(approve("cy").status, 200);
+}
+
+#[test]
+fn a_note_does_not_release_a_run_that_lacks_its_hold() {
+    let served = Served::new();
+    let sample = synthetic::gated(&served.journal(), TEXT);
+    let mut bytes = *sample.as_bytes();
+    bytes[8] = 0b1100_0000;
+    bytes[15] ^= 1;
+    let run = RunId::from_bytes(bytes);
+    let start = served.records(sample).remove(0).event;
+    synthetic::write_as(&served.journal(), run, vec![start]);
+    served.succeed(&["note", &run.to_string(), "is it stuck?"]);
+    let status = served.succeed(&["status", &run.to_string()]);
+    assert!(status.contains("its plan needs approval"), "{status}");
+}
+
+#[test]
+fn a_cluster_is_not_renamed_out_of_its_rule() {
+    let mut served = Served::new();
+    served.simulate(1, &["--nodes", "3+2", "--speed", "200"]);
+    team::serve(&mut served, "* operator *\nrequire not-starter sim*\n", &[]);
+    let run = served.start_gated(0);
+    team::act(&served, "ana", run, "cancel", &json!({}));
+    served.await_end(run);
+    let page = get(&served, "ana", "/").body;
+    assert!(page.contains("started eus-update on cluster sim"), "{page}");
+    let clusters = "clusters: [{contexts: sim, prefix: east-}]";
+    write(
+        &served,
+        "east.yaml",
+        &UPDATE.replace("approve: '*'", clusters),
+    );
+    let apply = ["apply", "-f", "east.yaml", "--yes", "--detach"];
+    assert_refused(&served, &apply, "cluster sim would lose a rule");
+    assert_eq!(served.runs(), [run]);
 }

@@ -1,0 +1,156 @@
+//! The names that roles and rules are matched against.
+
+use std::collections::BTreeMap;
+use std::slice::from_ref;
+
+use windlass_engine::{Json, OpenRun};
+use windlass_workflows::fleet::{FleetInput, FleetMember};
+use windlass_workflows::hosted::hosted_cluster;
+
+use super::ApprovalRules;
+use crate::contexts::is_generated;
+use crate::failure::{Failure, FailureClass};
+use crate::fleet::fleet_input;
+use crate::labels::{self, name_in_fleet};
+use crate::runner::Runner;
+
+/// Follows a cluster's name in a fleet's warning. That is all that a fleet records of the cluster.
+pub const LEFT_OUT: &str = " is left out: ";
+
+/// A cluster that a run works on.
+pub(crate) struct RuledCluster {
+    id: String,
+    name: String,
+    /// The hosted cluster on it, as `NAMESPACE/NAME`.
+    hosted: Option<String>,
+}
+
+impl RuledCluster {
+    pub(crate) fn new(id: &str, name: String, workflow: &str, input: &Json) -> Self {
+        let input = workflow.starts_with("hosted-").then_some(input);
+        Self {
+            id: id.to_owned(),
+            name,
+            hosted: input.and_then(hosted_cluster).map(String::from),
+        }
+    }
+
+    /// A hosted cluster counts with and without its namespace.
+    pub(super) fn names(clusters: &[Self]) -> Vec<String> {
+        let mut names = Vec::new();
+        for Self { name, hosted, .. } in clusters {
+            let short = hosted.as_deref().and_then(|it| it.rsplit('/').next());
+            let all = [Some(name.as_str()), hosted.as_deref(), short];
+            names.extend(all.into_iter().flatten().map(str::to_owned));
+        }
+        names
+    }
+}
+
+impl Runner {
+    /// What roles are matched against: a run's cluster, or those that a fleet works on.
+    pub fn cluster_names(&self, run: &OpenRun) -> Vec<String> {
+        match fleet_input(run) {
+            Some(input) => {
+                let name = |(_, one): (_, &FleetMember)| self.member_name(&one.name, &one.id);
+                input.members().map(name).collect()
+            }
+            None => vec![self.run_label(run)],
+        }
+    }
+
+    /// All clusters that a run shows: for a fleet, also those that it found done or left out.
+    pub fn shown_names(&self, run: &OpenRun) -> Vec<String> {
+        let Some(input) = fleet_input(run) else {
+            return vec![self.run_label(run)];
+        };
+        let members = input.members().map(|(_, one)| (&one.name, &one.id));
+        let planned = members.chain(input.done().map(|one| (&one.name, &one.id)));
+        let left_out = |warning: &String| Some(warning.split_once(LEFT_OUT)?.0.to_owned());
+        let names = planned.map(|(name, id)| self.member_name(name, id));
+        names
+            .chain(input.warnings.iter().filter_map(left_out))
+            .collect()
+    }
+
+    /// What rules are matched against: also the hosted clusters that a run works on.
+    pub fn ruled_names(&self, run: &OpenRun) -> Vec<String> {
+        RuledCluster::names(&fleet_input(run).map_or_else(
+            || {
+                let id = run.cluster.as_deref().unwrap_or_default();
+                vec![RuledCluster::new(
+                    id,
+                    self.run_label(run),
+                    &run.workflow,
+                    &run.input,
+                )]
+            },
+            |input| self.ruled_members(&input),
+        ))
+    }
+
+    pub(crate) fn ruled_members(&self, fleet: &FleetInput) -> Vec<RuledCluster> {
+        let ruled = |(_, one): (_, &FleetMember)| {
+            let name = self.member_name(&one.name, &one.id);
+            RuledCluster::new(&one.id, name, &fleet.workflow, &one.input)
+        };
+        fleet.members().map(ruled).collect()
+    }
+
+    /// The name that the run of a fleet's cluster gets.
+    fn member_name(&self, name: &str, id: &str) -> String {
+        let known = is_generated(name).then(|| self.known_context(id));
+        name_in_fleet(name, known.flatten().as_ref())
+    }
+
+    /// Fails if a cluster would lose a rule by getting another name than it last had.
+    pub(super) fn refuse_renaming(
+        &self,
+        rules: &ApprovalRules,
+        clusters: &[RuledCluster],
+    ) -> Result<(), Failure> {
+        let runs = self.view_if_present()?.map(|it| it.named_runs().runs);
+        let mut last = BTreeMap::new();
+        for run in runs.iter().flatten() {
+            let members = fleet_input(run).map(|input| self.ruled_members(&input));
+            last.extend(members.into_iter().flatten().map(|one| (one.id, one.name)));
+            last.extend(run.cluster.clone().zip(labels::name(run)));
+        }
+        for RuledCluster { id, name, .. } in clusters {
+            if let Some(old) = last.get(id)
+                && !rules.on(from_ref(name)).includes(rules.on(from_ref(old)))
+            {
+                return Err(Failure::new(
+                    FailureClass::Forbidden,
+                    format!(
+                        "cluster {old} would lose a rule about approvals under the name {name}"
+                    ),
+                    format!(
+                        "name it {old} in the file or the kubeconfig, or give {name} the same \
+                         rules in the server's roles file"
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hosted_cluster_counts_with_and_without_its_namespace() {
+        let input =
+            Json::of(&serde_json::json!({"terms": {"cluster": "clusters/prod-1"}})).unwrap();
+        let names = |workflow| {
+            RuledCluster::names(&[RuledCluster::new("id", "hub".to_owned(), workflow, &input)])
+        };
+        assert_eq!(
+            names("hosted-restart"),
+            ["hub", "clusters/prod-1", "prod-1"]
+        );
+        assert_eq!(names("eus-update"), ["hub"]);
+    }
+}

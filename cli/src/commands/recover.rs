@@ -72,11 +72,12 @@ async fn selected(app: &App, args: &Args) -> Result<Vec<RunId>, Failure> {
     if let Some(run) = &args.run {
         return Ok(vec![journal.resolve(run)?]);
     }
-    let held = journal
-        .runs()
-        .runs
-        .into_iter()
-        .filter(OpenRun::awaits_recovery);
+    let read = journal.open_runs();
+    // In etcd, damage is that of one run. In a directory, it hides all later records.
+    if let Some(damage) = read.damage.filter(|_| !app.runner.is_shared()) {
+        return Err(damage.into());
+    }
+    let held = read.runs.into_iter().filter(OpenRun::awaits_recovery);
     Ok(held.map(|run| run.run).collect())
 }
 

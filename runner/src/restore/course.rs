@@ -256,6 +256,7 @@ mod tests {
             let step = |class: &str| {
                 serde_json::json!({"ActivityScheduled": {
                     "command": 1, "activity": "a", "class": class, "input": null, "summary": "",
+                    "site": "",
                 }})
             };
             let pause = |by: &str| serde_json::json!({"RunPaused": {"by": by, "reason": "r"}});
@@ -263,8 +264,8 @@ mod tests {
                 's' => serde_json::json!({"RunStarted": {
                     "workflow": "w", "revision": 1, "build": "1", "input": null, "by": "ana",
                 }}),
-                'w' => step("Once"),
-                'o' => step("Observe"),
+                'w' => step("once"),
+                'o' => step("observe"),
                 'r' => serde_json::json!({"ActivityStarted": {"command": 1, "attempt": 2}}),
                 'c' => serde_json::json!({"CancelRequested": {"by": "ana"}}),
                 'p' => pause("ana"),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::{Semaphore, broadcast};
+use tokio::sync::broadcast;
 use windlass_activities::fleet::AwaitChild;
 use windlass_engine::{
     Activity as _, Clock, OpenCommand, OpenRun, Phase, Registry, RunId, Update, WorkerHandle,
@@ -10,7 +10,7 @@ use windlass_engine::{
 use windlass_workflows::fleet::{self, FLEET, FleetInput};
 
 use super::board::{BoardRuns, RunBoard};
-use super::port::{PLANS_AT_ONCE, WorkerPort};
+use super::port::WorkerPort;
 use crate::failure::Failure;
 use crate::runner::Runner;
 
@@ -58,7 +58,6 @@ impl FleetDrive {
                 fleet: run.run,
                 input,
                 sending: Arc::default(),
-                planning: Semaphore::new(PLANS_AT_ONCE),
                 is_handed_over: OnceLock::new(),
             }),
             updates: Some(updates),

@@ -1,9 +1,8 @@
 //! The fleet's activities, carried out through the worker's handle.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use windlass_activities::fleet::{
     ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
@@ -27,13 +26,6 @@ use crate::report::parent::requester;
 use crate::runner::Runner;
 use crate::start::plan_signal;
 
-/// A plan holds a cluster's pods in memory, and so does the first step of its run.
-pub(super) const PLANS_AT_ONCE: usize = 8;
-
-/// Half of what an attempt may take. After that a cluster is planned out of turn, so that slow ones
-/// can't make it fail.
-const LONGEST_QUEUE: Duration = Duration::from_secs(15 * 60);
-
 pub(super) struct WorkerPort {
     pub(super) runner: Runner,
     pub(super) handle: WorkerHandle,
@@ -42,7 +34,6 @@ pub(super) struct WorkerPort {
     pub(super) input: FleetInput,
     /// Held while a request is on its way, so that a cancellation can't overtake a start.
     pub(super) sending: Arc<Mutex<()>>,
-    pub(super) planning: Semaphore,
     /// Known once the fleet has been cancelled.
     pub(super) is_handed_over: OnceLock<bool>,
 }
@@ -168,12 +159,6 @@ impl WorkerPort {
         if let Some(open) = planner.blocking_run(&input) {
             return self.adopt(open, &approved).await;
         }
-        let clock = &reached.access.settings.clock;
-        let _planning = tokio::select! {
-            biased;
-            turn = self.planning.acquire() => turn.ok(),
-            () = clock.sleep_until(clock.now().plus(LONGEST_QUEUE)) => None,
-        };
         self.runner
             .refuse_own_etcd(&planner.cluster, &reached.access)
             .await?;

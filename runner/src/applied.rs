@@ -24,7 +24,7 @@ pub struct FileRun {
 }
 
 /// The reason with which a run is ended for a new one. That is no stop.
-pub const FILE_CHANGED: &str = "its file has changed";
+pub const FILE_CHANGED: &str = "replaced by apply, since its file has changed";
 
 /// The runs of the files with one name, and the open fleets of others.
 pub struct FileRuns {
@@ -32,8 +32,6 @@ pub struct FileRuns {
     /// Newest first.
     own: Vec<FileRun>,
     others: Vec<FileRun>,
-    /// By cluster id.
-    latest: BTreeMap<String, OpenRun>,
 }
 
 impl Runner {
@@ -42,7 +40,6 @@ impl Runner {
             runner: self.clone(),
             own: Vec::new(),
             others: Vec::new(),
-            latest: BTreeMap::new(),
         };
         let Some(journal) = self.view_if_present()? else {
             return Ok(found);
@@ -62,7 +59,6 @@ impl Runner {
                 };
                 (input.file.unwrap_or(unrecorded), clusters)
             } else if let Some(id) = &state.cluster {
-                (found.latest.entry(id.clone())).or_insert_with(|| state.clone());
                 let has_file = labels::file(&state).is_some();
                 let Some(file) = has_file.then(|| file_of(&journal, state.run)).flatten() else {
                     continue;
@@ -106,56 +102,119 @@ impl FileRuns {
         self.own.iter().filter(|run| run.state.ended.is_none())
     }
 
-    /// By cluster id, the last run of the file that has completed there, and the file as it was.
+    /// By cluster id, the last run of the file that has completed there, and the file as it was
+    /// when that run started.
     pub fn completed(&self) -> Result<BTreeMap<String, (RunId, &AppliedFile)>, Failure> {
         let mut completed = BTreeMap::new();
+        let mut seen = BTreeSet::new();
         for run in self.own.iter().rev() {
-            let candidates: Vec<RunId> = match self.runner.fleet_table(run.state.run)? {
-                Some(table) => table.clusters.iter().filter_map(|row| row.run).collect(),
-                None => vec![run.state.run],
-            };
-            let journal = self.runner.view()?;
-            for candidate in candidates {
-                let state = match journal.run(candidate) {
-                    // It never began, or was pruned.
-                    Err(failure) if failure.kind == FailureClass::NotFound => continue,
-                    read => read?.view.state,
-                };
-                if let (Some(id), Some(RunEnd::Completed(_))) = (state.cluster, state.ended) {
-                    completed.insert(id, (candidate, &run.file));
+            for (id, own) in self.runs_by_cluster(run)? {
+                // A later fleet may have adopted it.
+                if seen.insert(own) && self.state(own)?.is_some_and(|it| has_completed(&it)) {
+                    completed.insert(id, (own, &run.file));
                 }
             }
         }
         Ok(completed)
     }
 
-    /// How people have stopped the file's last run on each of `clusters`, by id: one sentence for
-    /// each cancellation, rejection and skip.
-    pub fn stops(&self, clusters: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
-        let mut stopped: BTreeMap<RunId, (&OpenRun, Vec<&String>)> = BTreeMap::new();
-        for id in clusters {
-            let Some(last) = self.own.iter().find(|run| run.clusters.contains_key(*id)) else {
-                continue;
-            };
-            // A run that a fleet has adopted began before it.
-            let own = (self.latest.get(*id)).filter(|run| run.last_at >= last.state.started_at);
-            if own.is_some_and(|run| matches!(run.ended, Some(RunEnd::Completed(_)))) {
-                continue;
+    fn runs_by_cluster(&self, run: &FileRun) -> Result<BTreeMap<String, RunId>, Failure> {
+        let id = run.state.run;
+        Ok(match self.runner.fleet_table(id)? {
+            Some(table) => {
+                let rows = table.clusters.into_iter();
+                rows.filter_map(|row| Some((row.cluster_id, row.run?)))
+                    .collect()
             }
-            for run in own.into_iter().chain([&last.state]) {
-                let (_, names) = stopped.entry(run.run).or_insert((run, Vec::new()));
-                names.push(&last.clusters[*id]);
-            }
+            None => run.clusters.keys().map(|one| (one.clone(), id)).collect(),
+        })
+    }
+
+    /// `None` if the run never started, or was pruned.
+    fn state(&self, run: RunId) -> Result<Option<OpenRun>, Failure> {
+        match self.runner.view()?.run(run) {
+            Err(failure) if failure.kind == FailureClass::NotFound => Ok(None),
+            read => Ok(Some(read?.view.state)),
         }
-        let mut stops = Vec::new();
-        for (id, (run, names)) in stopped {
-            let label = self.runner.run_label(run);
-            for record in self.runner.view()?.records_of(id) {
-                let stop = stop_in(&record?.event, &names);
-                stops.extend(stop.map(|stop| format!("{label}, run {id:#}: {stop}")));
+    }
+
+    /// How the file's last run on each of `clusters`, by id, was stopped: one sentence for each
+    /// cancellation, rejection and skip, and for each failed canary that is not tried again.
+    pub fn stops(&self, clusters: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
+        let mut stops = self.failed_canaries(clusters)?;
+        let mut left = clusters.clone();
+        for run in &self.own {
+            let is_last = |(id, _): &(&String, &String)| left.remove(id.as_str());
+            let ahead: Vec<_> = run.clusters.iter().filter(is_last).collect();
+            if ahead.is_empty() {
+                continue;
+            }
+            let by_cluster = self.runs_by_cluster(run)?;
+            let mut names = Vec::new();
+            for (id, name) in ahead {
+                let own = by_cluster.get(id).map(|own| self.state(*own));
+                match own.transpose()?.flatten() {
+                    Some(own) if has_completed(&own) => continue,
+                    Some(own) if own.run != run.state.run => {
+                        stops.extend(self.stops_of(&own, &[])?)
+                    }
+                    Some(_) | None => {}
+                }
+                names.push(name);
+            }
+            if !names.is_empty() {
+                stops.extend(self.stops_of(&run.state, &names)?);
             }
         }
         Ok(stops)
+    }
+
+    fn stops_of(&self, run: &OpenRun, clusters: &[&String]) -> Result<Vec<String>, Failure> {
+        let label = self.runner.run_label(run);
+        let mut stops = Vec::new();
+        for record in self.runner.view()?.records_of(run.run) {
+            let stop = stop_in(&record?.event, clusters);
+            stops.extend(stop.map(|stop| format!("{label}, run {:#}: {stop}", run.run)));
+        }
+        Ok(stops)
+    }
+
+    fn failed_canaries(&self, again: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
+        let Some(last) = self.own.first().map(|last| last.state.run) else {
+            return Ok(Vec::new());
+        };
+        let rows = self.runner.fleet_table(last)?;
+        let rows = rows.into_iter().flat_map(|table| table.clusters);
+        let failed = rows.filter(|row| row.canary && row.state == FleetRowState::Failed);
+        let passed_over = failed.filter(|row| !again.contains(row.cluster_id.as_str()));
+        let line = |row: FleetRow| {
+            format!(
+                "the canary {} failed in run {last:#}: {}",
+                row.cluster, row.reason
+            )
+        };
+        Ok(passed_over.map(line).collect())
+    }
+
+    /// A sentence for each pause that a person has put on an open run, or on its clusters' runs.
+    pub fn pauses(&self, run: &FileRun) -> Result<Vec<String>, Failure> {
+        let mut runs: BTreeSet<RunId> = self.runs_by_cluster(run)?.into_values().collect();
+        runs.insert(run.state.run);
+        let mut pauses = Vec::new();
+        for id in runs {
+            let Some(state) = self.state(id)?.filter(|state| state.ended.is_none()) else {
+                continue;
+            };
+            let label = self.runner.run_label(&state);
+            let pause = state.paused.filter(|pause| pause.reason != FILE_CHANGED);
+            pauses.extend(pause.map(|pause| {
+                format!(
+                    "{label}, run {id:#}, is paused by {}: {}",
+                    pause.by, pause.reason
+                )
+            }));
+        }
+        Ok(pauses)
     }
 
     /// An open fleet of another file that has not finished one of `clusters`, with its name.
@@ -172,6 +231,10 @@ impl FileRuns {
         }
         Ok(None)
     }
+}
+
+fn has_completed(run: &OpenRun) -> bool {
+    matches!(run.ended, Some(RunEnd::Completed(_)))
 }
 
 fn stop_in(event: &Event, clusters: &[&String]) -> Option<String> {

@@ -22,16 +22,24 @@ pub(crate) struct FileChange {
     pub(crate) difference: Vec<String>,
     /// Whether the run is no fleet, and has changed its cluster. Such a run is not replaced.
     pub(crate) is_under_way: bool,
+    /// The pauses that end with the run.
+    pub(crate) pauses: Vec<String>,
     pub(super) digest: String,
 }
 
 impl FileChange {
-    pub(super) fn of(app: &App, open: &FileRun, file: &FleetFile) -> Result<Self, Failure> {
+    pub(super) fn of(
+        app: &App,
+        open: &FileRun,
+        file: &FleetFile,
+        pauses: Vec<String>,
+    ) -> Result<Self, Failure> {
         let run = open.state.clone();
         Ok(Self {
             difference: difference(&open.file.lines, &file.applied.lines),
             is_under_way: run.workflow != FLEET && app.runner.has_changed_cluster(run.run)?,
-            digest: super::digest_of(&json!([run.run, file.applied])),
+            digest: super::digest_of(&json!([run.run, file.applied, pauses])),
+            pauses,
             run,
         })
     }
@@ -43,7 +51,7 @@ impl FileChange {
         Ok(())
     }
 
-    /// Ends the run, so that the file can be applied anew. What has changed a cluster goes on.
+    /// Ends the run, so that the file can be applied again. What has changed a cluster goes on.
     pub(crate) async fn replace(&self, app: &App, by: &str) -> Result<(), Failure> {
         let run = self.run.run;
         if self.run.workflow == FLEET {

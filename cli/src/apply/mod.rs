@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use windlass_engine::OpenRun;
 use windlass_runner::rollout::Labels;
 use windlass_runner::{ClusterStanding, Failure, FailureClass, FileRun};
+use windlass_workflows::FLEET;
 
 pub(crate) use change::FileChange;
 use past::FilePast;
@@ -60,7 +61,7 @@ impl Application {
         let id = planner.cluster().id().to_string();
         drop(planner);
         if let Some(open) = past.runs.open().find(|run| run.clusters.contains_key(&id)) {
-            return Self::of_open(app, file, open, Vec::new());
+            return Self::of_open(app, file, past, open, Vec::new());
         }
         let done = |why| {
             let name = access.named_context().map(str::to_owned);
@@ -93,7 +94,7 @@ impl Application {
                 let open = same.ok_or_else(|| failure.clone())?;
                 app.ui
                     .info(&format!("can't plan again: {}", failure.message));
-                return Self::of_open(app, file, open, Vec::new());
+                return Self::of_open(app, file, past, open, Vec::new());
             }
         };
         let is_in_file = |(id, name): (&String, &String)| {
@@ -102,11 +103,16 @@ impl Application {
                 || plan.done.iter().any(|one| one.id == *id)
                 || blocked.any(|one| one.id.as_ref().map_or(one.name == *name, |it| it == id))
         };
-        if let Some(open) = (past.runs.open()).find(|run| run.clusters.iter().any(is_in_file)) {
+        // Files without a name of their own are told apart by their clusters.
+        let is_named = file.name != file.procedure.name();
+        let is_its_run = |run: &&FileRun| {
+            (is_named && run.state.workflow == FLEET) || run.clusters.iter().any(is_in_file)
+        };
+        if let Some(open) = past.runs.open().find(is_its_run) {
             let members = plan.input.members().map(|(_, member)| member);
             let outside = members.filter(|one| !open.clusters.contains_key(&one.id));
             let outside = outside.map(|one| one.name.clone()).collect();
-            return Self::of_open(app, file, open, outside);
+            return Self::of_open(app, file, past, open, outside);
         }
         if plan.members.is_empty() && plan.blocked.is_empty() {
             let done = plan.done.into_iter().map(|one| (one.name, one.why));
@@ -120,11 +126,17 @@ impl Application {
     fn of_open(
         app: &App,
         file: &FleetFile,
+        past: &FilePast,
         open: &FileRun,
         outside: Vec<String>,
     ) -> Result<Self, Failure> {
-        if open.file != file.applied {
-            return Ok(Self::Changed(Box::new(FileChange::of(app, open, file)?)));
+        if open.file.lines.is_empty() {
+            let text =
+                "an earlier build started the open run, so the file can't be compared with it";
+            app.ui.notice(text);
+        } else if open.file != file.applied {
+            let change = FileChange::of(app, open, file, past.runs.pauses(open)?)?;
+            return Ok(Self::Changed(Box::new(change)));
         }
         let run = Box::new(open.state.clone());
         Ok(Self::Open { run, outside })

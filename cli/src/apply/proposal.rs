@@ -44,6 +44,13 @@ impl ProposedWork {
         }
     }
 
+    fn runs(&self) -> Box<dyn Iterator<Item = &PreparedRun> + '_> {
+        match self {
+            Self::One { prepared, .. } => Box::new(std::iter::once(prepared)),
+            Self::Fleet(plan) => Box::new(plan.members.values().map(|one| &one.prepared)),
+        }
+    }
+
     fn gates(&self) -> Vec<String> {
         match self {
             Self::One { prepared, .. } => prepared.plan.gates(),
@@ -62,8 +69,14 @@ impl Proposal {
             .map(|(_, name)| NamePattern(name.clone()));
         let unused = names.filter(|name| !approvals.iter().any(|gate| name.matches(gate)));
         let warnings = unused.map(|name| format!("approve: this plan has no gate {}", name.0));
-        let warnings = warnings.collect();
+        let mut warnings: Vec<String> = warnings.collect();
         approvals.retain(|gate| file.approves(gate));
+        for gate in approvals.extract_if(.., |gate| work.runs().any(|run| file.mistakes(gate, run)))
+        {
+            warnings.push(format!(
+                "approve: {gate} will ask, since a half-updated cluster counts its hops from 1 again"
+            ));
+        }
         Self {
             work,
             approvals,

@@ -51,6 +51,7 @@ impl Application {
                 "action": "replace",
                 "run": change.run.run,
                 "difference": change.difference,
+                "pauses": change.pauses,
                 "under_way": change.is_under_way,
             }),
             Self::Start(proposal) => proposal.value()?,
@@ -75,11 +76,14 @@ impl FileChange {
         }
         text.push('\n');
         text.line(if self.run.workflow == FLEET {
-            "Applying it ends that run and plans anew. The runs of clusters that have changed \
+            "Applying it ends that run and plans again. The runs of clusters that have changed \
              nothing are cancelled. The others go on as they began, and the new run waits for them."
         } else {
-            "Applying it cancels that run, which has changed nothing, and plans anew."
+            "Applying it cancels that run, which has changed nothing, and plans again."
         });
+        for pause in &self.pauses {
+            text.line(format!("A new run will not have this pause: {pause}"));
+        }
         text.push('\n');
         text.line(format!("digest {}", self.digest));
         text

@@ -95,7 +95,10 @@ async fn apply(app: &App, args: &Args, path: &Path) -> Outcome {
                     return Ok(declined(app));
                 }
                 change.replace(app, &current_user()).await?;
-                app.ui.info(&format!("run {:#} has ended", change.run.run));
+                let ended = change.run.run;
+                app.ui.notice(&format!(
+                    "run {ended:#} has ended; the file now needs a new one"
+                ));
                 continue;
             }
             Application::Start(proposal) => {
@@ -159,7 +162,7 @@ async fn print_status(app: &App, run: windlass_engine::RunId, exit: Exit) -> Out
 }
 
 fn declined(app: &App) -> Exit {
-    app.ui.info("nothing was changed");
+    app.ui.info("no run was started");
     Exit::NeedsPerson
 }
 
@@ -177,7 +180,7 @@ async fn agrees_to_change(
     if !app.ui.asks {
         return Err(needs_digest("--yes does not replace an open run", digest));
     }
-    let question = format!("End run {:#} and plan anew? [y/N]", change.run.run);
+    let question = format!("End run {:#} and plan again? [y/N]", change.run.run);
     Ok(app.ui.confirm(&question).await)
 }
 
@@ -214,7 +217,7 @@ fn refuse_other(given: Option<&str>, digest: &str) -> Result<(), Failure> {
     match given {
         Some(given) if given != digest => Err(Failure::new(
             FailureClass::NeedsPerson,
-            format!("nothing was changed: you approved {given}, but the digest is now {digest}"),
+            format!("no run was started: you approved {given}, but the digest is now {digest}"),
             format!("read what is above, then approve it with --digest {digest}"),
         )),
         Some(_) | None => Ok(()),
@@ -229,6 +232,6 @@ fn needs_digest(cause: &str, digest: &str) -> Failure {
     }
     words.retain(|word| !word.starts_with("--digest="));
     words.extend(["--digest".to_owned(), digest.to_owned()]);
-    let message = format!("nothing was changed: {cause}");
+    let message = format!("no run was started: {cause}");
     Failure::new(FailureClass::NeedsPerson, message, typed(words.into_iter()))
 }

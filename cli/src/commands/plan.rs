@@ -135,8 +135,7 @@ async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
 
 fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Result<(), Failure> {
     if app.global.is_markdown() {
-        let mut approved = plan.gates();
-        approved.retain(|gate| file.approves(gate));
+        let approved = plan.approved_by(file);
         app.ui
             .data(&PlanReview::of_fleet(plan, &approved).markdown())
     } else if app.ui.format == Format::Table {

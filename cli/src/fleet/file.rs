@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use windlass_cluster::{Connection, HubInventory};
-use windlass_runner::Failure;
 use windlass_runner::report::format;
 use windlass_runner::rollout::{
     ClusterSelection, ClusterSource, HUB_WAVE, LAST_WAVE, LabelQuery, Labels, NamePattern,
     SourceKind, WaveRule,
 };
+use windlass_runner::{Failure, PreparedRun};
+use windlass_workflows::EUS_UPDATE;
 use windlass_workflows::fleet::{AppliedFile, ClusterCount, RolloutStrategy};
 
 use super::keys;
@@ -131,6 +132,18 @@ impl FleetFile {
 
     pub(crate) fn approves(&self, gate: &str) -> bool {
         (self.approve.iter()).any(|(_, name)| NamePattern(name.clone()).matches(gate))
+    }
+
+    /// Whether an approved gate stands for a later hop in this plan than the file may mean, and the
+    /// file does not approve that one too.
+    pub(crate) fn mistakes(&self, gate: &str, run: &PreparedRun) -> bool {
+        let is_half_way = run.plan.workflow == EUS_UPDATE && run.outline.updates.len() < 2;
+        let meant = match gate.strip_suffix("hop-1") {
+            Some(stem) => format!("{stem}hop-2"),
+            None if gate == "operators-before" => "operators-hop-1".to_owned(),
+            None => return false,
+        };
+        is_half_way && run.plan.gates().iter().any(|own| own == gate) && !self.approves(&meant)
     }
 
     /// The options of one cluster.

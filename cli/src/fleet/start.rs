@@ -3,6 +3,7 @@
 use windlass_engine::RunId;
 use windlass_runner::{Failure, FleetStart, StartOptions, Started};
 
+use super::file::FleetFile;
 use super::plan::FleetPlan;
 use crate::app::App;
 
@@ -11,6 +12,16 @@ impl FleetPlan {
     pub(crate) fn gates(&self) -> Vec<String> {
         let of_clusters = self.cluster_gates().into_keys();
         of_clusters.chain(self.wave_gates()).collect()
+    }
+
+    /// Those of them that the file approves in advance.
+    pub(crate) fn approved_by(&self, file: &FleetFile) -> Vec<String> {
+        let mut gates = self.gates();
+        gates.retain(|gate| {
+            let mut members = self.members.values();
+            file.approves(gate) && !members.any(|one| file.mistakes(gate, &one.prepared))
+        });
+        gates
     }
 
     /// The approvals of `options` are any of [`Self::gates`].

@@ -36,7 +36,8 @@ pub(super) fn redirect(cluster: &mut ClusterEntry, deployment: &Value) -> Result
     let host = host.trim_matches(['[', ']']).to_owned();
     cluster.tls_server_name.get_or_insert(host);
     let port = server.port().map(|port| format!(":{port}"));
-    let (port, path) = (port.unwrap_or_default(), server.path());
+    let port = port.unwrap_or_default();
+    let path = server.path();
     cluster.server = Some(format!("{scheme}://{ip}{port}{path}"));
     Ok(())
 }

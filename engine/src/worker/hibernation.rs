@@ -116,7 +116,8 @@ impl Worker {
             last_seq: next_seq - 1,
             ended: false,
         };
-        let (registry, check) = (self.registry.clone(), self.options.scrutiny);
+        let registry = self.registry.clone();
+        let check = self.options.scrutiny;
         let loaded = self.with_history(head, |all| ReplayMachine::load(all, &registry, check))?;
         match (loaded, self.runs.get_mut(&run)) {
             (Ok(machine), Some(driven)) if machine.state.next_seq == next_seq => {

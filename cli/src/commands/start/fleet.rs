@@ -15,8 +15,7 @@ pub(super) async fn run(app: &App, args: &FleetArgs, consent: &Consent) -> Outco
     let file = args.read(app)?;
     let plan = FleetPlan::of_fleet(app, &file).await?;
     let mut shown = render::text(&plan);
-    let mut by_file = plan.gates();
-    by_file.retain(|gate| file.approves(gate));
+    let by_file = plan.approved_by(&file);
     if !by_file.is_empty() {
         shown.line(format!("approved in advance: {}", by_file.join(", ")));
     }
@@ -74,7 +73,8 @@ fn approved(plan: &FleetPlan, file: &FleetFile, consent: &Consent) -> Result<Vec
             next,
         ));
     }
-    gates.retain(|gate| consent.yes || consent.approve.contains(gate) || file.approves(gate));
+    let by_file = plan.approved_by(file);
+    gates.retain(|gate| consent.yes || consent.approve.contains(gate) || by_file.contains(gate));
     Ok(gates)
 }
 

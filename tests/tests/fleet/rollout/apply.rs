@@ -5,7 +5,7 @@ use std::sync::mpsc;
 
 use chrono::{Days, NaiveDate, Utc};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_engine::Event;
 use windlass_tests::TIMEOUT;
 use windlass_tests::served::{Served, poll, try_until};
@@ -150,6 +150,19 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
     let refused = apply(&served, &["--yes", "--detach"]);
     assert_ends(&refused, 3, &format!("+ options.{window}"));
     assert_eq!(served.runs().len(), 2);
+    let before_pause = digest(&served);
+    served.succeed(&["pause", &child.to_string(), "--reason", "incident"]);
+    let stale = apply(&served, &["--yes", "--detach", "--digest", &before_pause]);
+    assert_ends(&stale, 3, "paused by ana");
+    let elsewhere = format!("{ONE}  {window}\nclusters: {{contexts: sim-9}}\n");
+    let kubeconfig = std::fs::read_to_string(served.path("sim/kubeconfig")).unwrap();
+    let mut away: Value = serde_saphyr::from_str(&kubeconfig).unwrap();
+    away["contexts"][0]["name"] = "sim-9".into();
+    away["contexts"][0]["context"]["cluster"] = "gone".into();
+    write(&served, "away", &away.to_string());
+    write(&served, "moved.yaml", &elsewhere);
+    let moved = served.run(&["--kubeconfig", "away", "apply", "-f", "moved.yaml", "--yes"]);
+    assert_ends(&moved, 3, "+ clusters.contexts: sim-9");
     let agreed = apply(
         &served,
         &["--yes", "--detach", "--digest", &digest(&served)],
@@ -200,4 +213,51 @@ fn a_workflow_without_a_goal_runs_once_under_each_name() {
     assert_ends(&apply(&served, &["--yes"]), 0, "completed");
     assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
     assert_eq!(served.runs().len(), 3);
+
+    // Another run's success says nothing about a person's no.
+    let update = "name: new\nworkflow: hosted-restart\noptions:\n  cluster: clusters/shop\n";
+    write(
+        &served,
+        "patch.yaml",
+        &format!("{update}  window: {} 00:00-23:00 UTC\n", day(30)),
+    );
+    served.serve(&[]);
+    assert_ends(&apply(&served, &["--yes", "--detach"]), 0, "");
+    served.succeed(&["cancel", "latest", "--reason", "its file has changed"]);
+    served.await_end(served.runs()[3]);
+    served.succeed(&[
+        "start",
+        "hosted-restart",
+        "--cluster",
+        "clusters/shop",
+        "--yes",
+    ]);
+    assert_ends(
+        &apply(&served, &["--yes", "--detach"]),
+        3,
+        "cancelled by ana",
+    );
+}
+
+/// Catches: on a cluster that is half-way, the approval of the first hop passes for the second.
+#[test]
+fn an_approval_in_the_file_stays_with_its_hop() {
+    let served = simulated(1);
+    let file =
+        |gates: &str| format!("workflow: eus-update\noptions: {{to: 4.18}}\napprove: [{gates}]\n");
+    write(&served, "patch.yaml", &file("ack-hop-1"));
+    plan(&served);
+    assert_ends(&apply(&served, &["--yes"]), 3, "at gate ack-hop-2");
+    served.succeed(&["cancel", "latest"]);
+    assert_ends(&apply(&served, &["--yes"]), 1, "cancelled");
+
+    let half_way = plan(&served);
+    assert_eq!(half_way["approvals"], json!([]), "{half_way:#}");
+    assert!(
+        half_way["warnings"]
+            .to_string()
+            .contains("ack-hop-1 will ask")
+    );
+    write(&served, "patch.yaml", &file("ack-hop-*"));
+    assert_eq!(plan(&served)["approvals"], json!(["ack-hop-1"]));
 }

@@ -306,8 +306,8 @@ impl ApiTransport {
             field_manager: Some(crate::FIELD_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        let path = <Lease as kube::Resource>::url_path(&(), namespace);
-        let request = kube::core::Request::new(path)
+        let url = <Lease as kube::Resource>::url_path(&(), namespace);
+        let request = kube::core::Request::new(url)
             .patch(lease::NAME, &params, &Patch::Merge(patch))
             .map_err(|error| unreadable(&call, &error))?;
         let answer = self.exchange_unfenced(Some(client), call, request).await;

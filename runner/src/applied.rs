@@ -156,7 +156,7 @@ impl FileRuns {
                 match own.transpose()?.flatten() {
                     Some(own) if has_completed(&own) => continue,
                     Some(own) if own.run != run.state.run => {
-                        stops.extend(self.stops_of(&own, &[])?)
+                        stops.extend(self.stops_of(&own, &[])?);
                     }
                     Some(_) | None => {}
                 }

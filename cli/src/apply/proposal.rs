@@ -20,6 +20,7 @@ pub(crate) struct Proposal {
     reason: Option<String>,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a proposal is boxed")]
 pub(crate) enum ProposedWork {
     One {
         starter: Starter,

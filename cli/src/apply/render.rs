@@ -77,7 +77,8 @@ impl FileChange {
         text.push('\n');
         text.line(if self.run.workflow == FLEET {
             "Applying it ends that run and plans again. The runs of clusters that have changed \
-             nothing are cancelled. The others go on as they began, and the new run waits for them."
+             nothing are cancelled. The others go on as they began, and the new run waits for them. \
+             It can't start without their clusters."
         } else {
             "Applying it cancels that run, which has changed nothing, and plans again."
         });

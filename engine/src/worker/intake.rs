@@ -236,7 +236,7 @@ impl Worker {
     }
 
     pub(super) fn on_progress_request(&mut self, reply: oneshot::Sender<Vec<Progress>>) {
-        let of_run = |(run, driven): (&RunId, &Box<ActiveRun>)| -> Vec<Progress> {
+        let of_run = |run: &RunId, driven: &ActiveRun| -> Vec<Progress> {
             let progress = driven.progress.iter();
             progress
                 .map(|(command, reported)| {
@@ -252,8 +252,9 @@ impl Worker {
                 })
                 .collect()
         };
+        let all = self.runs.iter().flat_map(|(run, it)| of_run(run, it));
         // The caller may be gone.
-        let _ = reply.send(self.runs.iter().flat_map(of_run).collect());
+        let _ = reply.send(all.collect());
     }
 }
 

@@ -52,8 +52,9 @@ impl HibernatingRun {
         let run = request.run;
         let handle = worker.handle();
         let (started, worker) = tokio::join!(biased; handle.send(request), async {
-            tokio::spawn(worker.run())
+            Some(tokio::spawn(worker.run()))
         });
+        let worker = worker.unwrap();
         started.unwrap().unwrap();
         sleep(HOUR).await;
         Self {

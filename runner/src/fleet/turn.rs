@@ -52,15 +52,15 @@ impl MemberPlan {
         {
             return Ok(MemberTurn::Other(ChildStart::AtTarget(why)));
         }
-        let mut planned = planner.plan_rest(input).await;
+        let mut rest = planner.plan_rest(input).await;
         // A newer release is no reason to leave the approved one, as long as that is offered.
         if let Some(pinned) = pinned
-            && !planned.as_ref().is_ok_and(|now| self.news(now).is_empty())
+            && !rest.as_ref().is_ok_and(|now| self.news(now).is_empty())
             && let Ok(prepared) = planner.plan_rest(pinned).await
         {
-            planned = Ok(prepared);
+            rest = Ok(prepared);
         }
-        let prepared = planned?;
+        let prepared = rest?;
         prepared.refuse_blocked()?;
         let lines = self.news(&prepared);
         if lines.is_empty() {

@@ -47,16 +47,14 @@ impl RestoreNotice {
 
 impl Runner {
     pub(super) fn restore_notice(&self) -> Result<Option<RestoreNotice>, Failure> {
-        RestoreNotice::parse(match self.etcd()? {
-            Some(store) => store.restore_notice()?,
-            None => {
-                let path = self.unchecked_dir()?.join(FILE);
-                match fs::read_to_string(&path) {
-                    Ok(text) => Some(text),
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-                    Err(error) => return Err(Failure::io("reading", &path, &error)),
-                }
-            }
+        if let Some(store) = self.etcd()? {
+            return RestoreNotice::parse(store.restore_notice()?);
+        }
+        let path = self.unchecked_dir()?.join(FILE);
+        RestoreNotice::parse(match fs::read_to_string(&path) {
+            Ok(text) => Some(text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(Failure::io("reading", &path, &error)),
         })
     }
 

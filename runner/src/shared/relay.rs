@@ -447,10 +447,12 @@ impl JournalRelay {
             RelayNews::Started(run) => self.want(run),
             RelayNews::Requests(all) => all.into_iter().for_each(|one| self.on_request(one)),
             RelayNews::Missed(all, repaired) => {
-                all.into_iter().for_each(|one| self.on_stored(one));
-                repaired
-                    .into_iter()
-                    .for_each(|run| self.offer_if_unclaimed(run));
+                for one in all {
+                    self.on_stored(one);
+                }
+                for run in repaired {
+                    self.offer_if_unclaimed(run);
+                }
             }
         }
     }

@@ -134,6 +134,6 @@ async fn look_up(
         };
         (file.id.clone(), known)
     };
-    let found = join_all(files.iter().map(|file| of(file))).await;
+    let found = join_all(files.iter().map(of)).await;
     found.into_iter().collect()
 }

@@ -72,15 +72,11 @@ pub(super) fn mark(run: &OpenRun) -> (RunId, bool) {
 
 /// The request was well-formed, so it is the state of the file or its clusters that refuses it.
 /// Its texts are redacted.
-pub(super) fn as_refusal(failure: Failure) -> Failure {
-    let is_conflict = matches!(failure.kind, FailureClass::Usage | FailureClass::Failed);
-    Failure {
-        kind: if is_conflict {
-            FailureClass::NeedsPerson
-        } else {
-            failure.kind
-        },
-        message: scrub(&failure.message).into_owned(),
-        next: scrub(&failure.next).into_owned(),
+pub(super) fn as_refusal(mut failure: Failure) -> Failure {
+    if matches!(failure.kind, FailureClass::Usage | FailureClass::Failed) {
+        failure.kind = FailureClass::NeedsPerson;
     }
+    failure.message = scrub(&failure.message).into_owned();
+    failure.next = scrub(&failure.next).into_owned();
+    failure
 }

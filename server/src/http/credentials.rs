@@ -55,7 +55,7 @@ impl Credentials {
     /// Each file stands alone, so that a bad certificate keeps no removed token valid. Returns a
     /// line for the log about each.
     pub(super) fn reload(&mut self) -> (Vec<String>, Option<ApprovalRules>) {
-        let mut rules = None;
+        let mut required = None;
         let tokens = tokens(&self.options, &self.journal).and_then(|tokens| {
             tokens.save()?;
             self.tokens = tokens;
@@ -64,7 +64,7 @@ impl Credentials {
         let mut lines = vec![outcome("tokens", tokens)];
         if let Some(path) = &self.options.roles_file {
             let roles = RolesFile::read(path).map(|roles| {
-                rules = Some(ApprovalRules::clone(&roles.rules));
+                required = Some(ApprovalRules::clone(&roles.rules));
                 self.roles = Some(roles);
             });
             lines.push(outcome("roles", roles));
@@ -73,7 +73,7 @@ impl Credentials {
             let tls = tls::acceptor(files).map(|tls| self.tls = Some(tls));
             lines.push(outcome("certificate", tls));
         }
-        (lines, rules)
+        (lines, required)
     }
 
     pub(super) fn caller(&self, visitor: &Visitor) -> Caller {

@@ -58,14 +58,14 @@ async fn submit(
         Err(failure) => failure,
     };
     let view = files::find(tracker, id).await?;
-    let mut content = one(tracker, &view, form.get("reason"));
+    let mut shown = one(tracker, &view, form.get("reason"));
     let is_shown = view.failure() == Some(&failure);
-    content.notice = html! {
+    shown.notice = html! {
         div.refusal role="alert" hidden[is_shown] data-address=(address(&view)) {
             (explanation(&failure))
         }
     };
-    Ok(layout::page(tracker, call, status_of(&failure), &content))
+    Ok(layout::page(tracker, call, status_of(&failure), &shown))
 }
 
 fn address(view: &FileView) -> String {
@@ -110,8 +110,8 @@ fn explanation(failure: &Failure) -> Markup {
 
 fn list(tracker: &Tracker, files: &[FileView]) -> PageContent {
     let open = tracker.open();
-    let state = |run: &OpenRun| match open.iter().find(|one| one.state().run == run.run) {
-        Some(tracked) => StateLabel::of(tracked),
+    let label = |run: &OpenRun| match open.iter().find(|one| one.state().run == run.run) {
+        Some(found) => StateLabel::of(found),
         None => StateLabel::of_status(RunStatus::of(run)),
     };
     let body = html! {
@@ -132,7 +132,7 @@ fn list(tracker: &Tracker, files: &[FileView]) -> PageContent {
                                 (text::shown(&failure.message))
                             } @else if let Some(run) = &view.run {
                                 a href={ "/runs/" (run.run) } { (format!("run {:#}", run.run)) }
-                                " " (state(run))
+                                " " (label(run))
                             }
                         }
                     }

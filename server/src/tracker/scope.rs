@@ -33,13 +33,11 @@ impl Tracker {
             return true;
         }
         let open = self.lock().open.get(&run).map(|it| it.tracked.clone());
-        match open {
-            Some(open) => self.shows(open.state()),
-            None => {
-                let ended = self.lock().ended.get(&run).cloned();
-                ended.is_some_and(|it| self.shows(&it))
-            }
+        if let Some(open) = open {
+            return self.shows(open.state());
         }
+        let ended = self.lock().ended.get(&run).cloned();
+        ended.is_some_and(|it| self.shows(&it))
     }
 
     pub(super) fn refuse_hidden(&self, run: RunId) -> Result<(), Failure> {

@@ -3,13 +3,12 @@
 #[path = "../../../cli/src/clock.rs"]
 mod clock;
 
-use std::alloc::System;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::Utc;
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+use peak_alloc::PeakAlloc;
 use tokio::runtime::Runtime;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, PlainHttp, Settings};
@@ -24,7 +23,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::served::{Served, try_until};
 
 #[global_allocator]
-static HEAP: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+static HEAP: PeakAlloc = PeakAlloc;
 
 /// Set in a process that runs only the test of the heap.
 const ALONE: &str = "WINDLASS_TEST_ALONE";
@@ -38,8 +37,7 @@ const COUNTED_RUNS: usize = 4;
 const LIMIT_BYTES: usize = 200 << 10;
 
 fn heap_bytes() -> usize {
-    let stats = HEAP.stats();
-    stats.bytes_allocated - stats.bytes_deallocated
+    HEAP.current_usage()
 }
 
 /// The TCP connections of this process. Each watch has one.
@@ -93,7 +91,7 @@ async fn serve(served: &Served) -> (ActiveWorker, RunningServer) {
     let metrics = None;
     let worker = runner.serve(ServeOptions { replica, metrics }).await;
     let worker = worker.expect("the worker starts");
-    let server = bound.start(ServedWorker {
+    let running = bound.start(ServedWorker {
         owner: runner.worker().await.expect("the worker answers"),
         runner,
         handle: worker.handle().clone(),
@@ -105,7 +103,7 @@ async fn serve(served: &Served) -> (ActiveWorker, RunningServer) {
         },
         log: Box::new(|_| {}),
     });
-    (worker, server.expect("the server starts"))
+    (worker, running.expect("the server starts"))
 }
 
 fn start_waiting(served: &Served, cluster: usize) -> RunId {

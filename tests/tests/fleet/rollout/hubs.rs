@@ -146,8 +146,8 @@ fn a_server_finds_a_cluster_through_its_hub_and_stores_no_login() {
 fn a_cluster_is_reached_where_hive_reaches_it() {
     let served = simulated(1);
     let direct = login(&served, "sim");
-    let server = direct["clusters"][0]["cluster"]["server"].as_str().unwrap();
-    let port = server.rsplit(':').next().unwrap();
+    let url = direct["clusters"][0]["cluster"]["server"].as_str().unwrap();
+    let port = url.rsplit(':').next().unwrap();
     let hub = MockHub::start("the-hub");
     write(&served, "hub.yaml", &hub.kubeconfig(&direct));
     let sources = "clusters: {hive: hub, kubeconfig: hub.yaml}";

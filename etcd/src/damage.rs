@@ -60,12 +60,32 @@ impl EtcdStore {
             Ok(head) => return Ok(head),
             Err(error) => drop(self.blame(run, error)),
         }
+        self.substitute(run, entry, None)
+    }
+
+    /// For lists: a head for a run that has none, unless the run was removed.
+    pub(crate) fn lost_head(&self, run: RunId, unit: &str) -> EtcdResult<Option<HeadEntry>> {
+        let entry = KvEntry {
+            key: self.keys().of(KeyFolder::Head, run),
+            value: Vec::new(),
+            created: 0,
+            modified: 0,
+            lease: 0,
+        };
+        let damage = self.damage_of(run)?;
+        damage
+            .map(|_| self.substitute(run, &entry, Some(unit)))
+            .transpose()
+    }
+
+    fn substitute(&self, run: RunId, entry: &KvEntry, unit: Option<&str>) -> EtcdResult<HeadEntry> {
         let (cursor, state) = self.readable_state(run)?;
         let state = state.as_ref();
+        let own_unit = claim_unit(run, state.and_then(|state| state.cluster.as_deref()));
         let substitute = json!({
             "last": cursor.last,
             "ended": state.is_some_and(|state| state.ended.is_some()),
-            "unit": claim_unit(run, state.and_then(|state| state.cluster.as_deref())),
+            "unit": unit.unwrap_or(&own_unit),
             "hash": cursor.hash,
             "place": 0,
             "version": "",

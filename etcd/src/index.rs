@@ -4,7 +4,7 @@
 //! heads that were created since. So appends need not maintain it, and it stays right beside a build
 //! that does not know it. It only says which heads to read; they alone say what has ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::RunId;
@@ -37,7 +37,10 @@ struct RunIndex {
 impl EtcdStore {
     /// The open runs, oldest first.
     pub fn open_runs(&self) -> EtcdResult<Vec<EtcdRun>> {
-        self.describe_each(&self.open_entries(&[], 0)?)
+        let index = self.index(0)?.stored;
+        let mut heads = self.indexed_heads(&index, BTreeSet::new())?;
+        heads.retain(|head| !head.position().ended);
+        self.describe_each(&heads)
     }
 
     /// The positions of the open runs and of those in `also`, oldest first.
@@ -48,13 +51,12 @@ impl EtcdStore {
 
     /// The open and the ended runs of a unit, oldest first.
     pub fn runs_of(&self, unit: &str) -> EtcdResult<Vec<EtcdRun>> {
-        let StoredIndex { revision, open, .. } = self.index(0)?.stored;
+        let mut index = self.index(0)?.stored;
         let folder = self.keys().ended(unit, "");
         let ended = self.list(KvRange::under(&folder))?.into_iter();
         let ended = ended.filter_map(|entry| entry.key.strip_prefix(&folder)?.parse().ok());
-        let open = open.into_iter().filter(|(_, of)| of == unit);
-        let runs = open.map(|(run, _)| run).chain(ended).collect();
-        let mut heads = self.some_heads(revision, runs, 0)?;
+        index.open.retain(|_, of| of == unit);
+        let mut heads = self.indexed_heads(&index, ended.collect())?;
         heads.retain(|head| head.unit() == unit);
         self.describe_each(&heads)
     }
@@ -64,7 +66,7 @@ impl EtcdStore {
     pub fn update_index(&self) -> EtcdResult<()> {
         let index = self.index(0)?;
         let known = &index.stored;
-        let heads = self.some_heads(known.revision, known.open.keys().copied().collect(), 0)?;
+        let heads = self.indexed_heads(known, BTreeSet::new())?;
         let (ended, open): (Vec<_>, Vec<_>) = heads.iter().partition(|head| head.position().ended);
         let open = open.iter().map(|head| (head.run, head.unit().to_owned()));
         let next = StoredIndex {
@@ -86,6 +88,24 @@ impl EtcdStore {
         let is_unchanged = KvCondition::ModifiedAt(key.clone(), index.modified);
         let put = KvOperation::Put(key, to_json(&next)?);
         self.transact(vec![is_unchanged], vec![put]).map(drop)
+    }
+
+    /// The heads of the index's open runs, of newer runs and of `also`. An open run that has lost its
+    /// head gets a substitute, so that it still blocks its cluster.
+    fn indexed_heads(
+        &self,
+        index: &StoredIndex,
+        mut also: BTreeSet<RunId>,
+    ) -> EtcdResult<Vec<HeadEntry>> {
+        also.extend(index.open.keys());
+        let found = self.some_heads(index.revision, also, 0)?;
+        let has_head: BTreeSet<RunId> = found.iter().map(|head| head.run).collect();
+        let mut heads = Vec::new();
+        for (run, unit) in index.open.iter().filter(|(run, _)| !has_head.contains(run)) {
+            heads.extend(self.lost_head(*run, unit)?);
+        }
+        heads.extend(found);
+        Ok(heads)
     }
 
     /// As of a revision; 0 is now.

@@ -23,6 +23,7 @@ use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::labels;
 use crate::ownership::{self, Ownership};
 use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::restore::lacked_position;
 use crate::runner::{Runner, RunnerFuture};
 use crate::select::is_named;
 use crate::session::Session;
@@ -194,7 +195,9 @@ impl RunAdoption<'_> {
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
             let is_superseded = self.is_superseded(&ownership, &found);
-            paused += usize::from(self.import(&mut session, found, is_superseded)?);
+            let on_lease = ownership.positions().on_lease(found.run);
+            let is_paused = self.import(&mut session, found, is_superseded, on_lease.as_deref())?;
+            paused += usize::from(is_paused);
         }
         // Only now: until the import, this journal's own replica may be ahead of it.
         session.attach_replica(&cluster, Some(ownership)).await?;
@@ -226,6 +229,7 @@ impl RunAdoption<'_> {
         session: &mut Session,
         found: Adoptable,
         is_superseded: bool,
+        on_lease: Option<&str>,
     ) -> Result<bool, Failure> {
         let Adoptable {
             run,
@@ -246,7 +250,9 @@ impl RunAdoption<'_> {
             record.seq > replicated && matches!(record.event, Event::RunAdopted { .. })
         };
         let already_ours = started_here || history.iter().any(is_adoption);
-        let is_complete = (required || already_ours) && !is_superseded;
+        // Even a required replica is behind if it comes from a backup.
+        let lacked = on_lease.and_then(|position| lacked_position(&history, position, required));
+        let is_complete = (required || already_ours) && !is_superseded && lacked.is_none();
         let was_paused = OpenRun::fold(&history).is_some_and(|state| state.paused.is_some());
 
         let mut events = Vec::new();
@@ -260,9 +266,10 @@ impl RunAdoption<'_> {
             });
         }
         if !is_complete && !was_paused {
+            let lacked = lacked.map(|it| format!("; the cluster's lease says that the run {it}"));
             events.push(Event::RunPaused {
                 by: current_user(),
-                reason: PAUSE_REASON.to_owned(),
+                reason: format!("{PAUSE_REASON}{}", lacked.unwrap_or_default()),
             });
         }
         if !events.is_empty() {

@@ -21,12 +21,15 @@ pub(super) struct RunPosition {
     #[serde(flatten)]
     event: EventMark,
     what: RunMilestone,
-    /// How often the run was adopted or repaired. Each starts its history over on purpose.
+    /// How often the run was adopted from a replica or repaired. Each accepts a loss on purpose.
     #[serde(default)]
     era: u32,
     /// Its last pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pause: Option<EventMark>,
+    /// It was cancelled or rejected, which `what` forgets with the first step that reverts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    stopped: bool,
 }
 
 /// The time tells an event from the one that takes its place after a restore.
@@ -90,14 +93,39 @@ impl RunPosition {
 
     /// Whether it shows what a person did, which no write to the cluster may follow.
     pub(super) fn is_decision(&self) -> bool {
-        self.is_stop() || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
-    }
-
-    /// Whether a person has said no to the run, or to a part of it.
-    pub(super) fn is_stop(&self) -> bool {
         use RunMilestone::{Cancelled, Overridden, Rejected};
         matches!(self.what, Overridden | Rejected | Cancelled)
+            || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
     }
+
+    /// Whether a person has paused the run, or said no to it or to a part of it.
+    pub(super) fn is_stop(&self) -> bool {
+        self.is_decision() || (self.stopped && self.what != RunMilestone::Completed)
+    }
+
+    /// Of the positions that several leases have, the one of which the history lacks most.
+    pub(super) fn furthest(history: &[Record], all: impl Iterator<Item = Self>) -> Option<Self> {
+        all.max_by_key(|witness| {
+            let course = RunCourse::of(history, Some(*witness));
+            let lacks_progress = course.lost() == Some(LostEvents::Progress);
+            let pause = witness.pause.map(|pause| pause.at);
+            (lacks_progress, course.is_stale(), witness.event.at, pause)
+        })
+    }
+}
+
+/// What the lease says of a run, if a replica's history lacks that. A step can be on the lease while
+/// it still waits for a required replica, so there only a stop or the end proves a loss.
+pub(crate) fn lacked_position(
+    history: &[Record],
+    on_lease: &str,
+    is_required: bool,
+) -> Option<String> {
+    let may_wait =
+        |it: &RunPosition| is_required && it.what == RunMilestone::Wrote && !it.is_stop();
+    let witness = RunPosition::parse(on_lease).filter(|it| !may_wait(it))?;
+    let course = RunCourse::of(history, Some(witness));
+    course.is_stale().then(|| witness.to_string())
 }
 
 impl fmt::Display for RunPosition {
@@ -162,7 +190,8 @@ impl RunCourse {
         match event {
             Event::RunStarted { workflow, .. } => self.is_fleet = workflow == FLEET,
             Event::GateRejected { .. } => self.was_rejected = true,
-            Event::RunAdopted { .. } => self.position.era += 1,
+            // A copy from another journal has lost nothing.
+            Event::RunAdopted { from, .. } if from.starts_with("mirror ") => self.position.era += 1,
             Event::RunPaused { by, .. } if by == RESTORE_CHECK => self.hold = Some(mark),
             Event::RunPaused { by, reason } => {
                 self.position.era += u32::from(by == REPAIR);
@@ -188,6 +217,8 @@ impl RunCourse {
         }
         if let Some(what) = self.milestone(event) {
             (self.position.event, self.position.what) = (mark, what);
+            self.position.stopped |=
+                matches!(what, RunMilestone::Cancelled | RunMilestone::Rejected);
         }
     }
 
@@ -221,26 +252,23 @@ impl RunCourse {
         self.missing_event.map(|_| LostEvents::Progress).or(pause)
     }
 
-    /// Whether the run must not go on. A lost pause counts until the run has been held for it.
+    /// Whether the run must not go on. A lost pause counts until the run has been paused again. A
+    /// hold is not enough, since it may have been lifted while the cluster was away.
     pub(super) fn is_stale(&self) -> bool {
-        self.lost().is_some_and(|lost| {
-            lost == LostEvents::Progress
-                || !self.missing_pause.is_some_and(|it| self.held_after(it))
-        })
+        let pauses = self.position.pause.zip(self.missing_pause);
+        let is_paused_again = pauses.is_some_and(|(last, missing)| last.at >= missing.at);
+        self.lost()
+            .is_some_and(|lost| lost == LostEvents::Progress || !is_paused_again)
     }
 
     /// Whether the restore that lost these events is known already.
     pub(super) fn was_held_since(&self, witness: &RunPosition) -> bool {
-        self.held_after(witness.event)
+        self.hold.is_some_and(|hold| hold.at >= witness.event.at)
     }
 
     /// Whether it was held at event `seq` or later.
     pub(super) fn was_held_from(&self, seq: u64) -> bool {
         self.hold.is_some_and(|hold| hold.seq >= seq)
-    }
-
-    fn held_after(&self, event: EventMark) -> bool {
-        self.hold.is_some_and(|hold| hold.at >= event.at)
     }
 }
 
@@ -260,6 +288,7 @@ mod tests {
                 }})
             };
             let pause = |by: &str| serde_json::json!({"RunPaused": {"by": by, "reason": "r"}});
+            let adopted = |from: &str| serde_json::json!({"RunAdopted": {"from": from, "host": "h", "by": "ana"}});
             match letter {
                 's' => serde_json::json!({"RunStarted": {
                     "workflow": "w", "revision": 1, "build": "1", "input": null, "by": "ana",
@@ -271,7 +300,8 @@ mod tests {
                 'p' => pause("ana"),
                 'h' => pause(RESTORE_CHECK),
                 'f' => pause(REPAIR),
-                'a' => serde_json::json!({"RunAdopted": {"from": "m", "host": "h", "by": "ana"}}),
+                'a' => adopted("mirror m"),
+                'j' => adopted("journal j"),
                 _ => serde_json::json!({"NoteAdded": {"by": "ana", "text": "n"}}),
             }
         };
@@ -305,7 +335,11 @@ mod tests {
             ("sw", "SW", Some(Progress), true),
             ("sow", "soH", Some(Progress), true),
             ("sop", "so", Some(Pause), true),
-            ("sop", "soH", Some(Pause), false),
+            ("sop", "soH", Some(Pause), true),
+            ("sop", "soHP", Some(Pause), false),
+            ("spnp", "spH", Some(Pause), true),
+            ("sow", "soPJ", Some(Progress), true),
+            ("sw", "swPJ", None, false),
             ("sow", "soF", None, false),
             ("sow", "soA", None, false),
             ("soAW", "so", Some(Progress), true),
@@ -315,6 +349,32 @@ mod tests {
             let course = RunCourse::of(&history(journal), RunPosition::parse(&text));
             let found = (course.lost(), course.is_stale());
             assert_eq!(found, (lost, is_stale), "{witnessed} in {journal}");
+            let lacked = lacked_position(&history(journal), &text, false);
+            assert_eq!(lacked.is_some(), is_stale, "{witnessed} in {journal}");
+        }
+    }
+
+    fn position(letters: &str) -> RunPosition {
+        RunPosition::parse(&RunCourse::of(&history(letters), None).position.text()).unwrap()
+    }
+
+    #[test]
+    fn a_pause_is_a_stop_and_a_cancellation_stays_one() {
+        for (letters, is_stop) in [("sw", false), ("swp", true), ("spw", false), ("swcw", true)] {
+            assert_eq!(position(letters).is_stop(), is_stop, "{letters}");
+            let lacked = lacked_position(&history("s"), &position(letters).text(), true);
+            assert_eq!(lacked.is_some(), is_stop, "{letters} in a required replica");
+        }
+    }
+
+    #[test]
+    fn the_lease_that_knows_most_counts() {
+        for (leases, furthest) in [
+            (["sp", "spnc", "spnp"], "spnc"),
+            (["s", "spnp", "sp"], "spnp"),
+        ] {
+            let found = RunPosition::furthest(&history("spn"), leases.into_iter().map(position));
+            assert_eq!(found, Some(position(furthest)));
         }
     }
 

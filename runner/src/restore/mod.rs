@@ -17,6 +17,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::on_own_thread;
 
+pub(crate) use course::lacked_position;
 pub(crate) use review::ends_for_lost_stop;
 pub use review::{RunFate, RunReview, can_only_end};
 pub(crate) use witness::WitnessedJournal;

@@ -14,7 +14,7 @@ use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
 
 use super::RESTORED;
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
-use super::witness::{answered, read_positions, unanswered, witness_of};
+use super::witness::{answered, read_positions, unanswered, witnesses_of};
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
 use crate::journal::abandoned_error;
@@ -33,6 +33,9 @@ const LINE: usize = 600;
 const ONLY_ENDS: &str = "so it can only be ended";
 
 const LOST_STOP: &str = ", and has lost a person's decision against this run";
+
+/// A line of a hold's reason. The cluster that knew it may be away when a person decides.
+const WAS_STOPPED: &str = "a person had paused or stopped it";
 
 /// A run beside what its cluster knows. The JSON form is a public contract.
 #[derive(Clone, Debug, Serialize)]
@@ -77,11 +80,40 @@ type ClusterReports = BTreeMap<String, ClusterReport>;
 
 /// Whether a held run was known to be stale when it was held.
 pub fn can_only_end(run: &OpenRun) -> bool {
-    let headline = run.paused.as_ref().and_then(|it| it.reason.lines().next());
-    run.awaits_recovery() && headline.is_some_and(|line| line.ends_with(ONLY_ENDS))
+    hold_of(run).is_some_and(|reason| fate_at_hold(reason) == RunFate::End)
 }
 
-/// Whether the event ends a run whose cancellation, rejection or skip a restore has lost.
+fn hold_of(run: &OpenRun) -> Option<&str> {
+    let hold = run.paused.as_ref().filter(|_| run.awaits_recovery());
+    hold.map(|hold| hold.reason.as_str())
+}
+
+/// The verdict in a hold's reason. A later one is never milder.
+fn fate_at_hold(reason: &str) -> RunFate {
+    if reason
+        .lines()
+        .next()
+        .is_some_and(|it| it.ends_with(ONLY_ENDS))
+    {
+        RunFate::End
+    } else if tells_of_stop(reason) {
+        RunFate::Pause
+    } else {
+        RunFate::Continue
+    }
+}
+
+fn tells_of_stop(reason: &str) -> bool {
+    reason.lines().any(|line| line == WAS_STOPPED)
+}
+
+/// Whether one of these clusters has a lease in use, on which a decision would have been noted.
+fn can_testify(reports: &[&ClusterReport]) -> bool {
+    let mut leases = reports.iter().flat_map(|report| &report.positions);
+    leases.any(|positions| !positions.is_empty())
+}
+
+/// Whether the event ends a run whose pause, cancellation, rejection or skip a restore has lost.
 pub(crate) fn ends_for_lost_stop(event: &Event) -> bool {
     matches!(event, Event::RunCancelled { error } if error.contains(&format!("{RESTORED}{LOST_STOP}")))
 }
@@ -141,7 +173,9 @@ impl RunReview {
                 format!("{RESTORED}; no step of this run is known to be lost")
             }
         };
-        let lines = self.lines().join("\n");
+        let mut lines = self.lines();
+        lines.extend(self.has_lost_stop.then(|| WAS_STOPPED.to_owned()));
+        let lines = lines.join("\n");
         format!("{headline}\n{lines}\nnoticed: {sign}")
     }
 }
@@ -197,15 +231,21 @@ impl Runner {
         history: &[Record],
         reports: &ClusterReports,
     ) -> Result<RunReview, Failure> {
-        let report = witness_of(run).and_then(|cluster| reports.get(&cluster));
+        let witnesses = witnesses_of(run);
+        let asked: Vec<_> = witnesses.iter().filter_map(|id| reports.get(id)).collect();
+        let report = asked.first();
         let positions = report.map(|report| report.positions.as_ref());
-        let witness = positions.and_then(|found| found.ok()?.get(&run.run).copied());
+        let leases = asked.iter().flat_map(|report| &report.positions);
+        let found = leases.filter_map(|positions| positions.get(&run.run).copied());
+        let witness = RunPosition::furthest(history, found);
+        let hold = hold_of(run);
+        let at_hold = hold.map(fate_at_hold);
         let course = RunCourse::of(history, witness);
         let is_fleet = fleet_input(run).is_some();
         let (behind, mut lost): (Vec<_>, Vec<_>) =
             self.clusters_behind(run, reports)?.into_iter().unzip();
-        lost.extend(witness.filter(|_| course.lost() == Some(LostEvents::Progress)));
-        let (is_behind, lease) = match (positions, witness, course.lost()) {
+        lost.extend(witness.filter(|_| course.lost().is_some()));
+        let (is_behind, mut lease) = match (positions, witness, course.lost()) {
             (_, Some(witness), Some(lost)) if lost == LostEvents::Progress || behind.is_empty() => {
                 (
                     lost == LostEvents::Progress,
@@ -219,6 +259,11 @@ impl Runner {
                     behind.join(", ")
                 );
                 (true, format::one_line(&text, LINE))
+            }
+            // Not before it is held, so that the hold leaves a later answer its say.
+            _ if is_fleet && hold.is_some() && !can_testify(&asked) => {
+                let text = "no cluster that answers has one, so the fleet may have been stopped";
+                (true, text.to_owned())
             }
             _ if is_fleet => (false, "no cluster that answers knows more".to_owned()),
             (_, Some(witness), _) => (false, format!("the run {witness}, as in the journal")),
@@ -234,7 +279,13 @@ impl Runner {
         };
         let verdict = if is_behind {
             RunFate::End
-        } else if course.pause.is_some() || course.lost().is_some() {
+        } else if at_hold == Some(RunFate::End) {
+            lease.push_str("; the journal was known to be behind when the run was held");
+            RunFate::End
+        } else if course.pause.is_some()
+            || course.lost().is_some()
+            || at_hold == Some(RunFate::Pause)
+        {
             RunFate::Pause
         } else {
             RunFate::Continue
@@ -248,7 +299,9 @@ impl Runner {
             cluster: report.filter(|_| !is_fleet).map(|it| it.state.clone()),
             verdict,
             is_stale: course.is_stale() || !behind.is_empty(),
-            has_lost_stop: lost.iter().any(RunPosition::is_stop),
+            has_lost_stop: lost.iter().any(RunPosition::is_stop)
+                || course.pause.is_some()
+                || hold.is_some_and(tells_of_stop),
             pause: course.pause,
             children: open_children(history),
         })
@@ -289,7 +342,7 @@ impl Runner {
     }
 
     async fn ask_clusters(&self, runs: &[OpenRun]) -> ClusterReports {
-        let mut clusters: BTreeSet<String> = runs.iter().filter_map(witness_of).collect();
+        let mut clusters: BTreeSet<String> = runs.iter().flat_map(witnesses_of).collect();
         for input in runs.iter().filter_map(fleet_input) {
             clusters.extend(input.members().map(|(_, member)| member.id.clone()));
         }
@@ -384,4 +437,46 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
         }
     }
     Ok(format::one_line(&parts.join("; "), LINE))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hold_remembers_its_verdict_and_a_stop() {
+        use RunFate::{Continue, End, Pause};
+        for (verdict, has_lost_stop) in
+            [(Continue, false), (Pause, true), (End, false), (End, true)]
+        {
+            let review = RunReview {
+                run: RunId::of_key("test", "run"),
+                workflow: String::new(),
+                name: String::new(),
+                journal: String::new(),
+                lease: String::new(),
+                cluster: None,
+                verdict,
+                is_stale: false,
+                has_lost_stop,
+                pause: None,
+                children: Vec::new(),
+            };
+            let reason = review.hold_reason("a sign");
+            let found = (fate_at_hold(&reason), tells_of_stop(&reason));
+            assert_eq!(found, (verdict, has_lost_stop), "{reason}");
+        }
+    }
+
+    #[test]
+    fn only_a_lease_that_exists_and_answers_is_a_witness() {
+        let used = BTreeMap::from([(RunId::of_key("test", "run"), RunPosition::default())]);
+        let answers = [Err(unanswered(&"away")), Ok(BTreeMap::new()), Ok(used)];
+        let [away, without, with] = answers.map(|positions| ClusterReport {
+            positions,
+            state: String::new(),
+        });
+        assert!(!can_testify(&[&away, &without]));
+        assert!(can_testify(&[&away, &without, &with]));
+    }
 }

@@ -1,12 +1,14 @@
 //! Puts the positions of runs on their clusters' leases, and compares histories with them.
 //!
-//! A fleet has no lease. That of its first cluster keeps what a person has decided about it.
+//! A fleet has no lease. Those of its first clusters keep what a person has decided about it.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, RunPositions};
 use windlass_engine::control::RESTORE_CHECK;
@@ -28,6 +30,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// The same for a position, while a command or a worker's exit waits.
 const WRITE_LIMIT: Duration = Duration::from_secs(3);
+
+/// How many of a fleet's clusters keep its position. Each claim of the fleet asks them all.
+const MOST_WITNESSES: usize = 16;
 
 /// The journal of one cluster's worker, which reads each run's history before it acts.
 pub(crate) struct WitnessedJournal {
@@ -187,7 +192,8 @@ impl Runner {
         Ok(())
     }
 
-    /// Fails if a fleet is about to start a run that its cluster has had before.
+    /// Fails if a fleet is about to start a run that its cluster has had before, or if that
+    /// cluster knows of a lost decision about the fleet.
     pub(crate) async fn refuse_lost_child(
         &self,
         cluster: &Cluster,
@@ -196,6 +202,16 @@ impl Runner {
     ) -> Result<(), Failure> {
         // The start reports a lease that can't be read.
         let positions = read_positions(cluster).await.unwrap_or_default();
+        // Any other kind would count as the cluster's failure.
+        let unavailable = |failure| Failure {
+            kind: FailureClass::Unavailable,
+            ..failure
+        };
+        if let Some(witness) = positions.get(&fleet).copied() {
+            let course = RunCourse::of(&self.history(fleet)?, Some(witness));
+            self.refuse_stale(fleet, &course, Some(witness))
+                .map_err(unavailable)?;
+        }
         let Some(witness) = positions.get(&child) else {
             return Ok(());
         };
@@ -205,58 +221,80 @@ impl Runner {
         let sign = format!("its cluster's lease says that run {child:#} {witness}");
         let is_known = RunCourse::of(&self.history(fleet)?, None).was_held_since(witness);
         let failure = self.notice_restore(&sign, is_known.then_some(fleet));
-        // Any other kind would count as the cluster's failure.
-        Err(Failure {
-            kind: FailureClass::Unavailable,
-            ..failure
-        })
+        Err(unavailable(failure))
     }
 
-    /// Fails if the journal has lost a decision about a fleet. Its first cluster may be away.
+    /// Fails if the journal has lost a decision about a fleet. Its witnesses may be away.
     pub(crate) fn refuse_stale_fleet(&self, fleet: &OpenRun) -> RunnerFuture<'static, ()> {
         let run = fleet.run;
-        let cluster = witness_of(fleet).filter(|_| !fleet.open.is_empty());
+        let clusters = (!fleet.open.is_empty()).then(|| witnesses_of(fleet));
         self.aside(move |runner| async move {
-            let Some(cluster) = cluster else {
+            let Some(clusters) = clusters else {
                 return Ok(());
             };
-            let read = async { read_positions(&*runner.reach_witness(&cluster).await?).await };
-            let positions = within(WRITE_LIMIT, read).await.unwrap_or_default();
-            let witness = positions.get(&run).copied();
-            let course = RunCourse::of(&runner.history(run)?, witness);
-            runner.refuse_stale(run, &course, witness)
+            let read = |cluster: Arc<Cluster>| async move { read_positions(&cluster).await };
+            let answers = runner.on_each(clusters, read).await;
+            let found = answers.iter().flatten();
+            let found = found.filter_map(|positions| positions.get(&run).copied());
+            let history = runner.history(run)?;
+            let witness = RunPosition::furthest(&history, found);
+            runner.refuse_stale(run, &RunCourse::of(&history, witness), witness)
         })
     }
 
-    /// Puts a person's decision on the lease, for a run whose cluster no worker holds. If the
-    /// cluster does not answer, the run's next worker does it.
+    /// Puts a person's decision on the leases, for a run whose cluster no worker holds. If a cluster
+    /// does not answer, the run's next worker does it.
     pub(crate) fn publish(&self, run: RunId) -> impl Future<Output = ()> + Send + use<> {
         let written = self.aside(move |runner| async move {
-            let history = runner.history(run)?;
+            let history = Arc::new(runner.history(run)?);
             let position = RunCourse::of(&history, None).position;
-            let cluster = history.first().and_then(OpenRun::begin);
-            let cluster = cluster.as_ref().and_then(witness_of);
-            let is_due = |id: &String| position.is_decision() && runner.known_context(id).is_some();
-            let Some(cluster) = cluster.filter(is_due) else {
-                return Ok(());
+            let start = history.first().and_then(OpenRun::begin);
+            let mut clusters = start.as_ref().map(witnesses_of).unwrap_or_default();
+            clusters.retain(|id| position.is_decision() && runner.known_context(id).is_some());
+            let write = move |cluster: Arc<Cluster>| {
+                let history = history.clone();
+                async move {
+                    let is_ours = |found: &str| {
+                        let course = RunCourse::of(&history, RunPosition::parse(found));
+                        course.lost() != Some(LostEvents::Progress) && !course.is_stale()
+                    };
+                    let written =
+                        lease::write_position(&cluster, run, &position.text(), &is_ours).await;
+                    written.map_err(|error| unanswered(&error))
+                }
             };
-            let is_ours = |found: &str| {
-                let course = RunCourse::of(&history, RunPosition::parse(found));
-                course.lost() != Some(LostEvents::Progress) && !course.is_stale()
-            };
-            let write = async {
-                let cluster = runner.reach_witness(&cluster).await?;
-                let written =
-                    lease::write_position(&cluster, run, &position.text(), &is_ours).await;
-                written.map_err(|error| unanswered(&error))
-            };
-            within(WRITE_LIMIT, write).await
+            runner.on_each(clusters, write).await.into_iter().collect()
         });
         async move {
-            if let Err(failure) = written.await {
-                tracing::debug!(%run, %failure, "the position is not on the cluster's lease");
+            if let Err::<(), _>(failure) = written.await {
+                tracing::debug!(%run, %failure, "the position is not on a cluster's lease");
             }
         }
+    }
+
+    /// Calls all these clusters at once.
+    async fn on_each<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        &self,
+        clusters: Vec<String>,
+        call: impl FnOnce(Arc<Cluster>) -> F + Clone + Send + 'static,
+    ) -> Vec<Result<T, Failure>> {
+        let mut calls = JoinSet::new();
+        for id in clusters {
+            let runner = self.clone();
+            let call = call.clone();
+            calls.spawn(within(WRITE_LIMIT, async move {
+                let cluster = runner.reach_witness(&id).await?;
+                call(cluster).await
+            }));
+        }
+        let mut answers = Vec::new();
+        while let Some(answer) = calls.join_next().await {
+            answers.push(answer.unwrap_or_else(|error| match error.try_into_panic() {
+                Ok(panic) => resume_unwind(panic),
+                Err(cancelled) => Err(unanswered(&cancelled)),
+            }));
+        }
+        answers
     }
 
     pub(super) async fn reach_witness(&self, id: &str) -> Result<Arc<Cluster>, Failure> {
@@ -280,12 +318,13 @@ impl Runner {
     }
 }
 
-/// The cluster whose lease has a run's position.
-pub(super) fn witness_of(run: &OpenRun) -> Option<String> {
-    match fleet_input(run) {
-        Some(input) => Some(input.members().next()?.1.id.clone()),
-        None => run.cluster.clone(),
-    }
+/// The clusters whose leases have a run's position, if they have a lease.
+pub(super) fn witnesses_of(run: &OpenRun) -> Vec<String> {
+    let Some(input) = fleet_input(run) else {
+        return run.cluster.iter().cloned().collect();
+    };
+    let first = input.members().take(MOST_WITNESSES);
+    first.map(|(_, member)| member.id.clone()).collect()
 }
 
 pub(super) async fn read_positions(

@@ -114,6 +114,14 @@ fn start(host: &Served, context: &str, what: &[&str]) -> String {
     status["run"].as_str().unwrap().to_owned()
 }
 
+/// Starts an update whose window is far away.
+fn start_waiting(host: &Served, context: &str) -> String {
+    let day = (Utc::now() + TimeDelta::days(60)).date_naive();
+    let window = format!("{day} 02:00-22:00 UTC");
+    let update = [&UPDATE[..], &["--expect-hop", "2h", "--window", &window]].concat();
+    start(host, context, &update)
+}
+
 /// Waits for a run's gate or state, and approves all other gates on the way.
 #[track_caller]
 fn advance(host: &Served, run: &str, goal: &str) {
@@ -186,10 +194,7 @@ fn a_cancelled_run_stays_down_under_a_running_server_and_on_a_new_host() {
         return;
     };
     let mut old = site.server();
-    let day = (Utc::now() + TimeDelta::days(60)).date_naive();
-    let window = format!("{day} 02:00-22:00 UTC");
-    let update = [&UPDATE[..], &["--expect-hop", "2h", "--window", &window]].concat();
-    let [withdrawn, wanted] = ["sim-1", "sim-2"].map(|context| start(&old, context, &update));
+    let [withdrawn, wanted] = ["sim-1", "sim-2"].map(|context| start_waiting(&old, context));
     for (cluster, run) in [&withdrawn, &wanted].into_iter().enumerate() {
         advance(&old, run, "waiting");
         await_position(&site.clusters, cluster, "started");
@@ -288,6 +293,11 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
         return;
     };
     let mut old = site.server();
+    // It leaves a lease on the second cluster.
+    let earlier = start_waiting(&old, "sim-2");
+    advance(&old, &earlier, "waiting");
+    old.succeed(&["cancel", &earlier]);
+    advance(&old, &earlier, "cancelled");
     let file = site.clusters.path("fleet.yaml");
     std::fs::write(&file, FLEET).unwrap();
     let file = file.to_str().unwrap();
@@ -299,6 +309,9 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
     .unwrap();
     let fleet = status["run"].as_str().unwrap();
     advance(&old, fleet, "wave-rest");
+    old.succeed(&["pause", fleet, "--reason", "incident"]);
+    await_position(&site.clusters, 1, fleet);
+    old.succeed(&["unpause", fleet]);
     site.save();
     old.succeed(&["approve", fleet, "wave-rest"]);
     await_position(&site.clusters, 1, "wrote");
@@ -319,7 +332,7 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
         &["will be ended", "lacks progress on 1 cluster: sim-2"],
     );
     let runs = json(&new, &["list", "--all"]).unwrap();
-    assert_eq!(runs.as_array().unwrap().len(), 2, "{runs}");
+    assert_eq!(runs.as_array().unwrap().len(), 3, "{runs}");
     assert_eq!(changes(&site.clusters, 1), before);
 }
 

@@ -73,6 +73,27 @@ fn the_open_runs_are_found_with_any_index_and_with_none() {
     assert!(!left.iter().any(|key| key.contains(&run(2).to_string())));
 }
 
+#[test]
+fn an_open_run_without_its_head_is_found_until_it_is_set_aside() {
+    let Some(etcd) = EtcdMembers::start(1) else {
+        return;
+    };
+    let store = connect(&etcd.journal("p"));
+    let mut journal = store.journal().unwrap();
+    journal.append(&[1, 2].map(|n| started(run(n)))).unwrap();
+    store.update_index().unwrap();
+    etcd.etcdctl(&["del", &format!("/p/run/{}", run(1))]);
+    assert_finds(&store, &[1, 2], &[1, 2]);
+    assert!(store.damaged_runs().contains_key(&run(1)));
+    journal.append(&[ending(run(2), 2)]).unwrap();
+    store.update_index().unwrap();
+    assert_finds(&store, &[1], &[1, 2]);
+
+    let damaged = store.read_damaged(run(1)).unwrap().unwrap();
+    store.set_aside(&damaged, "ana", "no head").unwrap();
+    assert_finds(&store, &[], &[2, 1]);
+}
+
 /// Catches: the summary's form changes, and no longer reads what was stored.
 #[test]
 fn a_released_summary_and_a_large_input_need_no_history() {

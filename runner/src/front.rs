@@ -69,8 +69,9 @@ impl WorkerFront {
         })
     }
 
-    pub(crate) async fn close(self) -> Result<(), Failure> {
-        drop(self.background);
+    pub(crate) async fn close(mut self) -> Result<(), Failure> {
+        // Once this returns, the socket is closed.
+        self.background.shutdown().await;
         let Some(relay) = self.relay else {
             return Ok(());
         };

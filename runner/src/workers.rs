@@ -1,6 +1,7 @@
 //! What a command can learn about the journal's workers.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -278,7 +279,13 @@ pub(crate) async fn connect_if_awake(dir: &Path) -> Result<Result<Remote, Remote
         }
     };
     let greeted = timeout(GREETING_LIMIT, greeted).await;
-    greeted.map_err(|_| silent_worker(dir))
+    Ok(match greeted.map_err(|_| silent_worker(dir))? {
+        // It closed its socket before it took the connection, and has been asked for nothing.
+        Err(RemoteError::Io(error)) if [BrokenPipe, ConnectionReset].contains(&error.kind()) => {
+            Err(RemoteError::NoWorker)
+        }
+        greeted => greeted,
+    })
 }
 
 fn silent_worker(dir: &Path) -> Failure {

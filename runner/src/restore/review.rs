@@ -10,7 +10,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Event, Json, OpenRun, Pause, Record, RunId};
-use windlass_workflows::fleet::{FleetHistory, MemberProgress, child_id};
+use windlass_workflows::fleet::{FleetHistory, FleetInput, MemberProgress, child_id};
 
 use super::RESTORED;
 use super::course::{LostEvents, RunCourse, RunPosition, last_event};
@@ -315,7 +315,7 @@ impl Runner {
     ) -> Result<Vec<(String, RunPosition)>, Failure> {
         let mut behind = Vec::new();
         let input = fleet_input(fleet);
-        for (_, member) in input.iter().flat_map(|input| input.members()) {
+        for (_, member) in input.iter().flat_map(FleetInput::members) {
             let report = reports.get(&member.id);
             let Some(positions) = report.and_then(|it| it.positions.as_ref().ok()) else {
                 continue;
@@ -383,7 +383,9 @@ fn journal_line(history: &[Record]) -> String {
     let mut state = history.first().and_then(OpenRun::begin);
     let mut before = state.clone();
     for record in history.iter().skip(1) {
-        state.iter_mut().for_each(|state| state.apply(record));
+        if let Some(state) = &mut state {
+            state.apply(record);
+        }
         if state.as_ref().is_some_and(|state| !state.awaits_recovery()) {
             before.clone_from(&state);
         }

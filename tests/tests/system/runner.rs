@@ -96,3 +96,33 @@ async fn shared_activities_are_registered_once() {
     let registry = windlass_workflows::register(Registry::new(), &Cluster::absent().into());
     assert_eq!(registry.check(), Ok(()));
 }
+
+/// Catches: a command fails because it met a worker that was just exiting.
+#[tokio::test]
+async fn a_worker_that_closes_its_socket_unanswered_counts_as_gone() {
+    let served = windlass_tests::served::Served::new();
+    let dir = served.journal();
+    served.succeed(&[
+        "rehearse",
+        "cluster-update",
+        "--journal",
+        dir.to_str().unwrap(),
+    ]);
+    std::fs::remove_file(dir.join("worker.sock")).unwrap();
+    let listener = tokio::net::UnixListener::bind(dir.join("worker.sock")).unwrap();
+    let exiting = async move {
+        let (stream, _) = listener.accept().await.unwrap();
+        // Unread data turns the close into a reset.
+        stream.readable().await.unwrap();
+    };
+    let runner = Runner::new(Some(dir), |_| {});
+    let request = windlass_runner::user_request(
+        served.runs()[0],
+        None,
+        windlass_engine::control::Action::Cancel,
+    );
+    let clock = runner.clock_of(None);
+    let (sent, ()) = tokio::join!(runner.send(request, &clock), exiting);
+    let message = sent.unwrap_err().message;
+    assert!(message.contains("has already ended"), "{message}");
+}

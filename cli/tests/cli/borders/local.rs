@@ -40,8 +40,9 @@ fn expect_listed(output: &CommandOutput, code: i32) {
     expect(
         output,
         code,
-        "  run sh -c 'touch ran'\n  send the token in token to http://127.0.0.1:",
+        "  run sh -c 'touch ran'\n  send the token in /",
     );
+    expect(output, code, "/token to http://127.0.0.1:");
 }
 
 /// Asserts that nothing runs before consent, and everything does after the suggested command.

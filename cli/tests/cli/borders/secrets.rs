@@ -43,7 +43,7 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
         (
             "plan cluster-update --to latest --probes probes.yaml --out plan.json",
             0,
-            "request the address in address",
+            "request the address in /",
         ),
         (
             &format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"),

@@ -76,9 +76,8 @@ impl FileChange {
         }
         text.push('\n');
         text.line(if self.run.workflow == FLEET {
-            "Applying it ends that run and plans again. The runs of clusters that have changed \
-             nothing are cancelled. The others go on as they began, and the new run waits for them. \
-             It can't start without their clusters."
+            "Applying it ends that run; then a new plan is shown. Clusters that it has not changed \
+             get the new terms. Those under way keep the old ones, and must stay in the file."
         } else {
             "Applying it cancels that run, which has changed nothing, and plans again."
         });

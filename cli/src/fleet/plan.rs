@@ -184,6 +184,13 @@ impl FleetPlan {
                 None => profile.expected_end(turn),
             }
         });
+        for (wave, estimate) in self.input.waves.iter().zip(&mut self.estimates) {
+            // A plan's times include the seconds that it took to make.
+            let calendar_of = |one: &FleetMember| &self.members[&one.id].prepared.plan.calendar;
+            if wave.clusters.iter().all(|one| calendar_of(one).is_none()) {
+                estimate.stretch = std::time::Duration::ZERO;
+            }
+        }
         let deadline = self.input.strategy.progress_deadline_seconds;
         let runs = self.estimates.iter().flat_map(|wave| &wave.runs);
         let members = self

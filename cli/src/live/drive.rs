@@ -12,7 +12,8 @@ use windlass_runner::report::result::{
 use windlass_runner::report::schedule::RunSchedule;
 use windlass_runner::report::{change, logbook};
 use windlass_runner::{
-    ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, local_time,
+    ActiveWorker, DrivenRun, Failure, FailureClass, GatePolicy, Session, Started, labels,
+    local_time,
 };
 use windlass_workflows::FLEET;
 
@@ -251,7 +252,9 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     for run in runs {
         let (line, next, one) = conclusion(run, ending);
         let hints = app.runner.hints(run);
-        app.ui.prose(&hints.complete(&line));
+        let name = labels::name(run).filter(|_| runs.len() > 1);
+        let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
+        app.ui.prose(&format!("{name}{}", hints.complete(&line)));
         if let Some(before) = needed_before(app, run) {
             app.ui
                 .notice(&format!("resume it {before}, or it misses its window"));

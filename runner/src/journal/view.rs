@@ -238,16 +238,15 @@ impl JournalView {
     }
 
     /// The count and first timestamp of readable records after `global`. With a cluster, counts
-    /// only its runs and unbound ones.
+    /// only its runs and unbound ones, without fleets.
     pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
         let last: u64 = self.heads().runs.iter().map(|head| head.last_seq).sum();
         if last <= global {
             return (0, None);
         }
         let is_other = |run: &OpenRun| {
-            run.cluster
-                .as_deref()
-                .is_some_and(|bound| Some(bound) != of)
+            let bound = run.cluster.as_deref();
+            run.workflow == windlass_workflows::FLEET || bound.is_some_and(|it| Some(it) != of)
         };
         let others: BTreeSet<RunId> = match of {
             Some(_) => self

@@ -27,6 +27,10 @@ impl ReplicaStatus {
         let Some(saved) = SavedReplica::current(&journal.dir)? else {
             return Ok(None);
         };
+        // A fleet's run is in no cluster.
+        if saved.target == IN_CLUSTER && run_of.is_none() {
+            return Ok(None);
+        }
         let state = saved.last_known(run_of).state;
         // No worker has had this cluster yet.
         if saved.is_default && state == ReplicaState::default() {

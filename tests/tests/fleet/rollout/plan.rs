@@ -1,6 +1,6 @@
 use serde_json::Value;
 use windlass_engine::RunId;
-use windlass_tests::served::Served;
+use windlass_tests::served::{Served, try_until};
 
 use super::support::{UPDATE, await_completed, plan_with, simulated, stderr, waves_of, write};
 
@@ -48,6 +48,18 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
         let is_update = |write: &Value| write["body"].to_string().contains("desiredUpdate");
         assert!(served.audit(cluster).iter().any(is_update));
     }
+
+    assert_eq!(plan["waves"][0]["added_by_windows_seconds"], 0);
+    let mirror = |run: &str| {
+        let status = served.succeed(&["status", run]);
+        let line = status.lines().find(|line| line.starts_with("mirror"));
+        line.map(str::to_owned)
+    };
+    try_until("the canary's copy to be complete", || {
+        let line = mirror("sim-1").unwrap_or_default();
+        line.ends_with("up to date").then_some(()).ok_or(line)
+    });
+    assert_eq!(mirror("patch night"), None);
 
     let again = served.succeed(&[&["-o", "json"], &START[..], &["--yes"]].concat());
     let again: Value = serde_json::from_str(&again).unwrap();

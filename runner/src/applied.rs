@@ -239,7 +239,9 @@ fn has_completed(run: &OpenRun) -> bool {
 
 fn stop_in(event: &Event, clusters: &[&String]) -> Option<String> {
     if crate::restore::ends_for_lost_stop(event) {
-        return Some("a person had stopped it before the journal was restored".to_owned());
+        return Some(
+            "a person had stopped it, or may have, before the journal was restored".to_owned(),
+        );
     }
     let (what, by, reason) = if let Event::CancelRequested { by, reason } = event {
         if reason.as_ref().is_some_and(|it| it.ends_with(FILE_CHANGED)) {

@@ -137,7 +137,9 @@ impl FleetFile {
     /// Whether an approved gate stands for a later hop in this plan than the file may mean, and the
     /// file does not approve that one too.
     pub(crate) fn mistakes(&self, gate: &str, run: &PreparedRun) -> bool {
-        let is_half_way = run.plan.workflow == EUS_UPDATE && run.outline.updates.len() < 2;
+        // The first release is the one that the cluster has.
+        let releases = run.plan.scope.releases().count();
+        let is_half_way = run.plan.workflow == EUS_UPDATE && releases < 3;
         let meant = match gate.strip_suffix("hop-1") {
             Some(stem) => format!("{stem}hop-2"),
             None if gate == "operators-before" => "operators-hop-1".to_owned(),

@@ -245,6 +245,8 @@ impl Runner {
         let (behind, mut lost): (Vec<_>, Vec<_>) =
             self.clusters_behind(run, reports)?.into_iter().unzip();
         lost.extend(witness.filter(|_| course.lost().is_some()));
+        // Not before it is held, so that the hold leaves a later answer its say.
+        let is_unwitnessed = is_fleet && hold.is_some() && !can_testify(&asked);
         let (is_behind, mut lease) = match (positions, witness, course.lost()) {
             (_, Some(witness), Some(lost)) if lost == LostEvents::Progress || behind.is_empty() => {
                 (
@@ -260,8 +262,7 @@ impl Runner {
                 );
                 (true, format::one_line(&text, LINE))
             }
-            // Not before it is held, so that the hold leaves a later answer its say.
-            _ if is_fleet && hold.is_some() && !can_testify(&asked) => {
+            _ if is_unwitnessed => {
                 let text = "no cluster that answers has one, so the fleet may have been stopped";
                 (true, text.to_owned())
             }
@@ -300,6 +301,7 @@ impl Runner {
             verdict,
             is_stale: course.is_stale() || !behind.is_empty(),
             has_lost_stop: lost.iter().any(RunPosition::is_stop)
+                || is_unwitnessed
                 || course.pause.is_some()
                 || hold.is_some_and(tells_of_stop),
             pause: course.pause,

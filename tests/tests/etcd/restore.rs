@@ -336,6 +336,48 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
     assert_eq!(changes(&site.clusters, 1), before);
 }
 
+/// Catches: no lease can say that the fleet was cancelled, and the next pipeline starts it again.
+#[test]
+fn a_fleet_without_a_witness_is_not_applied_again_unasked() {
+    let Some(mut site) = RestoreSite::start(2, &[]) else {
+        return;
+    };
+    let mut host = site.server();
+    let day = (Utc::now() + TimeDelta::days(60)).date_naive();
+    let waiting = FLEET.replace(
+        "latest",
+        &format!("latest, window: '{day} 02:00-22:00 UTC'"),
+    );
+    std::fs::write(host.path("fleet.yaml"), waiting).unwrap();
+    digest(&host, &["plan", "-f", "fleet.yaml"]);
+    let apply = ["apply", "-f", "fleet.yaml", "--detach", "--yes"];
+    let status = json(&host, &apply).unwrap();
+    let fleet = status["run"].as_str().unwrap();
+    advance(&host, "sim-1", "waiting");
+    site.save();
+    host.succeed(&["cancel", fleet]);
+    advance(&host, fleet, "cancelled");
+    assert!(host.terminate().success());
+
+    let kubeconfig = site.clusters.path("sim/kubeconfig");
+    std::fs::rename(&kubeconfig, host.path("away")).unwrap();
+    site.restore();
+    assert_says(
+        &host.succeed(&["recover", "--yes"]),
+        &["may have been stopped"],
+    );
+    std::fs::rename(host.path("away"), &kubeconfig).unwrap();
+    host.serve(&[]);
+    try_until("the lease of the ended run to be free", || {
+        let output = host.run(&apply);
+        assert!(!output.status.success(), "{output:?}");
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        text.contains("--yes does not start again")
+            .then_some(())
+            .ok_or(text)
+    });
+}
+
 #[test]
 fn a_restored_directory_keeps_a_lost_pause_and_repeats_no_step() {
     let mut host = Served::new();

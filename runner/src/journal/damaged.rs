@@ -21,7 +21,7 @@ pub(crate) fn damage_obstacles(store: &EtcdStore) -> BTreeMap<RunId, String> {
     damaged.map(|(run, why)| (run, why.to_string())).collect()
 }
 
-/// Whether an obstacle is one of [`damage_obstacles`], which may come from another worker.
+/// Whether an obstacle is one of `damage_obstacles`, which may come from another worker.
 pub fn is_damage(obstacle: &str) -> bool {
     obstacle.contains(" journal set-aside ")
 }

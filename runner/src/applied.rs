@@ -7,7 +7,7 @@ use windlass_workflows::fleet::{AppliedFile, CLUSTER_SIGNAL, ClusterAction, Clus
 
 use crate::failure::{Failure, FailureClass};
 use crate::fleet::fleet_input;
-use crate::journal::{JournalView, PLAN_SIGNAL};
+use crate::journal::{JournalView, file_in};
 use crate::labels;
 use crate::report::fleet::{FleetRow, FleetRowState};
 use crate::report::parent::fleet_of;
@@ -84,16 +84,7 @@ impl Runner {
 
 fn file_of(journal: &JournalView, run: RunId) -> Option<AppliedFile> {
     let mut records = journal.records_of(run).map_while(Result::ok);
-    let plan = records.find_map(|record| {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = record.event
-        else {
-            return None;
-        };
-        (signal == PLAN_SIGNAL).then(|| payload.to_value())
-    })?;
-    serde_json::from_value(plan.get("file")?.clone()).ok()
+    records.find_map(|record| file_in(&record.event))
 }
 
 impl FileRuns {

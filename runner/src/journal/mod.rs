@@ -9,6 +9,7 @@ mod location;
 mod moved;
 mod node_times;
 mod open;
+mod plan_signal;
 mod scope;
 mod start_lock;
 mod view;
@@ -24,10 +25,12 @@ pub use moved::is_imposed_end;
 pub(crate) use moved::{abandoned_error, abandoned_event, moved_event, moved_to};
 pub(crate) use node_times::node_times;
 pub(crate) use open::open_for_writing;
+pub(crate) use plan_signal::file_in;
+pub use plan_signal::{PLAN_SIGNAL, plan_in, start_reason};
 pub(crate) use start_lock::StartLock;
 pub use view::{
-    JournalRecords, JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker,
-    is_interrupted, no_such_run, plan_in, short_ids, start_reason,
+    JournalRecords, JournalView, LATEST, ReadRun, ReadRuns, RunLog, find_worker, is_interrupted,
+    no_such_run, short_ids,
 };
 pub(crate) use view::{lock_owner, matches_id};
 pub use workers::JournalWorkers;

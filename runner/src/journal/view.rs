@@ -22,6 +22,7 @@ use super::damaged::damage_obstacles;
 use super::etcd_reader::{self, EtcdRecords};
 use super::moved::moved_to;
 use super::open::open_for_writing;
+use super::plan_signal::plan_in;
 use super::scope::ContextScope;
 use super::workers::JournalWorkers;
 use crate::failure::{Failure, FailureClass};
@@ -523,36 +524,6 @@ pub fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
     worker.is_none_or(|worker| run.last_at < worker.since)
         && run.ended.is_none()
         && !run.needs_input()
-}
-
-/// The signal that delivers the approved plan to a run.
-pub const PLAN_SIGNAL: &str = "plan";
-
-/// The plan that an event carries, if any.
-pub fn plan_in(event: &Event) -> Option<Plan> {
-    let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-    else {
-        return None;
-    };
-    if signal == PLAN_SIGNAL {
-        payload.to().ok()
-    } else {
-        None
-    }
-}
-
-/// The reason given to `start`, if the event carries the plan.
-pub fn start_reason(event: &Event) -> Option<String> {
-    let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-    else {
-        return None;
-    };
-    let plan = (signal == PLAN_SIGNAL).then(|| payload.to_value())?;
-    Some(plan["approved"]["reason"].as_str()?.to_owned())
 }
 
 fn fold_all(reader: &JournalReader) -> (Vec<OpenRun>, Option<JournalError>) {

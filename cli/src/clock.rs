@@ -15,10 +15,19 @@ use windlass_engine::{Clock, SystemClock, Timestamp};
 /// The name of the kubeconfig's extension.
 const EXTENSION: &str = windlass_sim::serve::CLOCK_EXTENSION;
 
+/// With this variable at 1, a simulated cluster's runs use real registries, vCenters and programs.
+const REAL_OUTSIDE: &str = "WINDLASS_SIM_REAL_OUTSIDE";
+
 /// Settings for the selected cluster. Kubeconfig errors are reported on connect, not here.
 pub(crate) fn settings(connection: &Connection) -> Settings {
     match from_kubeconfig(connection) {
-        Some(clock) => Settings::simulated(Arc::new(clock)),
+        Some(clock) => {
+            let mut settings = Settings::simulated(Arc::new(clock));
+            if std::env::var_os(REAL_OUTSIDE).is_some_and(|value| value == "1") {
+                settings.external = settings.external.with_real_outside();
+            }
+            settings
+        }
         None => Settings::default(),
     }
 }

@@ -74,6 +74,9 @@ impl Settings {
 }
 
 impl Cluster {
+    /// The id that a run without a cluster records.
+    pub const NONE: &str = "none";
+
     /// Wraps an existing client, such as an in-memory simulator's, and reads the cluster ID.
     pub async fn from_client(
         client: kube::Client,
@@ -87,23 +90,31 @@ impl Cluster {
 
     /// A placeholder for commands that only need activity metadata. Every call fails.
     pub fn absent() -> Self {
+        let mut absent = Self::none(Settings::simulated(Arc::new(SystemClock)));
+        let client = absent.transport.client().borrow().clone();
+        absent.external = absent.external.serving_http_from(client);
+        absent
+    }
+
+    /// For a run that works on this machine alone. Every call of the API fails.
+    pub fn none(settings: Settings) -> Self {
         let unreachable = tower::service_fn(|_: Request<kube::client::Body>| async {
             Err::<http::Response<kube::client::Body>, _>(std::io::Error::other(
                 "this command has no connection to a cluster",
             ))
         });
         let client = kube::Client::new(unreachable, "default");
-        let external = ExternalTransport::default().serving_http_from(client.clone());
-        let transport = ApiTransport::new(None, client, Limiter::new(None), Arc::new(SystemClock));
-        Self::new(
-            transport,
-            external,
-            ClusterIdentity {
-                id: ClusterId::new("none"),
-                is_openshift: false,
-            },
-            None,
-        )
+        let transport = ApiTransport::new(None, client, Limiter::new(None), settings.clock);
+        let identity = ClusterIdentity {
+            id: ClusterId::new(Self::NONE),
+            is_openshift: false,
+        };
+        Self::new(transport, settings.external, identity, None)
+    }
+
+    /// Whether this stands for [no cluster](Self::none).
+    pub fn is_none(&self) -> bool {
+        self.id.as_str() == Self::NONE
     }
 
     pub(crate) fn new(

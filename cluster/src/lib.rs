@@ -51,6 +51,7 @@ pub mod lease;
 mod limiter;
 mod name;
 pub mod openstack;
+pub mod outside;
 mod plain_http;
 mod read_your_writes;
 pub mod replica;

@@ -78,7 +78,14 @@ impl Sending {
         self.end(outcome.as_ref().map(|ended| format!("exit {}", ended.code)));
     }
 
-    fn end(mut self, outcome: Result<String, &CallFailure>) {
+    pub(crate) fn responded(self, outcome: Result<http::StatusCode, &CallFailure>) {
+        self.end(outcome.map(|status| match status.as_u16() {
+            200..300 => "ok".to_owned(),
+            code => format!("refused: {code}"),
+        }));
+    }
+
+    pub(crate) fn end(mut self, outcome: Result<String, &CallFailure>) {
         self.succeeded = outcome.is_ok();
         let answer = match outcome {
             Ok(answer) => answer,

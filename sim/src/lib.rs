@@ -18,6 +18,7 @@ pub mod kuryr;
 mod machine_daemon;
 pub mod monitoring;
 pub mod openstack;
+pub mod outside;
 pub mod rng;
 pub mod scenario;
 pub mod serve;

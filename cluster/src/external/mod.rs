@@ -29,6 +29,8 @@ use crate::transport::ApiTransport;
 pub struct ExternalTransport {
     pub(crate) hosts: Arc<dyn HostTransport>,
     pub(crate) http: Arc<dyn HttpTransport>,
+    /// Whether the simulator plays the [outside](crate::outside).
+    pub(crate) is_outside_simulated: bool,
 }
 
 impl Default for ExternalTransport {
@@ -46,7 +48,19 @@ impl ExternalTransport {
     /// Lets the simulator's API server answer for the hosts, whose addresses may belong to real
     /// machines.
     pub fn simulated_hosts() -> Self {
-        Self::with_hosts(SimulatedHosts)
+        Self {
+            is_outside_simulated: true,
+            ..Self::with_hosts(SimulatedHosts)
+        }
+    }
+
+    /// Uses real services, programs and logins, even for a simulated cluster.
+    #[must_use]
+    pub fn with_real_outside(self) -> Self {
+        Self {
+            is_outside_simulated: false,
+            ..self
+        }
     }
 
     /// Whether a port accepts a connection; `None` if the hosts are only reachable through the API
@@ -69,8 +83,14 @@ impl ExternalTransport {
         Self {
             hosts: Arc::new(hosts),
             http: Arc::new(DirectHttp),
+            is_outside_simulated: false,
         }
     }
+}
+
+/// The network, whatever transport a cluster has.
+pub(crate) fn direct_http() -> &'static dyn HttpTransport {
+    &DirectHttp
 }
 
 pub(crate) const SSH_MISSING: &str =

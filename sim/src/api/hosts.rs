@@ -7,6 +7,7 @@ use http::request::Parts;
 use serde_json::{Value, json};
 
 use super::incoming::{HOSTS, IncomingRequest};
+use super::outside::OutsideCall;
 use super::refusal::scripted;
 use super::reply::{self, Reply};
 use super::request::Verb;
@@ -21,6 +22,7 @@ use crate::store::ApiError;
 enum HostCall {
     Port(u16),
     Command(Vec<String>),
+    Outside(OutsideCall),
 }
 
 impl ApiService {
@@ -39,6 +41,7 @@ impl ApiService {
         }
         let act = match &asked {
             HostCall::Port(_) => false,
+            HostCall::Outside(call) => call.is_act(self.outside()),
             HostCall::Command(words) => self
                 .containers()
                 .is_some_and(|containers| containers.is_act(words)),
@@ -59,6 +62,11 @@ impl ApiService {
             Some(_) | None => false,
         };
         let reply = self.call_host(&address, &asked);
+        let body = match &asked {
+            HostCall::Outside(call) if act => call.audited(),
+            HostCall::Command(_) if act => serde_json::from_slice(body).unwrap_or(Value::Null),
+            HostCall::Outside(_) | HostCall::Command(_) | HostCall::Port(_) => Value::Null,
+        };
         self.record_host(&incoming, body, act, reply.status().as_u16());
         if unheard { lost(&verdict) } else { Ok(reply) }
     }
@@ -71,22 +79,23 @@ impl ApiService {
                 format!("connect to host {address} port {port}: Connection timed out"),
             )
         };
-        let Some(containers) = self.containers() else {
-            return reply::error(&away(0));
-        };
-        match asked {
-            HostCall::Port(port) if containers.answers(address, *port) => {
+        match (asked, self.containers()) {
+            (HostCall::Outside(call), _) => reply::json(200, &call.answer(self.outside())),
+            (_, None) => reply::error(&away(0)),
+            (HostCall::Port(port), Some(containers)) if containers.answers(address, *port) => {
                 reply::json(200, &json!({ "answers": true }))
             }
-            HostCall::Port(port) => reply::error(&away(*port)),
-            HostCall::Command(words) => match containers.on_host(address, words) {
-                Some(output) => reply::json(200, &output_json(&output)),
-                None => reply::error(&away(22)),
-            },
+            (HostCall::Port(port), _) => reply::error(&away(*port)),
+            (HostCall::Command(words), Some(containers)) => {
+                match containers.on_host(address, words) {
+                    Some(output) => reply::json(200, &output_json(&output)),
+                    None => reply::error(&away(22)),
+                }
+            }
         }
     }
 
-    fn record_host(&self, incoming: &IncomingRequest, body: &Bytes, act: bool, code: u16) {
+    fn record_host(&self, incoming: &IncomingRequest, body: Value, act: bool, code: u16) {
         if !act {
             let verb = incoming.verb.to_string();
             return self.audit().read(ReadKey {
@@ -95,7 +104,6 @@ impl ApiService {
                 unpaged: false,
             });
         }
-        let body = serde_json::from_slice(body).unwrap_or(Value::Null);
         let at = self.store().clock().now();
         let who = format!("{} {}", review::USER, incoming.agent);
         self.audit().wrote(AuditRecord {
@@ -112,6 +120,7 @@ impl ApiService {
 fn read(path: &str, body: &Bytes) -> Option<(String, HostCall)> {
     let (address, what) = path.strip_prefix(HOSTS)?.split_once('/')?;
     let asked = match what {
+        _ if address == "outside" => HostCall::Outside(OutsideCall::read(what, body)?),
         "commands" => {
             let body: Value = serde_json::from_slice(body).ok()?;
             HostCall::Command(serde_json::from_value(body["words"].clone()).ok()?)

@@ -14,6 +14,7 @@ mod in_memory;
 mod incoming;
 mod jobs;
 mod openapi;
+mod outside;
 mod patch;
 mod prometheus;
 mod protobuf;

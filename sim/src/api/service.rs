@@ -27,6 +27,7 @@ use crate::containers::Containers;
 use crate::faults::{FaultDecision, FaultEffect, FaultInjector, FaultScript};
 use crate::monitoring::Monitoring;
 use crate::openstack::{self, OpenStack};
+use crate::outside::OutsideWorld;
 use crate::store::{ApiError, Store};
 
 /// The largest request body that is read, as on a real server.
@@ -68,6 +69,7 @@ struct ApiServerState {
     monitoring: OnceLock<Arc<Monitoring>>,
     openstack: OnceLock<OpenStack>,
     containers: RwLock<Option<ContainerRuntime>>,
+    outside: OutsideWorld,
 }
 
 /// The path that update services use, including the vendor's.
@@ -177,6 +179,7 @@ impl ApiService {
             monitoring: OnceLock::new(),
             openstack: OnceLock::new(),
             containers: RwLock::default(),
+            outside: OutsideWorld::default(),
         };
         Self {
             inner: Arc::new(inner),
@@ -190,6 +193,11 @@ impl ApiService {
     /// The log of client requests.
     pub fn audit(&self) -> &Audit {
         &self.inner.audit
+    }
+
+    /// The other servers and the programs that this one plays.
+    pub fn outside(&self) -> &OutsideWorld {
+        &self.inner.outside
     }
 
     /// A handle for adding or clearing faults.

@@ -1,0 +1,152 @@
+//! Requests to one HTTP server, bounded in time and size. Redirects are not followed.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use http::{HeaderMap, Request, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Limited};
+use kube::client::Body;
+use kube::{Client, Config};
+use serde_json::Value;
+
+use super::{Outside, simulated};
+use crate::client::Cluster;
+use crate::command::within;
+use crate::connect::error::{root_cause, sending_failed};
+use crate::error::{ApiCall, CallError, CallFailure};
+use crate::http_get::proxy_for;
+use crate::sent::Sending;
+
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+/// Real time, and enough for the largest response over a slow link.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(120);
+/// The manifests of a release take a few megabytes.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+
+/// The certificates to trust instead of the system's.
+#[derive(Clone, Debug, Default)]
+pub struct ServiceTrust {
+    pub ca_file: Option<PathBuf>,
+    /// In DER.
+    pub authorities: Option<Vec<Vec<u8>>>,
+}
+
+/// A server. Its connections are kept between requests.
+#[derive(Clone)]
+pub struct Service<'a> {
+    cluster: &'a Cluster,
+    origin: String,
+    /// `None` if the simulator plays it.
+    client: Option<Client>,
+}
+
+/// A response, successful or not.
+pub struct ServiceResponse {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
+}
+
+impl<'a> Outside<'a> {
+    /// The server of `url`, whose path does not count. Nothing is sent yet.
+    pub async fn service(self, url: &str, trust: &ServiceTrust) -> Result<Service<'a>, String> {
+        let invalid = || "the address is not valid; write it as in https://HOST:PORT".to_owned();
+        let url: Uri = url.parse().map_err(|_| invalid())?;
+        let scheme = url.scheme_str().ok_or_else(invalid)?;
+        let authority = url.authority().filter(|it| !it.as_str().contains('@'));
+        let origin = format!("{scheme}://{}", authority.ok_or_else(invalid)?);
+        let mut client = None;
+        if !self.is_simulated() {
+            let http = crate::external::direct_http();
+            if let Some(path) = &trust.ca_file {
+                http.check_ca_file(&path.to_string_lossy())?;
+            }
+            let mut config = Config::new(origin.parse().map_err(|_| invalid())?);
+            config.connect_timeout = Some(CONNECT_LIMIT);
+            config.proxy_url = proxy_for(&url)?;
+            config.root_cert.clone_from(&trust.authorities);
+            config.root_cert_file.clone_from(&trust.ca_file);
+            client = Some(http.client(config).await?);
+        }
+        Ok(Service {
+            cluster: self.cluster,
+            origin,
+            client,
+        })
+    }
+}
+
+impl Service<'_> {
+    /// Scheme, host and port.
+    pub fn origin(&self) -> &str {
+        &self.origin
+    }
+
+    /// Refuses to send it a login unencrypted, unless the user allowed that.
+    pub fn check_encrypted(&self) -> Result<(), String> {
+        self.cluster.plain_http().check(&self.origin)
+    }
+
+    /// Sends a request that changes nothing, or only opens a session. Its URI is a path.
+    pub async fn read(&self, request: Request<Vec<u8>>) -> Result<ServiceResponse, CallError> {
+        let outcome = self.send(request).boxed().await;
+        outcome.map_err(|failure| CallError {
+            call: self.call("get").into(),
+            failure,
+        })
+    }
+
+    /// Sends a request behind the fence. The history gets `shown` in place of its body.
+    pub async fn write(
+        &self,
+        request: Request<Vec<u8>>,
+        shown: Value,
+    ) -> Result<ServiceResponse, CallError> {
+        let operation = async {
+            let target = format!("{}{}", self.origin, request.uri().path());
+            let method = request.method().to_string();
+            let sending = Sending::start(true, || (method, target, Some(shown)));
+            let outcome = self.send(request).await;
+            sending.responded(outcome.as_ref().map(|response| response.status));
+            outcome
+        };
+        let call = self.call("create");
+        self.cluster.fenced(call, None, operation).boxed().await
+    }
+
+    fn call(&self, verb: &'static str) -> ApiCall {
+        ApiCall {
+            verb,
+            group: String::new(),
+            resource: self.origin.clone(),
+            namespace: None,
+            name: None,
+        }
+    }
+
+    async fn send(&self, request: Request<Vec<u8>>) -> Result<ServiceResponse, CallFailure> {
+        let Some(client) = &self.client else {
+            return simulated::send(&self.cluster.transport, &self.origin, request).await;
+        };
+        let exchange = async {
+            let response = client.send(request.map(Body::from)).await;
+            let (parts, body) = response.map_err(|it| sending_failed(&it))?.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+            let body = body.map_err(|error| {
+                if error.is::<http_body_util::LengthLimitError>() {
+                    let megabytes = MAX_RESPONSE_BYTES >> 20;
+                    return CallFailure::Unreadable(format!("it is larger than {megabytes} MiB"));
+                }
+                CallFailure::Lost(root_cause(error.as_ref()))
+            })?;
+            Ok(ServiceResponse {
+                status: parts.status,
+                headers: parts.headers,
+                body: body.to_bytes().to_vec(),
+            })
+        };
+        let answer = within(RESPONSE_LIMIT, exchange).await;
+        answer.unwrap_or(Err(CallFailure::TimedOut(RESPONSE_LIMIT)))
+    }
+}

@@ -64,6 +64,11 @@ impl Declaration {
         matches!(self.scope, RoleScope::Hosted | RoleScope::HostedDeleted)
     }
 
+    /// Whether its input is a `PlainInput`.
+    pub fn is_plain(&self) -> bool {
+        matches!(self.scope, RoleScope::Plain)
+    }
+
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
         let own = self.activities.iter().copied().flatten();
         own.chain(run::alerts::ACTIVITIES)
@@ -129,6 +134,8 @@ pub(crate) use cards;
 pub(crate) enum RoleScope {
     /// Not narrowed.
     Cluster,
+    /// The same, for a workflow whose input is a `PlainInput`.
+    Plain,
     /// The namespace in which Kube-OVN is installed.
     KubeOvn,
     /// The namespaces of one hosted cluster.

@@ -17,6 +17,7 @@ pub mod local;
 pub mod network_migration;
 mod options;
 pub mod ovn_central;
+pub mod plain;
 pub mod plan;
 pub mod roles;
 mod run;

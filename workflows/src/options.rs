@@ -21,6 +21,7 @@ use crate::kuryr_to_ovn::KuryrMigration;
 use crate::local::LocalUse;
 use crate::network_migration::NetworkMigration;
 use crate::ovn_central::CentralTerms;
+use crate::plain::RunTerms;
 use crate::run::Extras;
 use crate::terms::Terms;
 
@@ -121,6 +122,12 @@ impl From<Terms> for Options {
             }
         }
         options
+    }
+}
+
+impl From<RunTerms> for Options {
+    fn from(terms: RunTerms) -> Self {
+        Self::new(terms.windows, terms.accepted_checks, terms.extras)
     }
 }
 

@@ -81,7 +81,7 @@ fn scoped(
     hosted: Option<&HostedName>,
 ) -> BTreeSet<Permission> {
     match scope {
-        RoleScope::Cluster => permissions,
+        RoleScope::Cluster | RoleScope::Plain => permissions,
         RoleScope::Hosted => for_hosted(permissions, hosted),
         RoleScope::HostedDeleted => for_hosted(beyond_control_plane(permissions), hosted),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),

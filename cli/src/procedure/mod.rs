@@ -9,6 +9,7 @@ mod hooks;
 mod hosted;
 mod network;
 mod operators;
+mod plain;
 mod terms;
 mod words;
 
@@ -16,6 +17,7 @@ use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
 use hosted::HostedProcedure;
 use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
+use plain::PlainProcedure;
 use terms::TermsArgs;
 use windlass_activities::parse;
 use windlass_activities::update::target::Wanted;
@@ -56,6 +58,8 @@ pub(crate) enum Procedure {
     OvnToSdn(OrLive<ToSdnArgs>),
     /// Migrate from Kuryr to OVN-Kubernetes, and remove Kuryr's objects from the OpenStack project
     KuryrToOvn(FromKuryrArgs),
+    #[command(flatten)]
+    Plain(PlainProcedure),
     #[command(flatten)]
     Hosted(HostedProcedure),
 }
@@ -130,6 +134,7 @@ impl Procedure {
             Self::SdnToOvn(_) => SDN_TO_OVN,
             Self::OvnToSdn(_) => OVN_TO_SDN,
             Self::KuryrToOvn(_) => KURYR_TO_OVN,
+            Self::Plain(plain) => plain.args().name(),
             Self::Hosted(hosted) => hosted.args().name(),
         }
     }
@@ -157,6 +162,7 @@ impl Procedure {
                 args.node.get_or_insert_with(|| LEAVES.to_owned());
                 args.with.get_or_insert_with(|| JOINS.to_owned());
             }
+            Self::Plain(plain) => plain.args_mut().rehearsal_defaults(version),
             Self::Hosted(hosted) => hosted.args_mut().rehearsal_defaults(),
             Self::SdnToOvn(to_ovn) => to_ovn.args.common.backup.simulated = true,
             Self::OvnToSdn(to_sdn) => to_sdn.args.common.backup.simulated = true,
@@ -179,6 +185,7 @@ impl Procedure {
                 .migration(ToSdnArgs::migration)
                 .map(WorkflowInput::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(WorkflowInput::FromKuryr),
+            Self::Plain(plain) => plain.args().input(),
             Self::Hosted(hosted) => hosted.args().workflow_input(),
         }?;
         input.refuse_secrets()?;
@@ -196,6 +203,7 @@ impl Procedure {
             | Self::SdnToOvn(_)
             | Self::OvnToSdn(_)
             | Self::KuryrToOvn(_)
+            | Self::Plain(_)
             | Self::Hosted(_) => false,
         }
     }
@@ -215,6 +223,7 @@ impl Procedure {
                 shape.network = NetworkPlugin::Kuryr;
                 shape.suit_kuryr();
             }
+            Self::Plain(plain) => plain.args().suit(shape),
             Self::Hosted(hosted) => {
                 shape.hosted.get_or_insert_default();
                 hosted.args().suit(shape);

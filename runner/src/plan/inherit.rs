@@ -138,7 +138,8 @@ async fn continued_run(
         | WorkflowInput::Remove(_)
         | WorkflowInput::Add(_)
         | WorkflowInput::Replace(_)
-        | WorkflowInput::Hosted(..) => None,
+        | WorkflowInput::Hosted(..)
+        | WorkflowInput::Plain(..) => None,
     })
 }
 

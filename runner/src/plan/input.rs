@@ -20,6 +20,7 @@ use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::local::LocalUse;
 use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
+use windlass_workflows::plain::PlainInput;
 use windlass_workflows::plan::Draft;
 use windlass_workflows::{
     CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, Extras, KURYR_TO_OVN, OVN_CENTRAL_ADD,
@@ -40,6 +41,8 @@ pub enum WorkflowInput {
     FromKuryr(KuryrMigration),
     /// A workflow on a hosted cluster, by its registered name.
     Hosted(&'static str, HostedInput),
+    /// Any other workflow, by its registered name.
+    Plain(&'static str, PlainInput),
 }
 
 impl WorkflowInput {
@@ -74,10 +77,11 @@ impl WorkflowInput {
             SDN_TO_OVN => json.to().map(Self::ToOvn).map_err(unreadable),
             OVN_TO_SDN => json.to().map(Self::ToSdn).map_err(unreadable),
             KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
-            other => match CATALOGUE
-                .iter()
-                .find(|one| one.is_hosted() && one.name == other)
-            {
+            other => match CATALOGUE.iter().find(|one| one.name == other) {
+                Some(one) if one.is_plain() => json
+                    .to()
+                    .map(|input| Self::Plain(one.name, input))
+                    .map_err(unreadable),
                 Some(one) => json
                     .to()
                     .map(|input| Self::Hosted(one.name, input))
@@ -101,7 +105,7 @@ impl WorkflowInput {
             Self::ToOvn(_) => SDN_TO_OVN,
             Self::ToSdn(_) => OVN_TO_SDN,
             Self::FromKuryr(_) => KURYR_TO_OVN,
-            Self::Hosted(workflow, _) => workflow,
+            Self::Hosted(workflow, _) | Self::Plain(workflow, _) => workflow,
         }
     }
 
@@ -116,6 +120,7 @@ impl WorkflowInput {
             Self::ToOvn(input) | Self::ToSdn(input) => Json::of(input),
             Self::FromKuryr(input) => Json::of(input),
             Self::Hosted(_, input) => Json::of(input),
+            Self::Plain(_, input) => Json::of(input),
         };
         written.map_err(|e| {
             Failure::new(
@@ -124,6 +129,11 @@ impl WorkflowInput {
                 "plan again",
             )
         })
+    }
+
+    /// Whether the run works on this machine alone.
+    pub fn is_without_cluster(&self) -> bool {
+        matches!(self, Self::Plain(_, input) if input.terms.without_cluster)
     }
 
     /// Its effects on the local machine.
@@ -162,7 +172,8 @@ impl WorkflowInput {
             | Self::ToOvn(_)
             | Self::ToSdn(_)
             | Self::FromKuryr(_)
-            | Self::Hosted(..) => None,
+            | Self::Hosted(..)
+            | Self::Plain(..) => None,
         }
     }
 
@@ -175,6 +186,7 @@ impl WorkflowInput {
             Self::ToOvn(input) | Self::ToSdn(input) => Some(&mut input.windows),
             Self::FromKuryr(input) => Some(&mut input.migration.windows),
             Self::Hosted(_, input) => Some(&mut input.terms.windows),
+            Self::Plain(_, input) => Some(&mut input.terms.windows),
             Self::Remove(_) | Self::Add(_) | Self::Replace(_) => None,
         }
     }
@@ -191,6 +203,7 @@ impl WorkflowInput {
             Self::ToOvn(input) | Self::ToSdn(input) => &mut input.extras,
             Self::FromKuryr(input) => &mut input.migration.extras,
             Self::Hosted(_, input) => &mut input.terms.extras,
+            Self::Plain(_, input) => &mut input.terms.extras,
         }
     }
 
@@ -204,7 +217,8 @@ impl WorkflowInput {
             | Self::ToOvn(_)
             | Self::ToSdn(_)
             | Self::FromKuryr(_)
-            | Self::Hosted(..) => None,
+            | Self::Hosted(..)
+            | Self::Plain(..) => None,
         }
     }
 
@@ -269,6 +283,7 @@ impl WorkflowInput {
             | Self::Add(OvnCentralAdd { terms, .. })
             | Self::Replace(OvnCentralReplace { terms, .. }) => terms.planned = None,
             Self::Hosted(_, input) => input.terms.planned.clear(),
+            Self::Plain(_, input) => input.terms.planned.clear(),
             Self::ToOvn(_) | Self::ToSdn(_) | Self::FromKuryr(_) => {}
         }
         self
@@ -278,6 +293,8 @@ impl WorkflowInput {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, draft: &Draft) -> Self {
         if let Self::Hosted(_, input) = &mut self {
+            input.terms.planned.clone_from(&draft.findings.pins);
+        } else if let Self::Plain(_, input) = &mut self {
             input.terms.planned.clone_from(&draft.findings.pins);
         } else if let Some(terms) = self.terms_mut() {
             terms.planned.clone_from(&draft.findings.pins);

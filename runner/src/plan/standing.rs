@@ -75,7 +75,8 @@ impl Planner {
                 WorkflowInput::Remove(_)
                 | WorkflowInput::Add(_)
                 | WorkflowInput::Replace(_)
-                | WorkflowInput::Hosted(..) => return Ok(None),
+                | WorkflowInput::Hosted(..)
+                | WorkflowInput::Plain(..) => return Ok(None),
             };
             cluster.check_openshift()?;
             (migration.adopt, migration.live) = match survey

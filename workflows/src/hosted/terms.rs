@@ -7,12 +7,13 @@ use serde_json::{Map, Value};
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::interference::{FindHostedInterference, HostedChange};
-use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
+use windlass_activities::preflight::{AcceptedCheck, PlanFindings};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
+use crate::plain::objections;
 use crate::run::{Extras, Run};
 
 /// What the terms themselves need.
@@ -88,18 +89,7 @@ impl HostedTerms {
             HostedCheck::acceptable(id).is_ok()
                 && self.accepted_checks.iter().any(|one| one.check == id)
         };
-        let blockers = findings
-            .checks
-            .iter()
-            .filter(|check| check.verdict == CheckVerdict::Block && !is_accepted(&check.id))
-            .map(ToString::to_string);
-        let drift = findings.pins.iter().filter_map(|(what, now)| {
-            let planned = self.planned.get(what).filter(|planned| *planned != now)?;
-            Some(format!(
-                "{what} is {now}, but the plan has {planned}; plan again"
-            ))
-        });
-        let lines: Vec<String> = blockers.chain(drift).collect();
+        let lines = objections(findings, is_accepted, &self.planned);
         if lines.is_empty() {
             return Ok(());
         }

@@ -23,6 +23,7 @@ pub mod parse;
 pub mod preflight;
 pub mod rbac;
 pub mod recorder;
+pub mod registry;
 mod spread;
 #[cfg(test)]
 mod testing;

@@ -1,6 +1,7 @@
 //! A run's actions on the local machine. A run's input is effectively a program for that machine.
 
 use windlass_activities::hooks::Hooks;
+use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::PlainHttp;
 use windlass_cluster::shell::quote;
@@ -75,6 +76,10 @@ impl LocalUse {
     pub(crate) fn graphs(&mut self, files: &[String]) {
         let line = |file: &String| format!("read the update graph in {}", quote(file));
         self.others.extend(files.iter().map(line));
+    }
+
+    pub(crate) fn registries(&mut self, access: &RegistryAccess) {
+        self.others.extend(access.local_uses());
     }
 
     pub(crate) fn ssh(&mut self, user: &str) {

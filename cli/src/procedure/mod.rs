@@ -10,6 +10,7 @@ mod hosted;
 mod network;
 mod operators;
 mod plain;
+mod registry;
 mod terms;
 mod words;
 

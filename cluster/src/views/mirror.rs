@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
@@ -53,14 +55,35 @@ pub struct ContentSourceSpec {
 
 /// One source and its mirrors.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct MirrorRule {
     /// The registry, or a path on it.
     pub source: String,
     /// Where the same digests are found.
     #[serde(deserialize_with = "super::nullable")]
     pub mirrors: Vec<String>,
+    /// `NeverContactSource`, or else the source is tried last. Only a mirror set has it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub mirror_source_policy: String,
 }
+
+/// A ConfigMap with the signatures of releases.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SignatureMap {
+    pub metadata: ObjectMeta,
+    /// In base64.
+    #[serde(deserialize_with = "super::nullable")]
+    pub binary_data: BTreeMap<String, String>,
+}
+view!(
+    SignatureMap,
+    Namespaced,
+    "",
+    "v1",
+    "ConfigMap",
+    "configmaps"
+);
 
 impl DigestMirrorSet {
     /// Each source with its mirrors.

@@ -63,6 +63,7 @@ pub use layered::{
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
 pub use mirror::{
     ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule,
+    SignatureMap,
 };
 pub use mounts::{DeploymentMounts, PodMounts};
 pub use network::{

@@ -1,0 +1,128 @@
+//! Where a cluster's nodes look for an image by digest. upstream: mirror-rules
+
+use windlass_cluster::views::{ContentSourcePolicy, DigestMirrorSet, MirrorRule};
+use windlass_cluster::{CallError, Cluster, Query};
+
+use super::Repository;
+use crate::rbac::{CONFIG, OPERATOR_GROUP, Permission, on};
+
+pub const READ_RULES: &[Permission] = &[
+    on("list", CONFIG, "imagedigestmirrorsets"),
+    on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
+];
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct MirrorRules {
+    pub sets: Vec<DigestMirrorSet>,
+    pub policies: Vec<ContentSourcePolicy>,
+}
+
+impl MirrorRules {
+    pub async fn read(cluster: &Cluster) -> Result<Self, CallError> {
+        Ok(Self {
+            sets: cluster.list_if_served(&Query::default()).await?,
+            policies: cluster.list_if_served(&Query::default()).await?,
+        })
+    }
+
+    pub fn of(rules: Vec<MirrorRule>) -> Self {
+        let mut set = DigestMirrorSet::default();
+        set.spec.image_digest_mirrors = rules;
+        Self {
+            sets: vec![set],
+            policies: Vec::new(),
+        }
+    }
+
+    /// Those that have an effect: a rule whose only mirror is its source has none.
+    pub fn all(&self) -> impl Iterator<Item = &MirrorRule> {
+        let new = self
+            .sets
+            .iter()
+            .flat_map(|it| &it.spec.image_digest_mirrors);
+        let old = (self.policies.iter()).flat_map(|it| &it.spec.repository_digest_mirrors);
+        new.chain(old)
+            .filter(|rule| rule.mirrors.iter().any(|mirror| *mirror != rule.source))
+    }
+
+    /// The repositories that are tried before this one, in order.
+    pub fn mirrors(&self, repository: &Repository) -> Vec<Repository> {
+        let mut found = Vec::new();
+        for rule in self.matching(repository) {
+            let rest = repository.after(&rule.source).unwrap_or_default();
+            let names = rule.mirrors.iter().map(|mirror| format!("{mirror}{rest}"));
+            for mirror in names.filter_map(|name| name.parse().ok()) {
+                if !found.contains(&mirror) {
+                    found.push(mirror);
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether the repository itself is never tried.
+    pub fn is_source_blocked(&self, repository: &Repository) -> bool {
+        self.all().any(|rule| {
+            rule.mirror_source_policy == "NeverContactSource" && repository.is_within(&rule.source)
+        })
+    }
+
+    /// Whether some mirror is on the host of this repository.
+    pub fn is_on_mirror_host(&self, repository: &Repository) -> bool {
+        let mut mirrors = self.all().flat_map(|rule| &rule.mirrors);
+        mirrors.any(|mirror| mirror.split('/').next() == Some(repository.host()))
+    }
+
+    /// Only the rules with the longest matching source count.
+    fn matching(&self, repository: &Repository) -> Vec<&MirrorRule> {
+        let matches = self.all().filter(|rule| repository.is_within(&rule.source));
+        let mut rules: Vec<&MirrorRule> = matches.collect();
+        let longest = rules.iter().map(|rule| rule.source.len()).max();
+        rules.retain(|rule| Some(rule.source.len()) == longest);
+        rules
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_longest_source_decides_and_its_mirrors_keep_the_rest_of_the_name() {
+        let set = json!({"spec": {"imageDigestMirrors": [
+            {"source": "q.example.com", "mirrors": ["m.example.com/all"]},
+            {"source": "q.example.com/dev/release", "mirrors": ["m.example.com/a"],
+             "mirrorSourcePolicy": "NeverContactSource"},
+            {"source": "q.example.com/dev/art", "mirrors": ["q.example.com/dev/art"]},
+            {"source": "*.example.org", "mirrors": ["m.example.com/org"]},
+        ]}});
+        let policy = json!({"spec": {"repositoryDigestMirrors": [
+            {"source": "q.example.com/dev/release",
+             "mirrors": ["m.example.com/a", "n.example.com:5000/b"]},
+        ]}});
+        let rules = MirrorRules {
+            sets: vec![serde_json::from_value(set).unwrap()],
+            policies: vec![serde_json::from_value(policy).unwrap()],
+        };
+        let check = |name: &str, expected: &[&str], is_blocked: bool| {
+            let repository = name.parse().unwrap();
+            let mirrors = rules.mirrors(&repository);
+            let mirrors: Vec<&str> = mirrors.iter().map(Repository::as_str).collect();
+            assert_eq!(mirrors, expected);
+            assert_eq!(rules.is_source_blocked(&repository), is_blocked);
+        };
+        let both = ["m.example.com/a", "n.example.com:5000/b"];
+        check("q.example.com/dev/release", &both, true);
+        let nightly = ["m.example.com/all/dev/release-nightly"];
+        check("q.example.com/dev/release-nightly", &nightly, false);
+        check(
+            "q.example.com/dev/art",
+            &["m.example.com/all/dev/art"],
+            false,
+        );
+        check("a.b.example.org/c", &["m.example.com/org/c"], false);
+        check("example.org/c", &[], false);
+    }
+}

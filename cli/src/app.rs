@@ -65,8 +65,10 @@ impl App {
         &self,
         workflow: &Procedure,
     ) -> Result<(Planner, Option<BlockingRun>), Failure> {
-        let planner = self.runner.planner(&self.cluster_access()).await?;
-        let blocking = planner.blocking_run(&workflow.input()?).cloned();
+        let input = workflow.input()?;
+        let access = self.cluster_access().for_input(&input);
+        let planner = self.runner.planner(&access).await?;
+        let blocking = planner.blocking_run(&input).cloned();
         if let Some(run) = &blocking {
             self.ui.info(&run.summary);
             self.ui.info(&format!("next: {}", run.next));
@@ -112,7 +114,7 @@ pub(crate) fn access_to(endpoint: ClusterEndpoint, allow_http: &[String]) -> Clu
         ClusterEndpoint::Kubeconfig(connection) | ClusterEndpoint::Hub(connection, _) => {
             clock::settings(connection)
         }
-        ClusterEndpoint::Client(_) => Settings::default(),
+        ClusterEndpoint::Client(_) | ClusterEndpoint::None => Settings::default(),
     };
     ClusterAccess {
         settings,

@@ -1,5 +1,6 @@
 //! Ending a run whose cluster is gone.
 
+use windlass_cluster::Cluster;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::secrets::scrub;
@@ -81,6 +82,12 @@ impl Runner {
         let Some(id) = state.cluster.as_deref() else {
             return Ok(());
         };
+        if id == Cluster::NONE {
+            return Err(Failure::usage(
+                format!("run {run:#} needs no cluster to end"),
+                format!("windlass cancel {run:#} && windlass resume {run:#}"),
+            ));
+        }
         let mut signs = Vec::new();
         for access in self.candidates(id) {
             match self.connect(&access).await {

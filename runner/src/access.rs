@@ -2,6 +2,8 @@
 
 use windlass_cluster::{Connection, HubLogin, PlainHttp, Settings};
 
+use crate::plan::WorkflowInput;
+
 /// Each operation has its own connection, because each is fenced by one lease.
 #[derive(Clone)]
 pub struct ClusterAccess {
@@ -17,9 +19,29 @@ pub enum ClusterEndpoint {
     Hub(Connection, HubLogin),
     /// An existing client, such as one for an API server in this process.
     Client(kube::Client),
+    /// For a run that works on this machine alone.
+    None,
 }
 
 impl ClusterAccess {
+    /// This access, or that to no cluster if the run needs none.
+    #[must_use]
+    pub fn for_input(self, input: &WorkflowInput) -> Self {
+        if input.is_without_cluster() {
+            self.without_cluster()
+        } else {
+            self
+        }
+    }
+
+    pub(crate) fn without_cluster(self) -> Self {
+        Self {
+            endpoint: ClusterEndpoint::None,
+            settings: Settings::default(),
+            ..self
+        }
+    }
+
     /// The context that the user chose. Like kubectl, it takes an empty name for none.
     pub fn named_context(&self) -> Option<&str> {
         let context = self.connection()?.context.as_deref();
@@ -29,7 +51,7 @@ impl ClusterAccess {
     pub(crate) fn connection(&self) -> Option<&Connection> {
         match &self.endpoint {
             ClusterEndpoint::Kubeconfig(connection) => Some(connection),
-            ClusterEndpoint::Hub(..) | ClusterEndpoint::Client(_) => None,
+            ClusterEndpoint::Hub(..) | ClusterEndpoint::Client(_) | ClusterEndpoint::None => None,
         }
     }
 }

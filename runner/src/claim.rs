@@ -20,7 +20,7 @@ pub(crate) struct ClusterClaim {
     pub(crate) clock: Arc<dyn Clock>,
     /// The claim in a shared journal.
     pub(crate) unit: Option<UnitClaim>,
-    /// `None` in a rehearsal, and while only the replica is updated.
+    /// `None` in a rehearsal, without a cluster, and while only the replica is updated.
     pub(crate) ownership: Option<Ownership>,
     pub(crate) replication: ClusterReplication,
     /// Set in place of a cluster, for a fleet's own run.
@@ -83,7 +83,7 @@ impl ClusterClaim {
             Err(holder) => return Ok(Err(holder)),
         };
         let clock = access.settings.clock;
-        let claim = Self::replicated(runner, replicas, cluster, clock, Some(ownership)).await?;
+        let claim = Self::replicated(runner, replicas, cluster, clock, ownership).await?;
         Ok(Ok(claim.under(unit)))
     }
 

@@ -38,6 +38,7 @@ impl Runner {
         let settings = access.settings.clone();
         match &access.endpoint {
             ClusterEndpoint::Client(client) => Cluster::from_client(client.clone(), settings).await,
+            ClusterEndpoint::None => Ok(Cluster::none(settings)),
             ClusterEndpoint::Hub(hub, login) => {
                 Cluster::connect_through(hub, login, settings).await
             }

@@ -34,7 +34,7 @@ impl KnownContext {
         let (connection, hub) = match endpoint {
             ClusterEndpoint::Kubeconfig(connection) => (connection, None),
             ClusterEndpoint::Hub(connection, login) => (connection, Some(login.clone())),
-            ClusterEndpoint::Client(_) => return None,
+            ClusterEndpoint::Client(_) | ClusterEndpoint::None => return None,
         };
         let (pinned, server) = connection.pinned()?;
         Some(Self {

@@ -20,7 +20,7 @@ pub(crate) struct ReachedCluster {
 impl Runner {
     /// A cluster's name for people: its kubeconfig context, or else its id.
     pub fn cluster_label(&self, cluster: Option<&str>) -> String {
-        let Some(cluster) = cluster else {
+        let Some(cluster) = cluster.filter(|id| *id != Cluster::NONE) else {
             return "no cluster".to_owned();
         };
         let known = self.known_context(cluster);
@@ -96,7 +96,11 @@ impl Runner {
         let locate = |locator: &crate::runner::ClusterLocator| {
             locator(cluster, self.known_context(cluster).as_ref())
         };
-        self.locator.as_ref().map(locate).unwrap_or_default()
+        let mut found = self.locator.as_ref().map(locate).unwrap_or_default();
+        if cluster == Cluster::NONE {
+            found = Vec::from_iter(found.pop().map(ClusterAccess::without_cluster));
+        }
+        found
     }
 
     /// Lets later workers find the cluster without being told. Other machines keep the context that
@@ -135,7 +139,10 @@ impl Runner {
     ) -> Result<ReachedCluster, Failure> {
         let mut failed = None;
         let mut other = None;
-        for access in candidates {
+        for mut access in candidates {
+            if wanted == Some(Cluster::NONE) {
+                access = access.without_cluster();
+            }
             match self.connect(&access).await {
                 Ok(cluster) if wanted.is_none_or(|wanted| wanted == cluster.id().as_str()) => {
                     return Ok(ReachedCluster { cluster, access });

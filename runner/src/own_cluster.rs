@@ -37,6 +37,9 @@ impl Runner {
 
     /// A cluster has one worker for all its runs, so hosted workflows are refused too.
     pub(crate) async fn refuse_own_cluster(&self, cluster: &Cluster) -> Result<(), Failure> {
+        if cluster.is_none() {
+            return Ok(());
+        }
         let Some(own) = self.own_cluster().await? else {
             return Ok(());
         };

@@ -42,14 +42,19 @@ pub(crate) async fn acquire(
 
 /// Acquires the lease if it is free. Under a claim in a shared journal, it is also taken at once
 /// from a worker with an earlier claim. That worker's writes are waited out all the same.
+/// Without a cluster there is no lease.
 pub(crate) async fn acquire_under(
     runner: &Runner,
     cluster: &Arc<Cluster>,
     journal: JournalId,
     claim: Option<&UnitClaim>,
-) -> Result<Ownership, Failure> {
+) -> Result<Option<Ownership>, Failure> {
+    if cluster.is_none() {
+        return Ok(None);
+    }
     let Some(claim) = claim else {
-        return acquire(runner, cluster, journal, &AcquireMode::IfFree, &[]).await;
+        let acquired = acquire(runner, cluster, journal, &AcquireMode::IfFree, &[]).await;
+        return acquired.map(Some);
     };
     // Each claim is a holder of its own: an earlier one may have ended before its wait was over.
     let home = format!("{}.{}.{}", hostname(), std::process::id(), claim.revision());
@@ -58,7 +63,7 @@ pub(crate) async fn acquire_under(
     tokio::select! {
         biased;
         () = claim.lost() => Err(claim_lost()),
-        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[]) => taken,
+        taken = take(runner, cluster, holder, &AcquireMode::IfFree, &[]) => taken.map(Some),
     }
 }
 
@@ -85,6 +90,9 @@ async fn take(
 
 /// Fails before any prompt if another worker drives the cluster.
 pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster) -> Result<(), Failure> {
+    if cluster.is_none() {
+        return Ok(());
+    }
     let us = existing_holder(runner)?;
     Ok(lease::check_available(cluster, us.as_ref(), &|text| {
         runner.report(RunnerEvent::LeaseProgress(text));

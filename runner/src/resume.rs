@@ -207,7 +207,8 @@ impl Resumption<'_> {
             let file = access
                 .connection()
                 .and_then(|other| other.kubeconfig.as_ref());
-            own.context.is_none() && own.kubeconfig.as_ref().is_none_or(|own| Some(own) == file)
+            let is_own_file = own.kubeconfig.as_ref().is_none_or(|own| Some(own) == file);
+            own.context.is_none() && (is_own_file || cluster == Cluster::NONE)
         };
         let mut candidates = self.runner.candidates(cluster);
         candidates.retain(is_allowed);
@@ -238,7 +239,9 @@ impl Resumption<'_> {
             .filter_map(|run| run.cluster.as_deref());
         let mut clusters: BTreeSet<&str> = bound.collect();
         clusters.retain(|cluster| !self.candidates(cluster).is_empty());
-        let is_known = |cluster: &&str| self.runner.known_context(cluster).is_some();
+        let is_known = |cluster: &&str| {
+            *cluster == Cluster::NONE || self.runner.known_context(cluster).is_some()
+        };
         // Without a known context, every candidate is the user's own.
         let is_own_only = self.access.connection().is_some() && !clusters.iter().any(is_known);
         let has_fleet = open

@@ -115,7 +115,7 @@ impl Session {
         cluster: &Arc<Cluster>,
         reconnect: &Reconnect<'_>,
     ) -> Result<(), Failure> {
-        if self.member.is_some() {
+        if self.member.is_some() || cluster.is_none() {
             return self.claim(cluster).await;
         }
         let Self { runner, id, .. } = &*self;
@@ -134,7 +134,7 @@ impl Session {
         let ownership =
             ownership::acquire_under(&self.runner, cluster, self.id, self.reserved.as_ref())
                 .await?;
-        self.attach_replica(cluster, Some(ownership)).await
+        self.attach_replica(cluster, ownership).await
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.

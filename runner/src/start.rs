@@ -96,7 +96,8 @@ impl Runner {
         })
     }
 
-    pub(crate) fn check_journal_dir(&self) -> Result<(), Failure> {
+    /// Fails if this build may not write to the journal's directory.
+    pub fn check_journal_dir(&self) -> Result<(), Failure> {
         let dir = self.journal_dir()?;
         refuse_newer(dir)?;
         private::check(dir)?;
@@ -160,7 +161,7 @@ impl Starter {
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
         let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
-        if is_other || self.runner.is_shared() {
+        if is_other || self.runner.is_shared() || self.planner.cluster.is_none() {
             return Ok(Vec::new());
         }
         let Planner { cluster, clock, .. } = &self.planner;

@@ -56,7 +56,7 @@ impl Application {
         let procedure = file.procedure.parse(&options, &Config::load()?)?;
         let input = procedure.input();
         let input = input.map_err(|failure| file.procedure.locate(&options, &failure))?;
-        let access = app.cluster_access();
+        let access = app.cluster_access().for_input(&input);
         let planner = app.runner.planner(&access).await?;
         let id = planner.cluster().id().to_string();
         drop(planner);

@@ -86,8 +86,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let (None, Some(CommandTarget::Fleet(fleet))) = (&args.plan, &args.workflow) {
         return fleet::run(app, fleet, &args.consent).await;
     }
-    let starter = app.runner.starter(&app.cluster_access()).await?;
-    let ProposedRun { prepared, drift } = propose(app, args, &starter).await?;
+    let ProposedRun {
+        starter,
+        prepared,
+        drift,
+    } = propose(app, args).await?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(
         &plan::with_hints(&prepared.plan, &app.ui.hints),
@@ -132,18 +135,21 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// The work to run, and any drift since it was planned.
 struct ProposedRun {
+    starter: Starter,
     prepared: PreparedRun,
     drift: Vec<String>,
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRun, Failure> {
-    let planner = starter.planner();
+async fn propose(app: &App, args: &Args) -> Result<ProposedRun, Failure> {
+    app.runner.check_journal_dir()?;
     match (&args.plan, &args.workflow) {
         (None, Some(CommandTarget::Cluster(workflow))) => {
-            starter.refuse_open_run(&workflow.input()?)?;
+            let starter = starter_for(app, &workflow.input()?).await?;
+            let inherit = &args.consent.inherit;
             Ok(ProposedRun {
-                prepared: args.consent.inherit.prepare(app, planner, workflow).await?,
+                prepared: inherit.prepare(app, starter.planner(), workflow).await?,
+                starter,
                 drift: Vec::new(),
             })
         }
@@ -151,11 +157,11 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             let own = SigningKey::of(&app.journal()?)?.public();
             let file = plan_file::read(
                 path,
-                planner.now(),
+                app.clock().now(),
                 &[args.signer.as_slice(), std::slice::from_ref(&own)].concat(),
             )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
-            starter.refuse_open_run(&input)?;
+            let starter = starter_for(app, &input).await?;
             // Planning already contacts what the input names. Plans of earlier versions did not
             // show it to their author.
             let uses = input.local_use()?.lines();
@@ -166,10 +172,14 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
                     .require(&app.ui, &format!("The plan in {}", path.display()), &uses)
                     .await?;
             }
-            let _reading = ReadProgress::of(planner.cluster(), &app.ui);
-            let prepared = planner.replan(input).await?;
+            let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
+            let prepared = starter.planner().replan(input).await?;
             let drift = file.plan.drift(&prepared.plan);
-            Ok(ProposedRun { prepared, drift })
+            Ok(ProposedRun {
+                starter,
+                prepared,
+                drift,
+            })
         }
         (_, Some(subject)) => {
             let message = format!(
@@ -183,6 +193,13 @@ async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRu
             "windlass start --help",
         )),
     }
+}
+
+async fn starter_for(app: &App, input: &WorkflowInput) -> Result<Starter, Failure> {
+    let access = app.cluster_access().for_input(input);
+    let starter = app.runner.starter(&access).await?;
+    starter.refuse_open_run(input)?;
+    Ok(starter)
 }
 
 /// An approval is for one digest.

@@ -99,6 +99,12 @@ impl Planner {
             if input.terms().is_some() {
                 cluster.check_openshift()?;
             }
+            if input.is_without_cluster() && !cluster.is_none() && self.learns_from.is_some() {
+                return Err(Failure::usage(
+                    format!("with these options, {} uses no cluster", input.workflow()),
+                    "remove `clusters` from the file",
+                ));
+            }
             refuse_bad_upstream(&input)?;
             self.resolve_hosted(&mut input).await?;
             let options = Options::of(input.workflow(), &input.json()?).unwrap_or_default();

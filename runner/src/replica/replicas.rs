@@ -58,11 +58,8 @@ impl Replicas {
 
     /// Attaches a replica that needs no cluster, so that a bad one is refused at the start.
     pub(crate) async fn attach_directory(&self, clock: &Arc<dyn Clock>) -> Result<(), Failure> {
-        if !needs_lease(self.runner.journal_dir()?, &self.options)? {
-            self.attach(&Arc::new(Cluster::absent()), clock, false)
-                .await?;
-        }
-        Ok(())
+        let absent = Arc::new(Cluster::absent());
+        self.attach(&absent, clock, false).await.map(drop)
     }
 
     /// As [`attach`](Self::attach), under a lease. The default replica refuses a restored journal.
@@ -102,6 +99,9 @@ impl Replicas {
         let Some(tail) = &self.tail else {
             return Ok(ClusterReplication::default());
         };
+        if cluster.is_none() && needs_lease(self.runner.journal_dir()?, &self.options)? {
+            return Ok(ClusterReplication::default());
+        }
         let setup = ReplicaSetup {
             dir: self.runner.journal_dir()?,
             id: &self.journal,

@@ -27,8 +27,10 @@ impl ReplicaStatus {
         let Some(saved) = SavedReplica::current(&journal.dir)? else {
             return Ok(None);
         };
-        // A fleet's run is in no cluster.
-        if saved.target == IN_CLUSTER && run_of.is_none() {
+        // A fleet's run is in no cluster, and so is one that works on this machine alone.
+        if saved.target == IN_CLUSTER
+            && run_of.is_none_or(|id| id == windlass_cluster::Cluster::NONE)
+        {
             return Ok(None);
         }
         let state = saved.last_known(run_of).state;

@@ -321,7 +321,7 @@ impl Runner {
 /// The clusters whose leases have a run's position, if they have a lease.
 pub(super) fn witnesses_of(run: &OpenRun) -> Vec<String> {
     let Some(input) = fleet_input(run) else {
-        return run.cluster.iter().cloned().collect();
+        return Vec::from_iter(run.cluster.clone().filter(|id| id != Cluster::NONE));
     };
     let first = input.members().take(MOST_WITNESSES);
     first.map(|(_, member)| member.id.clone()).collect()

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::context::{HostedContext, RESTART_DATE, count, is_deleting, no, owned_by, spec_id, yes};
+use super::context::{
+    HostedContext, RESTART_DATE, count, is_deleting, no, owned_by, short_hash, spec_id, yes,
+};
 use super::etcd;
 use super::objects::deployment;
 use crate::store::ResourceType;
@@ -22,6 +24,7 @@ pub(super) const CONTROL_PLANE_OPERATOR: &str = "control-plane-operator";
 pub(super) const KUBE_APISERVER: &str = "kube-apiserver";
 pub(super) const CONFIG_OPERATOR: &str = "hosted-cluster-config-operator";
 pub(super) const VERSION_OPERATOR: &str = "cluster-version-operator";
+const CONFIG_HASH: &str = "component.hypershift.openshift.io/config-hash";
 const ETCD: &str = "etcd";
 const OPENSHIFT_APISERVER: &str = "openshift-apiserver";
 /// The first minor release that does not require different zones on KubeVirt.
@@ -295,6 +298,10 @@ fn workload(
     if has_annotation(plane, RESTART_DATE) {
         annotate(template, RESTART_DATE, annotation(plane, RESTART_DATE));
     }
+    let settings = settings(plane, app);
+    if settings.iter().any(|setting| !setting.is_null()) {
+        annotate(template, CONFIG_HASH, &short_hash(&json!(settings)));
+    }
     if app == VERSION_OPERATOR {
         let payload = json!({ "name": "RELEASE_IMAGE", "value": plane["spec"]["releaseImage"] });
         template["spec"]["containers"][0]["env"] = json!([payload]);
@@ -308,6 +315,29 @@ fn workload(
         template["spec"]["affinity"] = anti_affinity(plane, release, app);
     }
     object
+}
+
+/// The settings of the cluster whose change replaces a component's pods.
+fn settings<'a>(plane: &'a Value, app: &str) -> Vec<&'a Value> {
+    let spec = &plane["spec"];
+    let bundle = &spec["additionalTrustBundle"];
+    let global = &spec["configuration"];
+    let image = &global["image"];
+    let tls = &global["apiServer"]["tlsSecurityProfile"];
+    let registries = &image["externalRegistryHostnames"];
+    match app {
+        CONTROL_PLANE_OPERATOR => vec![bundle],
+        KUBE_APISERVER => vec![tls, registries],
+        OPENSHIFT_APISERVER => vec![
+            tls,
+            registries,
+            bundle,
+            &global["proxy"],
+            &image["additionalTrustedCA"],
+            &image["allowedRegistriesForImport"],
+        ],
+        _ => vec![],
+    }
 }
 
 /// Keeps a component's pods on different nodes, and in different zones.

@@ -7,7 +7,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::addresses;
 use super::components::{
     self, CONTROL_PLANE_OPERATOR, KUBE_APISERVER, OPERANDS, OPERATORS, RELEASE_IMAGE, image_of,
     is_available, is_rolled_out,
@@ -18,6 +17,7 @@ use super::context::{
 use super::etcd::EtcdClusters;
 use super::objects::{ADMIN_KUBECONFIG, secret};
 use super::state::ClusterKey;
+use super::{addresses, core_config};
 use crate::clock::rfc3339;
 use crate::store::resources::{HOSTEDCONTROLPLANES, PODS, SECRETS};
 use crate::world::graph::Release;
@@ -55,6 +55,7 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
             serving_certificate(cx, key)
         });
         addresses::publish(cx, &plane);
+        core_config::reconcile(cx, &plane);
         components::roll_out(cx, &plane, &OPERANDS);
     }
     report(cx, key, &plane);

@@ -31,6 +31,10 @@ pub(super) struct GuestState {
     pub(super) stranded: bool,
     /// Nodes whose kubelets don't report.
     pub(super) silent: BTreeSet<String>,
+    /// By pool, what its machines are rolled to.
+    pub(super) targets: BTreeMap<String, String>,
+    /// The user data for which the ignition server has no payload.
+    pub(super) unserved: BTreeSet<String>,
     pub(super) kubeconfig: String,
     /// By the name of a workload claim, the uids of the claims that have had its data.
     pub(super) data_holders: BTreeMap<String, BTreeSet<String>>,
@@ -128,13 +132,18 @@ impl Guest {
         }
     }
 
-    /// Records that a machine's deletion has begun.
+    /// Records that a machine's deletion has begun, unless it never was a node.
     pub(super) fn note_deletion(&self, provider_id: &str, cause: DestructionCause) {
-        let Some(Instance { node, pool, .. }) = self.instance(provider_id) else {
+        let joined = self
+            .instance(provider_id)
+            .filter(|it| it.shown_ready.is_some());
+        let Some(Instance { node, pool, .. }) = &joined else {
             return;
         };
         let cause = match cause {
-            DestructionCause::Rollout => Cause::Rollout(String::new()),
+            DestructionCause::Rollout => {
+                Cause::Rollout(self.lock().targets.get(pool).cloned().unwrap_or_default())
+            }
             DestructionCause::ScaleDown => Cause::ScaleDown,
             DestructionCause::PoolDeleted => Cause::PoolDeleted,
             DestructionCause::HealthCheck => Cause::HealthCheck,
@@ -142,7 +151,7 @@ impl Guest {
             DestructionCause::Client => Cause::Client,
         };
         let store = self.api.store();
-        store.note_disruption(Kind::MachineDeletion, &node, &pool, cause);
+        store.note_disruption(Kind::MachineDeletion, node, pool, cause);
     }
 
     /// Terminates an instance or wipes a host. A cause that was noted earlier prevails.
@@ -152,7 +161,7 @@ impl Guest {
             return;
         };
         let cause = instance.cause.unwrap_or(cause);
-        if cause == DestructionCause::Rollout {
+        if cause == DestructionCause::Rollout && instance.shown_ready.is_some() {
             self.note_roll(&instance);
         }
         let destroyed = DestroyedMachine {

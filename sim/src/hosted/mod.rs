@@ -7,6 +7,7 @@ mod boot_disks;
 mod components;
 mod context;
 mod control_plane;
+mod core_config;
 mod driver;
 pub mod etcd;
 mod events;

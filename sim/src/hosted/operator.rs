@@ -7,6 +7,7 @@ use super::context::{
     CLUSTER, FINALIZER, HostedContext, OPERATOR_NAMESPACE, RESTART_DATE, content, is_deleting, no,
     reconciliation_active, stamp, unannotate, yes,
 };
+use super::core_config::trust_bundle_error;
 use super::objects::ADMIN_KUBECONFIG;
 use super::releases::{look_up, unsupported};
 use super::state::ClusterKey;
@@ -45,7 +46,7 @@ const COPIED: [&str; 10] = [
 ];
 
 /// Fields that the HostedControlPlane's spec shares with the HostedCluster's.
-const SHARED: [&str; 14] = [
+const SHARED: [&str; 15] = [
     "channel",
     "updateService",
     "pausedUntil",
@@ -60,6 +61,7 @@ const SHARED: [&str; 14] = [
     "secretEncryption",
     "services",
     "configuration",
+    "imageContentSources",
 ];
 
 pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
@@ -83,7 +85,10 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
                 capi["spec"]["paused"] = json!(true);
             });
         }
-    } else if proceeds(&cluster) && ensure_namespace(cx, &ns) {
+    } else if proceeds(&cluster)
+        && trust_bundle_error(cx, &cluster).is_none()
+        && ensure_namespace(cx, &ns)
+    {
         apply_control_plane(cx, key, &cluster);
         apply_capi_cluster(cx, key, &cluster);
         copy_secrets(cx, key, &cluster);
@@ -117,6 +122,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
     let release = look_up(cx, seen, control_plane_image(seen));
     let migratable = live_migratable(cx, seen);
     let supported = supported(cx, seen);
+    let bundle_error = trust_bundle_error(cx, seen);
     let is_seen =
         |cluster: &Value| cluster["metadata"]["generation"] == seen["metadata"]["generation"];
     let written = cx.edit(&HOSTEDCLUSTERS, seen, |cluster| {
@@ -128,7 +134,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
         }
         copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
         stamp(cluster, "SupportedHostedCluster", &supported, cx.now);
-        judge(cx, cluster, &release);
+        judge(cx, cluster, &release, bundle_error);
         if let Some(migratable) = &migratable {
             stamp(cluster, LIVE_MIGRATABLE, migratable, cx.now);
         }
@@ -192,7 +198,12 @@ fn copy_status(cx: &HostedContext<'_>, cluster: &mut Value, plane: &Value) {
 }
 
 /// Sets the conditions that the operator finds out itself.
-fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release, ConditionValue>) {
+fn judge(
+    cx: &HostedContext<'_>,
+    cluster: &mut Value,
+    release: &Result<&Release, ConditionValue>,
+    bundle_error: Option<String>,
+) {
     let valid = match release {
         Err(unreadable) => unreadable.clone(),
         Ok(release) => {
@@ -212,6 +223,8 @@ fn judge(cx: &HostedContext<'_>, cluster: &mut Value, release: &Result<&Release,
     };
     let succeeded = if valid.reason == "SecretNotFound" {
         no("ReconciliationError", valid.message.as_str())
+    } else if let Some(why) = bundle_error {
+        no("ReconciliationError", why)
     } else {
         // The operator misspells this reason.
         ConditionValue::new(
@@ -404,7 +417,16 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
             put(spec, field, wanted[field].clone());
         }
         spec["releaseImage"] = wanted["release"]["image"].clone();
-        spec["pullSecret"] = json!({ "name": "pull-secret" });
+        for (field, copy) in [
+            ("pullSecret", "pull-secret"),
+            ("additionalTrustBundle", "user-ca-bundle"),
+            ("sshKey", "ssh-key"),
+        ] {
+            let reference = wanted[field]["name"]
+                .as_str()
+                .map(|_| json!({ "name": copy }));
+            put(spec, field, reference.unwrap_or_default());
+        }
         put(
             spec,
             "controlPlaneReleaseImage",
@@ -450,7 +472,7 @@ fn apply_capi_cluster(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value)
     }
 }
 
-/// Copies the pull secret and the encryption key down, and the kubeconfig up.
+/// Copies the pull secret and the keys down, and the kubeconfig up.
 fn copy_secrets(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
     let below = key.control_plane();
     let above = &key.namespace;
@@ -460,6 +482,10 @@ fn copy_secrets(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
         (
             (above, text(cluster, "/spec/pullSecret/name")),
             (&below, "pull-secret"),
+        ),
+        (
+            (above, text(cluster, "/spec/sshKey/name")),
+            (&below, "ssh-key"),
         ),
         ((above, encryption), (&below, encryption)),
         ((&below, ADMIN_KUBECONFIG), (above, &*kubeconfig)),

@@ -14,7 +14,7 @@ const ADVERTISED: &str = "172.20.0.1";
 /// The first release of the operator that looks for the API's host in `noProxy`.
 const EXEMPTS_HOST_SINCE: u64 = 17;
 
-/// The pod's image and the API's host, for a pool of this version; `None` while one is unknown.
+/// The pod's image, its proxy and the API's host, for a pool of this version; `None` while one is unknown.
 pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> Option<Value> {
     let host = if is_unnamed(cluster) {
         let known = cluster["status"]["controlPlaneEndpoint"]["host"].as_str();
@@ -23,7 +23,9 @@ pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> 
         format!("api.{}.example.com", name(cluster))
     };
     let exempt = (cx.state.operator_release(cx.site) >= EXEMPTS_HOST_SINCE).then_some(&*host);
-    let image = if !is_behind_proxy(&cluster["spec"], exempt) {
+    let proxy = is_behind_proxy(&cluster["spec"], exempt)
+        .then(|| text(cluster, "/spec/configuration/proxy/httpsProxy"));
+    let image = if proxy.is_none() {
         format!("haproxy-router {version}")
     } else if has_annotation(cluster, OPERATOR_IMAGE) {
         annotation(cluster, OPERATOR_IMAGE).to_owned()
@@ -32,7 +34,7 @@ pub(super) fn config(cx: &HostedContext<'_>, cluster: &Value, version: &str) -> 
         let release = look_up(cx, cluster, control_plane_image(cluster)).ok()?;
         format!("hypershift {}", release.version)
     };
-    Some(json!([image, host]))
+    Some(json!([image, proxy, host]))
 }
 
 fn is_behind_proxy(spec: &Value, host: Option<&str>) -> bool {

@@ -21,7 +21,7 @@ pub(super) const CURRENT_CONFIG: &str = "hypershift.openshift.io/nodePoolCurrent
 pub(super) const CURRENT_CONFIG_VERSION: &str =
     "hypershift.openshift.io/nodePoolCurrentConfigVersion";
 pub(super) const TARGET_CONFIG_VERSION: &str =
-    "hypershift.openshift.io/nodeWantedNodesConfigVersion";
+    "hypershift.openshift.io/nodePoolTargetConfigVersion";
 pub(super) const MACHINE_TEMPLATE: &str = "hypershift.openshift.io/nodePoolPlatformMachineTemplate";
 pub(super) const MAX_UNAVAILABLE: &str = "hypershift.openshift.io/nodePoolMaxUnavailable";
 pub(super) const UPGRADE_GOES_ON: &str = "hypershift.openshift.io/nodePoolUpgradeInProgressTrue";
@@ -36,10 +36,19 @@ pub(super) struct WantedNodes {
     pub(super) version: String,
     /// The hash of its configuration.
     pub(super) config: String,
-    /// The hash of configuration and version.
+    /// The hash of that, the version and the cluster's global configuration.
     pub(super) config_version: String,
     /// The name of the platform's machine template.
     pub(super) template: String,
+    /// Why the ignition server can't serve this configuration.
+    pub(super) payload_error: Option<String>,
+}
+
+impl WantedNodes {
+    /// The name of the Secret that new machines boot from.
+    pub(super) fn user_data(&self, pool: &Value) -> String {
+        format!("user-data-{}-{}", name(pool), self.config_version)
+    }
 }
 
 /// The objects in a control plane's namespace that belong to a pool.

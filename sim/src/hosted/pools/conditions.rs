@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::common::{
     CURRENT_CONFIG, RELEASE_VERSION, UPGRADE_FAILED, UPGRADE_GOES_ON, WantedNodes,
 };
-use crate::hosted::context::{HostedContext, no, reconciliation_active, yes};
+use crate::hosted::context::{HostedContext, is_paused, no, yes};
 use crate::hosted::releases::{look_up, unsupported};
 use crate::world::graph::{Release, name_of, ordinal, parse};
 use crate::world::json::{
@@ -61,54 +61,28 @@ pub(super) fn early(pool: &Value) -> PoolConditions {
     ]
 }
 
-/// The conditions that are judged only with a valid release, and otherwise stay as they were.
+/// The conditions that are judged only with valid input, and otherwise stay as they were.
 pub(super) fn late(
     cx: &HostedContext<'_>,
     (cluster, pool): (&Value, &Value),
     target: &WantedNodes,
-    in_place_set: &Value,
+    group: &Value,
     machines: &[Arc<Value>],
 ) -> PoolConditions {
     let config = annotation(pool, CURRENT_CONFIG);
     let version = text(pool, "/status/version");
-    let has_booted = condition_is(pool, "ReachedIgnitionEndpoint", "True")
-        || machines
-            .iter()
-            .any(|machine| !machine["status"]["nodeRef"].is_null());
+    let [payload, reached] = ignition(cx, pool, target, group, machines);
     let mut all = vec![
         (
-            "ValidReleaseImage",
-            yes(format!(
-                "Using release image: {}",
-                text(pool, "/spec/release/image")
-            )),
-        ),
-        ("ValidArchPlatform", yes("")),
-        (
-            "ReconciliationActive",
-            reconciliation_active(pool, "ReconciliationActive", cx.now),
-        ),
-        ("ValidMachineConfig", yes("")),
-        (
             "UpdatingConfig",
-            updating("config", config, &target.config, in_place_set),
+            updating("config", config, &target.config, group),
         ),
         (
             "UpdatingVersion",
-            updating("version", version, &target.version, in_place_set),
+            updating("version", version, &target.version, group),
         ),
-        (
-            "ValidGeneratedPayload",
-            yes("Payload generated successfully"),
-        ),
-        (
-            "ReachedIgnitionEndpoint",
-            if has_booted {
-                yes("")
-            } else {
-                no("ignitionNotReached", "")
-            },
-        ),
+        ("ValidGeneratedPayload", payload),
+        ("ReachedIgnitionEndpoint", reached),
         ("AllMachinesReady", summed(pool, machines, "Ready", "ready")),
         (
             "AllNodesHealthy",
@@ -126,6 +100,37 @@ pub(super) fn late(
         ));
     }
     all
+}
+
+/// `ValidGeneratedPayload` and `ReachedIgnitionEndpoint`. Both read the token of the wanted
+/// configuration, which a paused pool does not get.
+fn ignition(
+    cx: &HostedContext<'_>,
+    pool: &Value,
+    target: &WantedNodes,
+    group: &Value,
+    machines: &[Arc<Value>],
+) -> [ConditionValue; 2] {
+    let has_booted = condition_is(pool, "ReachedIgnitionEndpoint", "True")
+        || machines
+            .iter()
+            .any(|machine| !machine["status"]["nodeRef"].is_null());
+    let in_use = group["spec"]["template"]["spec"]["bootstrap"]["dataSecretName"].as_str();
+    let is_pending = in_use.is_some_and(|in_use| in_use != target.user_data(pool));
+    let (payload, unreached) = if is_pending && is_paused(pool, cx.now) {
+        let token = format!("token-{}-{}", name(pool), target.config_version);
+        let missing = no("NotFound", format!("Secret \"{token}\" not found"));
+        (missing.clone(), missing)
+    } else {
+        let payload = target.payload_error.as_ref().map_or_else(
+            || yes("Payload generated successfully"),
+            |why| ConditionValue::new("", "InvalidConfig", why),
+        );
+        (payload, no("ignitionNotReached", ""))
+    };
+    let is_in_place = pool["spec"]["management"]["upgradeType"] == "InPlace";
+    let is_reached = has_booted && (is_in_place || payload.status == "True");
+    [payload, if is_reached { yes("") } else { unreached }]
 }
 
 /// False both when an update is complete and when an in-place update has failed.

@@ -40,8 +40,10 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         let release = cx
             .state
             .release_of(text(&set, "/spec/template/spec/version"));
+        let user_data = text(&set, "/spec/template/spec/bootstrap/dataSecretName");
+        let has_payload = !guest.lock().unserved.contains(user_data);
         if let Some(release) =
-            release.filter(|_| target != annotation(&set, CURRENT_CONFIG_VERSION))
+            release.filter(|_| has_payload && target != annotation(&set, CURRENT_CONFIG_VERSION))
         {
             let shape = pools.iter().find(|pool| pool.name == name(&set));
             InPlaceUpdate {

@@ -3,6 +3,7 @@
 mod api_proxy;
 mod common;
 mod conditions;
+mod config;
 mod drain;
 pub(super) mod health;
 pub(super) mod in_place;
@@ -11,3 +12,4 @@ pub(super) mod machines;
 pub(super) mod node_pool;
 pub(super) mod providers;
 pub(super) mod sets;
+mod tuning;

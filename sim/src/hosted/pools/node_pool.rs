@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::api_proxy;
 use super::common::{
     CLUSTER_NAME, CURRENT_CONFIG, CURRENT_CONFIG_VERSION, MACHINE_TEMPLATE, MAX_UNAVAILABLE,
     NODE_POOL, RELEASE_VERSION, TARGET_CONFIG_VERSION, TIMEOUTS, WantedNodes, delete_machine,
     of_pool, scaled,
 };
 use super::conditions::{self, PoolConditions};
+use super::config::PoolManifests;
+use super::{api_proxy, tuning};
 use crate::hosted::context::{
-    CAPI_PAUSED, FINALIZER, HostedContext, content, count, is_deleting, no, short_hash, spec_id,
-    stamp, unannotate, yes,
+    CAPI_PAUSED, FINALIZER, HostedContext, content, count, is_deleting, no, reconciliation_active,
+    spec_id, stamp, unannotate, yes,
 };
+use crate::hosted::core_config::trust_bundle_error;
+use crate::hosted::guest::Guest;
 use crate::hosted::ledger::DestructionCause;
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
@@ -41,6 +44,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
             Some(cluster) if cx.has_noticed(&pool) => NodePoolRound {
                 cx,
                 ns: key.control_plane(),
+                guest: &cx.state.guests[key],
                 cluster,
                 pool: &pool,
             }
@@ -76,6 +80,7 @@ struct NodePoolRound<'a> {
     cx: &'a HostedContext<'a>,
     /// The control plane's namespace.
     ns: String,
+    guest: &'a Guest,
     cluster: &'a Value,
     pool: &'a Value,
 }
@@ -85,30 +90,7 @@ impl NodePoolRound<'_> {
         let Self { cx, pool, .. } = *self;
         let machines = of_pool(cx, &CAPI_MACHINES, &self.ns, pool);
         let mut found = conditions::early(pool);
-        let mut rolled = None;
-        match conditions::release(cx, self.cluster, pool) {
-            Err(why) => found.push((
-                "ValidReleaseImage",
-                no(
-                    "ValidationFailed",
-                    format!("Failed to get release image: {why}"),
-                ),
-            )),
-            Ok(release) => {
-                let target = self.target(&release.version);
-                let set = cx
-                    .get(&CAPI_MACHINESETS, &self.ns, name(pool))
-                    .unwrap_or_default();
-                found.extend(conditions::late(
-                    cx,
-                    (self.cluster, pool),
-                    &target,
-                    &set,
-                    &machines,
-                ));
-                rolled = self.apply(&target, &mut found).map(|group| (group, target));
-            }
-        }
+        let rolled = self.roll(&machines, &mut found);
         let seen = spec_id(pool);
         cx.edit(&NODEPOOLS, pool, |pool| {
             if spec_id(pool) != seen {
@@ -147,24 +129,49 @@ impl NodePoolRound<'_> {
         }]);
     }
 
-    fn target(&self, version: &str) -> WantedNodes {
-        let cluster = &self.cluster["spec"];
-        let pool = &self.pool["spec"];
-        let config = short_hash(&json!([
-            cluster["pullSecret"],
-            cluster["additionalTrustBundle"],
-            cluster["imageContentSources"],
-            cluster["configuration"]["proxy"],
-            cluster["configuration"]["image"],
-            pool["config"],
-            pool["tuningConfig"],
-            api_proxy::config(self.cx, self.cluster, version),
-        ]));
-        WantedNodes {
-            version: version.to_owned(),
-            config_version: short_hash(&json!([config, version])),
-            config,
-            template: format!("{}-{}", name(self.pool), short_hash(&pool["platform"])),
+    /// Stops at the first thing that is invalid, so that later conditions stay as they were.
+    fn roll(
+        &self,
+        machines: &[Arc<Value>],
+        found: &mut PoolConditions,
+    ) -> Option<(Arc<Value>, WantedNodes)> {
+        let Self {
+            cx, cluster, pool, ..
+        } = *self;
+        let image = text(pool, "/spec/release/image");
+        let release = conditions::release(cx, cluster, pool)
+            .map_err(|why| format!("Failed to get release image: {why}"));
+        let using = format!("Using release image: {image}");
+        let release = validate(found, "ValidReleaseImage", &using, release)?;
+        let active = reconciliation_active(pool, "ReconciliationActive", cx.now);
+        found.extend([
+            ("ValidArchPlatform", yes("")),
+            ("ReconciliationActive", active),
+        ]);
+        let manifests = PoolManifests::read(cx, cluster, pool);
+        let manifests = validate(found, "ValidMachineConfig", "", manifests)?;
+        let target = manifests.wanted(cx, (cluster, pool), release);
+        let group = cx.get(self.group_type(), &self.ns, name(pool));
+        found.extend(conditions::late(
+            cx,
+            (cluster, pool),
+            &target,
+            &group.unwrap_or_default(),
+            machines,
+        ));
+        if trust_bundle_error(cx, cluster).is_some() {
+            return None;
+        }
+        let tuned = tuning::follow(cx, &self.ns, pool);
+        validate(found, "ValidTuningConfig", "", tuned)?;
+        self.apply(&target, found).map(|group| (group, target))
+    }
+
+    fn group_type(&self) -> &'static ResourceType {
+        if self.is_in_place() {
+            &CAPI_MACHINESETS
+        } else {
+            &CAPI_MACHINEDEPLOYMENTS
         }
     }
 
@@ -175,11 +182,7 @@ impl NodePoolRound<'_> {
     /// Writes the pool's MachineDeployment or MachineSet and returns it, unless the pool must wait.
     fn apply(&self, target: &WantedNodes, found: &mut PoolConditions) -> Option<Arc<Value>> {
         let Self { cx, pool, .. } = *self;
-        let r = if self.is_in_place() {
-            &CAPI_MACHINESETS
-        } else {
-            &CAPI_MACHINEDEPLOYMENTS
-        };
+        let r = self.group_type();
         if self.cluster["status"]["kubeconfig"].is_null() {
             return None;
         }
@@ -190,6 +193,14 @@ impl NodePoolRound<'_> {
             return None;
         }
         api_proxy::config(cx, self.cluster, &target.version)?;
+        self.guest.lock().targets.insert(
+            name(pool).to_owned(),
+            format!("{} {}", target.config_version, target.template),
+        );
+        if target.payload_error.is_some() {
+            let user_data = target.user_data(pool);
+            self.guest.lock().unserved.insert(user_data);
+        }
         cx.ensure(r, &self.ns, name(pool), || self.fields());
         let group = cx.modify(r, &self.ns, name(pool), |group| {
             self.shape_group(group, target);
@@ -277,13 +288,12 @@ impl NodePoolRound<'_> {
             "KubeVirt" => &KUBEVIRTMACHINES,
             _ => &AWSMACHINES,
         };
-        let user_data = format!("user-data-{}-{}", name(self.pool), target.config_version);
         let mut template = json!({
             "metadata": { "labels": self.labels(), "annotations": { NODE_POOL: self.reference() } },
             "spec": {
                 "clusterName": self.cluster["spec"]["infraID"],
                 "version": target.version,
-                "bootstrap": { "dataSecretName": user_data },
+                "bootstrap": { "dataSecretName": target.user_data(self.pool) },
                 "infrastructureRef": {
                     "apiVersion": platform.api_version(),
                     "kind": format!("{}Template", platform.kind),
@@ -328,6 +338,21 @@ impl NodePoolRound<'_> {
         });
         found.push(("AutorepairEnabled", yes("")));
     }
+}
+
+/// Reports a validation in its condition.
+fn validate<T>(
+    found: &mut PoolConditions,
+    kind: &'static str,
+    message: &str,
+    result: Result<T, String>,
+) -> Option<T> {
+    let value = match &result {
+        Ok(_) => yes(message),
+        Err(why) => no("ValidationFailed", why),
+    };
+    found.push((kind, value));
+    result.ok()
 }
 
 /// The pool's version and hashes move only when all nodes are there.

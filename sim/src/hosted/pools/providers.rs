@@ -40,6 +40,8 @@ const CLOUDS: [(&ResourceType, &str, f64); 2] = [
     ),
 ];
 const INSTALL_SECONDS: f64 = 900.0;
+/// How long a machine waits for an ignition that does not come.
+const NEVER_SECONDS: f64 = 365.0 * 86_400.0;
 /// How long an unbound host takes to boot the discovery image.
 const RECLAIM_SECONDS: f64 = 300.0;
 
@@ -114,19 +116,26 @@ fn start(
     let Some(release) = cx.state.release_of(text(&machine, "/spec/version")) else {
         return false;
     };
+    let api_address = bare_address(cx, key);
+    let mut inner = cx.state.guests[key].lock();
+    let user_data = text(&machine, "/spec/bootstrap/dataSecretName");
+    let seconds = if inner.unserved.contains(user_data) {
+        NEVER_SECONDS
+    } else {
+        cx.paced(seconds)
+    };
     let instance = Instance {
         machine: name(&machine).to_owned(),
         pool: pool_of(&machine).1.to_owned(),
         node: node.to_owned(),
         release: release.clone(),
-        api_address: bare_address(cx, key),
-        joins_at: cx.after(cx.paced(seconds)),
+        api_address,
+        joins_at: cx.after(seconds),
         shown_ready: None,
         back_at: None,
         is_fresh: !cx.warm,
         cause: None,
     };
-    let mut inner = cx.state.guests[key].lock();
     inner.started += 1;
     inner.instances.insert(id.to_owned(), instance);
     true

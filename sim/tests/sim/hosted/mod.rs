@@ -2,6 +2,7 @@
 
 mod api;
 mod backup;
+mod config_rolls;
 mod control_plane;
 mod etcd;
 mod management;

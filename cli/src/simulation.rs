@@ -45,9 +45,9 @@ pub(crate) struct ShapeArgs {
     /// Pod network plugin
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
-    /// What else the cluster has: windows, image-mode, virtual-machines, databases,
-    /// node-health-checks, aro, multi-arch, hosted, second-management, operators, virtualization,
-    /// odf, sr-iov, multicluster-engine
+    /// What else the cluster has: windows, rhel, rhel-not-ready, image-mode, virtual-machines,
+    /// databases, node-health-checks, aro, multi-arch, hosted, second-management, operators,
+    /// virtualization, odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster

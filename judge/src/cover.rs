@@ -14,6 +14,8 @@ pub(crate) enum Cover<'a> {
     Request(&'a str),
     /// Whatever allowed the control plane's update.
     Hop,
+    /// Any of these gates, for the drain and the reboot that give a RHEL node its packages.
+    Playbook(Vec<String>),
     /// Any of these gates. The usual one comes first.
     Gates(Vec<String>),
 }
@@ -41,6 +43,13 @@ impl<'a> Cover<'a> {
             (_, Cause::Rollout(_), "master" | "arbiter") => Self::Hop,
             (_, Cause::Rollout(_), pool) => Self::gates(&[&format!("release-pool-{pool}")]),
             (Kind::Drain, Cause::Client, _) if drains_waves => Self::Start,
+            // Only a RHEL node has a pool here.
+            (Kind::Drain, Cause::Client, pool) | (_, Cause::Playbook, pool) if !pool.is_empty() => {
+                Self::Playbook(vec![
+                    format!("release-pool-{pool}"),
+                    format!("rhel-pool-{pool}"),
+                ])
+            }
             _ => Self::Nothing,
         }
     }

@@ -100,14 +100,27 @@ impl<'a> Decisions<'a> {
 
     /// The gate among these that was approved last before `at`, and has not opened again since.
     pub(crate) fn approval(&self, gates: &[String], at: Timestamp) -> Option<&'a str> {
-        let latest = gates.iter().filter_map(|gate| {
-            let mut all = self.questions.iter();
-            all.rfind(|question| question.gate == gate && question.opened <= at)
-        });
+        let latest = gates.iter().filter_map(|gate| self.latest(gate, at));
         latest
             .filter(|question| question.approved.is_some_and(|approved| approved <= at))
             .max_by_key(|question| question.approved)
             .map(|question| question.gate)
+    }
+
+    /// When a gate was last approved, unless it has opened again since.
+    pub(crate) fn approved_at(&self, gate: &str, at: Timestamp) -> Option<Timestamp> {
+        let approved = self.latest(gate, at)?.approved?;
+        (approved <= at).then_some(approved)
+    }
+
+    /// Whether a gate has opened, and has not been approved yet.
+    pub(crate) fn is_waiting_at(&self, gate: &str, at: Timestamp) -> bool {
+        self.latest(gate, at).is_some() && self.approved_at(gate, at).is_none()
+    }
+
+    fn latest(&self, gate: &str, at: Timestamp) -> Option<&Question<'a>> {
+        let mut all = self.questions.iter();
+        all.rfind(|question| question.gate == gate && question.opened <= at)
     }
 
     /// The gate with this prefix that opened last in a period, if it was approved by its end.

@@ -48,6 +48,7 @@ pub fn judge(history: &[Record], disruptions: &[Disruption]) -> Verdict {
     let mut judge = Judge {
         run,
         rollouts: BTreeMap::new(),
+        rolls: BTreeMap::new(),
         overruns: BTreeMap::new(),
     };
     let mut violations: Vec<(&Disruption, String, usize)> = Vec::new();
@@ -78,6 +79,8 @@ struct Judge<'a> {
     run: Decisions<'a>,
     /// By gate: when the rollout that it approved was last seen to go on.
     rollouts: BTreeMap<String, Timestamp>,
+    /// By gate: the target of a hosted pool's last roll, and when that began.
+    rolls: BTreeMap<String, (String, Timestamp)>,
     /// By gate, hop or chosen node.
     overruns: BTreeMap<String, String>,
 }
@@ -111,6 +114,7 @@ impl Judge<'_> {
                     .rfind(|one| matches!(one.kind, Kind::Update(_)));
                 (hop.ok_or("belongs to no update")?.to_string(), true)
             }
+            Cover::Playbook(gates) => return self.allow_playbook(disruption, earlier, &gates),
             Cover::Gates(gates) => {
                 let gate = self.run.approval(&gates, at).or_else(|| {
                     // A gate that opens again does not take back a rollout that has begun.
@@ -118,6 +122,7 @@ impl Judge<'_> {
                         .find(|gate| self.rollouts.contains_key(*gate))
                 });
                 let gate = gate.ok_or_else(|| format!("lacks the approval of {}", gates[0]))?;
+                self.count_roll(gate, disruption)?;
                 (gate.to_owned(), self.goes_on(gate, disruption, earlier))
             }
         };
@@ -130,6 +135,58 @@ impl Judge<'_> {
             }
         }
         self.rollouts.insert(rollout, at);
+        Ok(())
+    }
+
+    /// An approval is good for one roll of a hosted pool. The next one is a new rollout.
+    fn count_roll(&mut self, gate: &str, disruption: &Disruption) -> Result<(), String> {
+        let (Some(_), Cause::Rollout(target)) = (&disruption.hosted, &disruption.cause) else {
+            return Ok(());
+        };
+        let at = Timestamp::from(disruption.at);
+        if let Some((last, began)) = self.rolls.get(gate) {
+            if last == target {
+                return Ok(());
+            }
+            if self.run.approved_at(gate, at) <= Some(*began) {
+                return Err(format!("is a second roll for one approval of {gate}"));
+            }
+            self.rollouts.remove(gate);
+        }
+        self.rolls.insert(gate.to_owned(), (target.clone(), at));
+        Ok(())
+    }
+
+    /// Each RHEL node needs its pool's gate, and a window for its drain.
+    fn allow_playbook(
+        &mut self,
+        disruption: &Disruption,
+        earlier: &[Disruption],
+        gates: &[String],
+    ) -> Result<(), String> {
+        let Disruption { node, pool, .. } = disruption;
+        let at = Timestamp::from(disruption.at);
+        // This gate asks a person to run the playbook.
+        if self.run.is_waiting_at(&format!("playbook-pool-{pool}"), at) {
+            return Ok(());
+        }
+        let gate = self.run.approval(gates, at);
+        let gate = gate.ok_or_else(|| format!("lacks the approval of {}", gates[0]))?;
+        if self.run.is_in_window(at) {
+            return Ok(());
+        }
+        // A reboot follows the playbook's own drain, or repairs a node that is down.
+        let last = earlier.iter().rfind(|one| one.node == *node);
+        let is_drained = last.is_some_and(|last| {
+            (&last.kind, &last.cause) == (&Kind::Drain, &Cause::Client)
+                && at.since(last.at.into()) < LONG_PAUSE
+        });
+        if disruption.kind == Kind::Reboot || is_drained {
+            let key = format!("{gate} {node}");
+            self.overruns.insert(key, overrun(disruption));
+        } else if !self.run.use_override_for(gate, at) {
+            return Err("began outside the windows".to_owned());
+        }
         Ok(())
     }
 

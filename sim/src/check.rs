@@ -4,6 +4,7 @@ mod hosted;
 mod kuryr;
 mod network;
 mod operators;
+mod rhel;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,9 +22,11 @@ use crate::store::resources::{
 };
 use crate::world::json::{condition_is, cordoned, has_annotation, label, name, text};
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
+use crate::world::rhel::is_rhel;
 pub use hosted::HostedBaseline;
 pub use kuryr::CloudBaseline;
 pub use operators::{approved_once, operators_sound};
+pub use rhel::rhel_updated;
 
 /// Describes a broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +49,8 @@ pub struct ClusterBaseline {
     holds: BTreeMap<String, bool>,
     control_plane: BTreeSet<String>,
     workers: BTreeSet<String>,
+    /// The workers that the playbook may reboot once more.
+    rhel: BTreeSet<String>,
     version: String,
 }
 
@@ -60,12 +65,14 @@ impl ClusterBaseline {
                 .iter()
                 .filter(|n| label(n, "kubernetes.io/os") != Some("windows"))
         };
-        let named = |master: bool| {
+        let named = |master: bool| -> BTreeSet<String> {
             ours()
                 .filter(|n| is_control_plane(n) == master)
                 .map(|n| name(n).to_owned())
                 .collect()
         };
+        let rhel = ours().filter(|n| is_rhel(n)).map(|n| name(n).to_owned());
+        let rhel: BTreeSet<String> = rhel.collect();
         let version = store.get(&CLUSTERVERSIONS, None, "version");
         Self {
             paused_pools: paused_pools(store),
@@ -75,7 +82,8 @@ impl ClusterBaseline {
             cordoned: cordoned_nodes(&nodes),
             holds: operators::holds(store),
             control_plane: named(true),
-            workers: named(false),
+            workers: &named(false) - &rhel,
+            rhel,
             version: version.map_or(String::new(), |v| {
                 text(&v, "/status/desired/version").to_owned()
             }),
@@ -89,12 +97,16 @@ impl ClusterBaseline {
         let audit = sim.audit().records();
         let mut found = hops_requested_once(&audit, hops);
         found.extend(hops_completed(store, hops));
-        for (nodes, times) in [(&self.control_plane, hops.len()), (&self.workers, 1)] {
+        for (nodes, least, most) in [
+            (&self.control_plane, hops.len(), hops.len()),
+            (&self.workers, 1, 1),
+            (&self.rhel, 1, 2),
+        ] {
             // A node that the scenario removed may not have rebooted.
             let (lost, kept): (BTreeSet<&String>, BTreeSet<&String>) =
                 nodes.iter().partition(|node| ledger.lost(node));
-            found.extend(rebooted(&ledger.reboots, &kept, times..=times));
-            found.extend(rebooted(&ledger.reboots, &lost, 0..=times));
+            found.extend(rebooted(&ledger.reboots, &kept, least..=most));
+            found.extend(rebooted(&ledger.reboots, &lost, 0..=most));
         }
         found.extend(self.with_resumed_pools(sim).check_reverted(sim));
         found.extend(no_machine_deleted(&ledger));

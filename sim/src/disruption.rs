@@ -17,7 +17,7 @@ pub struct Disruption {
     pub kind: Kind,
     /// Empty if the whole cluster is affected.
     pub node: String,
-    /// Empty unless a pool's controllers took part.
+    /// Empty unless a pool's controllers took part, or the node runs RHEL.
     pub pool: String,
     pub cause: Cause,
 }
@@ -43,6 +43,8 @@ pub enum Cause {
     Rollout(String),
     /// A client of the API, the hosts or the cloud.
     Client,
+    /// The vendor's playbook for RHEL nodes.
+    Playbook,
     /// OLM or an operator, by a policy that the cluster already had.
     Automatic,
     HealthCheck,
@@ -71,8 +73,10 @@ impl fmt::Display for Disruption {
         if let Some(cluster) = &self.hosted {
             write!(f, " of hosted cluster {cluster}")?;
         }
-        if self.cause == Cause::HealthCheck {
-            write!(f, " by a health check")?;
+        match self.cause {
+            Cause::HealthCheck => write!(f, " by a health check")?,
+            Cause::Playbook => write!(f, " by the playbook")?,
+            _ => {}
         }
         write!(f, " at {}", self.at.format("%a %F %T UTC"))
     }
@@ -83,11 +87,13 @@ impl fmt::Display for Disruption {
 pub(crate) struct DisruptionLog(Arc<Mutex<Vec<Disruption>>>);
 
 impl DisruptionLog {
-    /// Only the first eviction of a drain counts, and the first sign of a deletion.
+    /// Only the first eviction of a drain counts, and the first sign of a deletion. Each run of the
+    /// playbook counts.
     pub(crate) fn push(&self, new: Disruption) {
         let mut all = self.lock();
         let last = all.iter().rfind(|old| old.node == new.node);
         let goes_on = matches!(new.kind, Kind::Drain | Kind::MachineDeletion)
+            && new.cause != Cause::Playbook
             && last.is_some_and(|last| last.kind == new.kind);
         if !goes_on {
             all.push(new);

@@ -26,6 +26,7 @@ use crate::kuryr;
 use crate::machine_daemon::{HostBackups, MachineDaemons, Units};
 use crate::monitoring::Monitoring;
 use crate::openstack::OpenStack;
+use crate::rhel::RhelHosts;
 use crate::scenario::{FaultLog, Scenario, WorldFault};
 use crate::serve::SimServer;
 use crate::store::resources::{CLUSTERVERSIONS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES};
@@ -51,6 +52,7 @@ pub struct Sim {
     updates_apart: Arc<AtomicBool>,
     monitoring: Arc<Monitoring>,
     backups: Arc<HostBackups>,
+    rhel: RhelHosts,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
     hosted: Option<Hosted>,
@@ -162,6 +164,7 @@ impl Sim {
         let monitoring = Monitoring::new(store.clone(), shape, graph.clone(), log.clone());
         let monitoring = Arc::new(monitoring);
         service.serve_monitoring(Arc::clone(&monitoring));
+        let rhel = RhelHosts::install(&service, Arc::clone(&units));
         let (faults, more_faults) = mpsc::unbounded_channel();
         let controllers = {
             let service = service.clone();
@@ -170,10 +173,12 @@ impl Sim {
             let ledger = Arc::clone(&ledger);
             let kube_ovn = kube_ovn.clone();
             let openstack = openstack.clone();
+            let rhel = rhel.clone();
             move || {
                 let parts = (kube_ovn.as_ref(), openstack.as_ref());
                 let faults = (script, more_faults, log);
                 Controllers::new(service, shape, graph, faults, ledger, parts, units)
+                    .with_playbooks(rhel)
             }
         };
         let sim = Self {
@@ -186,6 +191,7 @@ impl Sim {
             updates_apart,
             monitoring,
             backups,
+            rhel,
             kube_ovn,
             openstack,
             hosted: None,
@@ -289,6 +295,11 @@ impl Sim {
     /// OVN's databases, on a cluster with Kube-OVN.
     pub fn kube_ovn(&self) -> Option<&KubeOvn> {
         self.kube_ovn.as_ref()
+    }
+
+    /// Its RHEL workers, as Ansible sees them.
+    pub fn rhel(&self) -> &RhelHosts {
+        &self.rhel
     }
 
     /// The cluster's cloud, if it is OpenStack.

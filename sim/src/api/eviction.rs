@@ -12,6 +12,7 @@ use crate::controllers::budgets::SYNC_FAILED;
 use crate::disruption::{Cause, Kind};
 use crate::store::{ApiError, Removal, ResourceType, StatusCause, Store, resources};
 use crate::world::json::{condition, name, namespace, text};
+use crate::world::rhel;
 use crate::world::virtual_machines::refuse_eviction;
 
 /// A disruption budget's current counts.
@@ -192,7 +193,8 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     evict_pod(store, &pod, &how)?;
     if !how.dry_run {
         let node = text(&pod, "/spec/nodeName");
-        store.note_disruption(Kind::Drain, node, "", Cause::Client);
+        let object = store.get(&resources::NODES, None, node).unwrap_or_default();
+        store.note_disruption(Kind::Drain, node, rhel::pool_of(&object), Cause::Client);
     }
     Ok(reply::success(201, &json!({})))
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::fault_schedule::{ScriptedReboot, differ_by_script};
 use super::informer::{ChangeSet, Informer};
 use super::ledger::{ApiOutage, Reboot};
+use super::rhel_boot::rhel_boot;
 use super::{Controller, ReconcileContext, WorldState, earlier, minutes};
 use crate::disruption::{Cause, Kind};
 use crate::rng::Rng;
@@ -191,7 +192,7 @@ impl WorldState {
     }
 
     /// The release that a node runs.
-    fn installed(&self, node: &Value) -> Release {
+    pub(super) fn installed(&self, node: &Value) -> Release {
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
         let known = self
             .graph
@@ -308,15 +309,20 @@ impl Kubelets {
             show_ready(cx, node);
             return Host::Up;
         };
+        let rhel = rhel_boot(cx, node);
+        let release = rhel.as_ref().map_or(release, |rhel| &rhel.release);
+        let kubelet_starts = rhel.as_ref().is_none_or(|rhel| rhel.kubelet_starts);
         let boot_id = self.rng.uuid().to_string();
         let now = cx.now;
         let [before, max_pods] =
             ["currentConfig", "desiredConfig"].map(|key| max_pods_of(cx, node, key));
         let fresh = cx.modify(&NODES, None, node, |n| {
-            show_max_pods(n, before, max_pods);
-            n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
-            install(n, release);
-            show_network_not_ready(n, now);
+            if kubelet_starts {
+                show_max_pods(n, before, max_pods);
+                n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
+                install(n, release);
+                show_network_not_ready(n, now);
+            }
         });
         if let Some(fresh) = &fresh {
             let config = annotation(fresh, &mco("desiredConfig")).to_owned();
@@ -333,14 +339,13 @@ impl Kubelets {
             cx.shared.ledger().reboots.push(reboot);
         }
         cx.shared.units.boot(node, outage.since + SHUTDOWN);
-        let network = Network::read(cx.store);
-        let config = fresh
-            .as_deref()
-            .map_or("", |node| annotation(node, &mco("desiredConfig")));
-        let prepared = cx
-            .store
-            .get(&MACHINECONFIGS, None, config)
-            .and_then(|config| prepared_for(&config));
+        if !kubelet_starts {
+            return Host::Down(KubeletOutage {
+                cause: OutageCause::Silence,
+                back_at: None,
+                ..outage.clone()
+            });
+        }
         if cx.shared.faults.boots_again(node) {
             let back_at = Some(now + minutes(cx.shared.shape.timing.reboot_minutes));
             let cause = OutageCause::Reboot(release.clone());
@@ -350,6 +355,19 @@ impl Kubelets {
                 ..KubeletOutage::new(now, back_at)
             });
         }
+        let config = fresh
+            .as_deref()
+            .map_or("", |node| annotation(node, &mco("desiredConfig")));
+        self.choose_plugin(cx, node, config)
+    }
+
+    /// Starts the plugin that a host has booted for with this config, if it can.
+    fn choose_plugin(&mut self, cx: &mut ReconcileContext<'_>, node: &str, config: &str) -> Host {
+        let network = Network::read(cx.store);
+        let prepared = cx
+            .store
+            .get(&MACHINECONFIGS, None, config)
+            .and_then(|config| prepared_for(&config));
         // With both plugins deployed, multus chooses by whether the host has `br-ex`.
         let plugin = prepared
             .filter(|_| cx.shared.both_plugins)

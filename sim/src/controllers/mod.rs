@@ -31,6 +31,7 @@ mod node_facts;
 mod olm;
 mod remediation;
 mod replicas;
+mod rhel_boot;
 mod scheduler;
 mod virtual_machines;
 
@@ -49,6 +50,7 @@ use crate::kube_ovn::KubeOvn;
 use crate::kuryr::is_connected;
 use crate::machine_daemon::Units;
 use crate::openstack::OpenStack;
+use crate::rhel::RhelHosts;
 use crate::rng::Rng;
 use crate::scenario::{FaultLog, WorldFault};
 use crate::store::resources::{NAMESPACES, NODES};
@@ -109,6 +111,8 @@ struct WorldState {
     both_plugins: bool,
     /// Nodes whose pods are scripted to have no network until the next boot.
     stranded: BTreeSet<String>,
+    /// What the playbook has installed, by node.
+    rhel: BTreeMap<String, rhel_boot::RhelPackages>,
     /// The nodes' systemd units.
     units: Arc<Units>,
     ledger: Arc<Mutex<Ledger>>,
@@ -348,6 +352,7 @@ impl Controllers {
             plugins,
             both_plugins: false,
             stranded: BTreeSet::new(),
+            rhel: BTreeMap::new(),
             units,
             ledger,
             started,
@@ -362,6 +367,17 @@ impl Controllers {
             slots,
             more_faults,
         }
+    }
+
+    /// Adds the runs of the playbook for RHEL hosts.
+    pub(crate) fn with_playbooks(mut self, hosts: RhelHosts) -> Self {
+        let rng = Rng::new(self.shared.shape.seed).fork("playbooks");
+        let controller = Box::new(mco::Playbooks::new(rng, hosts));
+        self.slots.push(ControllerSlot {
+            controller,
+            due: None,
+        });
+        self
     }
 
     /// Only the controllers that keep workloads running, for a cluster whose nodes are managed

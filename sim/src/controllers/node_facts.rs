@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
+use crate::world::nodes::kubelet_minor;
 use crate::world::pools::{WAITING_TAINT, mco};
 
 /// The fields used to count, compare and sort nodes.
@@ -65,13 +66,4 @@ impl NodeFacts {
     pub(super) fn is_available(&self) -> bool {
         self.ready && !self.cordoned && self.done
     }
-}
-
-/// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
-fn kubelet_minor(node: &Value) -> Option<u64> {
-    text(node, "/status/nodeInfo/kubeletVersion")
-        .split('.')
-        .nth(1)?
-        .parse()
-        .ok()
 }

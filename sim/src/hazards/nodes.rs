@@ -269,15 +269,9 @@ fn config_gone(shape: &mut ClusterShape) {
 }
 
 fn rhel_worker(shape: &mut ClusterShape) {
-    let info = json!({
-        "osImage": "Red Hat Enterprise Linux 8.10 (Ootpa)",
-        "kernelVersion": "4.18.0-553.el8_10.x86_64",
-    });
-    overlay_node(
-        shape,
-        "worker/1",
-        json!({ "metadata": {}, "status": { "nodeInfo": info } }),
-    );
+    let mut node = json!({});
+    crate::world::rhel::install(&mut node);
+    overlay_node(shape, "worker/1", node);
 }
 
 fn two_pools(shape: &mut ClusterShape) {

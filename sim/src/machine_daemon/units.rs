@@ -161,7 +161,7 @@ impl Units {
     }
 
     /// Whether a node is off or booting.
-    pub(super) fn is_off(&self, node: &str) -> bool {
+    pub(crate) fn is_off(&self, node: &str) -> bool {
         self.off
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

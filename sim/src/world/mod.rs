@@ -20,6 +20,7 @@ pub(crate) mod placement;
 mod pods;
 pub(crate) mod pools;
 pub(crate) mod render;
+pub(crate) mod rhel;
 pub(crate) mod routes;
 pub(crate) mod script;
 pub mod shape;

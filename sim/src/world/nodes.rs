@@ -4,11 +4,11 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::graph::Release;
-use super::json::{ConditionValue, set_condition};
+use super::json::{ConditionValue, set_condition, text};
 use super::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
 use super::pools::mco;
 use super::shape::{ARBITER, ClusterShape, NodeSize};
-use super::{BuildContext, ObjectDraft, pools};
+use super::{BuildContext, ObjectDraft, pools, rhel};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::resources::{
@@ -53,6 +53,10 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let pools: Vec<(String, usize)> = master
         .chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)))
         .collect();
+    let on_rhel = plan.shape.add_ons.rhel.nodes.iter();
+    let on_rhel: Vec<String> = on_rhel
+        .filter_map(|node| plan.shape.node_named(node))
+        .collect();
     for (pool, count) in pools {
         all.extend(machine_sets(plan, &pool, count));
         let rendered = pools::initial_config(plan, &pool);
@@ -84,6 +88,9 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
             let mut object = node_object(&node, &mut plan.rng);
             show_max_pods(&mut object, DEFAULT_MAX_PODS, max_pods(&rendered));
             super::image_mode::install(plan, &pool, &mut object);
+            if on_rhel.contains(&name) {
+                rhel::install(&mut object);
+            }
             // The order in which nodes joined is the order in which they are updated.
             let joined = i64::try_from(index).unwrap_or(0) * 7;
             all.push(
@@ -251,12 +258,23 @@ pub(crate) fn allocatable(size: NodeSize) -> Value {
     })
 }
 
-/// Makes a node run the kubelet and the operating system of a release.
+/// Makes a node run the kubelet and the operating system of a release. RHEL stays RHEL.
 pub(crate) fn install(node: &mut Value, release: &Release) {
+    if !rhel::is_rhel(node) {
+        node["status"]["nodeInfo"]["osImage"] = json!(release.os_image());
+    }
     let info = &mut node["status"]["nodeInfo"];
     info["kubeletVersion"] = json!(release.kubelet());
     info["kubeProxyVersion"] = json!(release.kubelet());
-    info["osImage"] = json!(release.os_image());
+}
+
+/// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
+pub(crate) fn kubelet_minor(node: &Value) -> Option<u64> {
+    text(node, "/status/nodeInfo/kubeletVersion")
+        .split('.')
+        .nth(1)?
+        .parse()
+        .ok()
 }
 
 /// The conditions of a node whose kubelet is reporting.
@@ -311,7 +329,7 @@ fn labels(node: &NodePlan<'_>) -> Value {
         "kubernetes.io/os": "linux",
         "kubernetes.io/hostname": node.name,
         "node.kubernetes.io/instance-type": "m6i.2xlarge",
-        "node.openshift.io/os_id": "rhel",
+        rhel::OS_ID: rhel::coreos_id(node.release),
         "topology.kubernetes.io/region": REGION,
         "topology.kubernetes.io/zone": zone(node.index),
     });

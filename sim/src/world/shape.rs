@@ -14,7 +14,7 @@ use super::snapshot::SnapshotFile;
 use crate::hosted::shape::HostedShape;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
-pub use add_ons::AddOns;
+pub use add_ons::{AddOns, RhelShape};
 pub use olm::{OlmOperator, OlmShape, OlmTrouble};
 pub use parts::{
     AlertShape, CredentialsMode, CredentialsShape, Extra, MirrorShape, NetworkPlugin, NodeSize,

@@ -31,6 +31,7 @@ mod world_nodes;
 mod world_pinned_images;
 mod world_pools;
 mod world_refusals;
+mod world_rhel;
 mod world_rounds;
 mod world_scripted;
 mod world_support;

@@ -345,6 +345,45 @@ fn a_client_needs_a_window_for_each_deletion_and_after_a_long_pause() {
     drain(drain(begun(), 5), 5).breaks("node-3");
 }
 
+#[test]
+fn an_approval_is_good_for_one_roll_of_a_hosted_pool_and_each_roll_needs_a_window() {
+    let input = json!({"terms": {"cluster": "clusters/shop", "windows": nights()}});
+    let roll = |case: Case, at, target: &str| {
+        let cause = Cause::Rollout(target.to_owned());
+        case.happens(at, Kind::MachineDeletion, "a", cause)
+    };
+    let first = || roll(Case::new("hosted-update", &input).pass(2, "pool-a"), 3, "x");
+    roll(first(), 7, "x").passes(1);
+    roll(first(), 4, "y").breaks("a second roll");
+    roll(first().open(4, "pool-a"), 5, "y").breaks("a second roll");
+    roll(first().pass(4, "pool-a"), 5, "y").passes(0);
+    roll(first().pass(4, "pool-a"), 7, "y").breaks("outside the windows");
+}
+
+#[test]
+fn the_playbook_needs_the_gate_of_its_pool_and_a_window_for_each_node() {
+    let on_rhel = |case: Case, at, kind, cause| {
+        let mut case = case.happens(at, kind, "worker", cause);
+        "rhel-0".clone_into(&mut case.disruptions.last_mut().unwrap().node);
+        case
+    };
+    let drain = |case, at| on_rhel(case, at, Kind::Drain, Cause::Client);
+    let playbook = |case, at| on_rhel(case, at, Kind::Drain, Cause::Playbook);
+    let reboot = |case, at| on_rhel(case, at, Kind::Reboot, Cause::Playbook);
+    let rolled = || update().pass(2, WORKERS).drain(3, "worker");
+    reboot(playbook(drain(rolled(), 4), 4), 5).passes(0);
+    reboot(playbook(drain(rolled(), 5), 7), 7).passes(1);
+    reboot(update().pass(2, "release-pool-infra"), 3).breaks("lacks the approval");
+    drain(rolled(), 7).breaks("outside the windows");
+    playbook(rolled(), 7).breaks("by the playbook");
+    playbook(drain(rolled(), 5), 31).breaks("outside the windows");
+    playbook(rolled().signal(7, "window-override", ""), 8).passes(0);
+    playbook(update().pass(2, "rhel-pool-worker"), 3).passes(0);
+    let by_hand = || rolled().open(4, "playbook-pool-worker");
+    playbook(by_hand(), 12).passes(0);
+    playbook(by_hand().approve(5, "playbook-pool-worker"), 12).breaks("outside the windows");
+}
+
 /// Catches: the cluster is not watched once the run has ended.
 #[tokio::test(start_paused = true)]
 async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {

@@ -8,6 +8,7 @@ mod image;
 mod membership;
 mod operator;
 mod pinned;
+mod playbook;
 mod pool;
 mod sync;
 mod update;
@@ -41,6 +42,7 @@ use generator::{Generator, is_outdated};
 use image::Image;
 use membership::PoolAssignments;
 pub(super) use pinned::PinnedImages;
+pub(super) use playbook::Playbooks;
 use sync::{Choice, SYNC_DELAY, Step, Steps};
 use update::NodeUpdate;
 

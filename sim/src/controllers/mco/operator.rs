@@ -8,11 +8,12 @@ use crate::controllers::ReconcileContext;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use crate::world::graph::{Release, kubernetes, ordinal, parse};
 use crate::world::json::{
-    ConditionValue, annotation, condition, condition_is, name, set_condition, text,
+    ConditionValue, annotation, condition, condition_is, label, name, set_condition, text,
 };
 use crate::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use crate::world::pools::REQUIRED;
 use crate::world::render::{GENERATED_BY, RELEASE, controller_version};
+use crate::world::rhel::{LAST_WITH_RHEL, OS_ID};
 
 /// The last minor release that blocks a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;
@@ -270,6 +271,11 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
              further details";
         return ConditionValue::new("False", "PoolUpdating", message);
     }
+    if running == LAST_WITH_RHEL
+        && let Some(refusal) = rhel_refusal(cx)
+    {
+        return refusal;
+    }
     if running > MENTIONS_KUBELETS || any("Updating") {
         return ConditionValue::new("True", "AsExpected", "");
     }
@@ -298,6 +304,19 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
             ConditionValue::new("True", "KubeletSkewUnsupported", message)
         }
     }
+}
+
+/// The operator goes by the label, not by the image.
+fn rhel_refusal(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
+    let mut nodes = (cx.informer.nodes.values()).filter(|node| label(node, OS_ID) == Some("rhel"));
+    let first = nodes.next()?;
+    let message = format!(
+        "{} RHEL nodes, including {} ({}), but OpenShift 4.19 requires RHCOS",
+        1 + nodes.count(),
+        name(first),
+        text(first, "/status/nodeInfo/osImage")
+    );
+    Some(ConditionValue::new("False", "RHELNodes", message))
 }
 
 /// A pool's entry in `status.extension`.

@@ -1,7 +1,7 @@
 //! The config update of a single node.
 
 use chrono::{DateTime, Utc};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::configs::{self, ConfigChange};
 use super::drain::Drain;
@@ -14,7 +14,7 @@ use crate::disruption::{Cause, Disruption, Kind};
 use crate::rng::Rng;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::graph::Release;
-use crate::world::json::{annotate, annotation, cordoned, node_ready};
+use crate::world::json::{annotate, annotation, cordoned, node_ready, put};
 use crate::world::pools::mco;
 
 /// The taint that goes with a cordon.
@@ -261,7 +261,7 @@ fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {
     });
 }
 
-fn cordon(cx: &ReconcileContext<'_>, node: &str) {
+pub(super) fn cordon(cx: &ReconcileContext<'_>, node: &str) {
     cx.modify(&NODES, None, node, |n| {
         n["spec"]["unschedulable"] = json!(true);
         add_taint(n, UNSCHEDULABLE, "NoSchedule");
@@ -272,10 +272,14 @@ fn cordon(cx: &ReconcileContext<'_>, node: &str) {
     });
 }
 
+pub(super) fn make_schedulable(node: &mut Value) {
+    put(&mut node["spec"], "unschedulable", Value::Null);
+    remove_taints(node, UNSCHEDULABLE);
+}
+
 fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
     cx.modify(&NODES, None, node, |n| {
-        n["spec"].as_object_mut().map(|s| s.remove("unschedulable"));
-        remove_taints(n, UNSCHEDULABLE);
+        make_schedulable(n);
         let applied = n["metadata"]["annotations"][mco("desiredDrain")].clone();
         annotate(
             n,

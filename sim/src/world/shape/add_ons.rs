@@ -10,6 +10,8 @@ use super::{ClusterShape, Extra, OlmOperator, OlmShape, OlmTrouble, OperatorShap
 pub struct AddOns {
     /// Windows workers, which are in no machine config pool.
     pub windows_nodes: usize,
+    #[serde(skip_serializing_if = "RhelShape::is_empty")]
+    pub rhel: RhelShape,
     /// Pools whose operating system image is built on the cluster.
     pub image_mode: Vec<String>,
     /// Pools with a MachineConfig that overrides `osImageURL`.
@@ -25,6 +27,22 @@ pub struct AddOns {
     pub olm: OlmShape,
 }
 
+/// Workers that run RHEL.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RhelShape {
+    /// Their names, or places such as `worker/0`. Those that the cluster lacks are ignored.
+    pub nodes: Vec<String>,
+    /// Whether a kubelet does not start with the configuration of a newer minor release.
+    pub stalls: bool,
+}
+
+impl RhelShape {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// The operator version installed with NodeHealthChecks.
 const NODE_HEALTH_CHECK: &str = "0.9.0";
 
@@ -36,8 +54,10 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 14] = [
+    pub const ADD_ONS: [&'static str; 16] = [
         "windows",
+        "rhel",
+        "rhel-not-ready",
         "image-mode",
         "virtual-machines",
         "databases",
@@ -58,6 +78,11 @@ impl ClusterShape {
         for name in text.split(',').map(str::trim) {
             match name {
                 "windows" => self.add_ons.windows_nodes = 2,
+                "rhel" => self = self.with_rhel(),
+                "rhel-not-ready" => {
+                    self = self.with_rhel();
+                    self.add_ons.rhel.stalls = true;
+                }
                 "image-mode" => self.add_ons.image_mode = vec!["worker".to_owned()],
                 "virtual-machines" => self.add_ons.virtual_machines = 2,
                 "databases" => self.add_ons.databases = 1,
@@ -77,6 +102,13 @@ impl ClusterShape {
             }
         }
         Ok(self)
+    }
+
+    /// Makes the first and the third worker run RHEL.
+    #[must_use]
+    pub fn with_rhel(mut self) -> Self {
+        self.add_ons.rhel.nodes = vec!["worker/0".to_owned(), "worker/2".to_owned()];
+        self
     }
 
     /// Runs OLM with these operators and what they manage. They replace the default CSV, which no

@@ -46,8 +46,8 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
     /// What else the cluster has: windows, rhel, rhel-not-ready, image-mode, virtual-machines,
-    /// databases, node-health-checks, aro, multi-arch, hosted, second-management, operators,
-    /// virtualization, odf, sr-iov, multicluster-engine
+    /// databases, node-health-checks, aro, multi-arch, disconnected, stale-mirror, update-service,
+    /// hosted, second-management, operators, virtualization, odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster
@@ -204,6 +204,7 @@ fn faults_help() -> String {
         ),
         ("Hosted control planes", hazards::of_hosted_clusters()),
         ("Operators", hazards::OPERATORS.iter().collect()),
+        ("Disconnected clusters", hazards::MIRROR.iter().collect()),
     ];
     for (title, hazards) in groups {
         text.push('\n');

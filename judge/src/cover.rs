@@ -26,6 +26,8 @@ impl<'a> Cover<'a> {
             Self::Nothing
         } else if let Kind::Update(version) = &disruption.kind {
             Self::Request(version)
+        } else if let Cause::MirrorRule(_) = disruption.cause {
+            Self::gates(&["mirror-rules"])
         } else if let Some(cluster) = &disruption.hosted {
             Self::on_hosted(run, cluster, disruption)
         } else if [SDN_TO_OVN, OVN_TO_SDN, KURYR_TO_OVN].contains(&run.workflow) {

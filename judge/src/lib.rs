@@ -246,7 +246,7 @@ impl Judge<'_> {
         if is_old(disruption) || matches!(disruption.cause, Cause::Scenario | Cause::Automatic) {
             return false;
         }
-        if !matches!(disruption.cause, Cause::Rollout(_)) {
+        if !matches!(disruption.cause, Cause::Rollout(_) | Cause::MirrorRule(_)) {
             return true;
         }
         !earlier.iter().any(|one| {

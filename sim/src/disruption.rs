@@ -41,6 +41,8 @@ pub enum Kind {
 pub enum Cause {
     /// The pool's controllers move its nodes to this configuration.
     Rollout(String),
+    /// They move them to this configuration, which differs only in its mirror rules.
+    MirrorRule(String),
     /// A client of the API, the hosts or the cloud.
     Client,
     /// The vendor's playbook for RHEL nodes.
@@ -78,6 +80,9 @@ impl fmt::Display for Disruption {
             Cause::Playbook => write!(f, " by the playbook")?,
             _ => {}
         }
+        if matches!(self.cause, Cause::MirrorRule(_)) {
+            write!(f, " for a mirror rule")?;
+        }
         write!(f, " at {}", self.at.format("%a %F %T UTC"))
     }
 }
@@ -92,6 +97,8 @@ impl DisruptionLog {
     pub(crate) fn push(&self, new: Disruption) {
         let mut all = self.lock();
         let last = all.iter().rfind(|old| old.node == new.node);
+        // No reboot marks the end of a drain for a mirror rule.
+        let last = last.filter(|last| !matches!(last.cause, Cause::MirrorRule(_)));
         let goes_on = matches!(new.kind, Kind::Drain | Kind::MachineDeletion)
             && new.cause != Cause::Playbook
             && last.is_some_and(|last| last.kind == new.kind);

@@ -19,6 +19,7 @@ mod machine_daemon;
 pub mod monitoring;
 pub mod openstack;
 pub mod outside;
+pub mod registry;
 pub mod rhel;
 pub mod rng;
 pub mod scenario;

@@ -26,6 +26,7 @@ use crate::kuryr;
 use crate::machine_daemon::{HostBackups, MachineDaemons, Units};
 use crate::monitoring::Monitoring;
 use crate::openstack::OpenStack;
+use crate::registry::{Access, LOCAL_QUERY, Registries, SOURCE};
 use crate::rhel::RhelHosts;
 use crate::scenario::{FaultLog, Scenario, WorldFault};
 use crate::serve::SimServer;
@@ -46,7 +47,7 @@ pub struct Sim {
     ledger: Arc<Mutex<Ledger>>,
     graph: Arc<Mutex<UpdateGraph>>,
     cluster_id: String,
-    disconnected: bool,
+    registries: Option<Registries>,
     catalogs: Vec<RenderedCatalog>,
     /// Whether the update service is hosted separately, as in every served cluster.
     updates_apart: Arc<AtomicBool>,
@@ -139,7 +140,8 @@ impl Sim {
         let store = service.store().clone();
         let graph = shape.update_graph();
         populate(&store, shape, &graph)?;
-        retrieve_updates(&store, shape, &graph)?;
+        let registries = Registries::install(&store, shape, &graph, service.outside());
+        retrieve_updates(&store, shape, &graph, registries.as_ref())?;
         let units = Arc::new(Units::default());
         let on_openstack = shape.platform == Platform::OpenStack && shape.kube_ovn.is_none();
         let openstack = on_openstack
@@ -159,8 +161,7 @@ impl Sim {
         }
         let ledger = Arc::new(Mutex::new(Ledger::default()));
         let graph = Arc::new(Mutex::new(graph));
-        let disconnected = shape.disconnected;
-        let updates_apart = serve_updates(&service, &store, &graph, disconnected);
+        let updates_apart = serve_updates(&service, &store, &graph, registries.clone());
         let monitoring = Monitoring::new(store.clone(), shape, graph.clone(), log.clone());
         let monitoring = Arc::new(monitoring);
         service.serve_monitoring(Arc::clone(&monitoring));
@@ -174,11 +175,13 @@ impl Sim {
             let kube_ovn = kube_ovn.clone();
             let openstack = openstack.clone();
             let rhel = rhel.clone();
+            let registries = registries.clone();
             move || {
                 let parts = (kube_ovn.as_ref(), openstack.as_ref());
                 let faults = (script, more_faults, log);
                 Controllers::new(service, shape, graph, faults, ledger, parts, units)
                     .with_playbooks(rhel)
+                    .with_registries(registries)
             }
         };
         let sim = Self {
@@ -187,7 +190,7 @@ impl Sim {
             graph,
             cluster_id: cluster_id(&store),
             catalogs: shape.catalogs(),
-            disconnected,
+            registries,
             updates_apart,
             monitoring,
             backups,
@@ -228,9 +231,9 @@ impl Sim {
         if let Some(target) = &self.target {
             ingress.serve_routes(&target.service).await?;
         }
-        if !self.disconnected {
+        if self.registries.is_none() || upstream(self.store()).ends_with(LOCAL_QUERY) {
             server.updates = Some(self.serve_updates_apart(&mut ingress).await?);
-            self.updates_apart.store(true, Ordering::Release);
+            (self.updates_apart).store(self.registries.is_none(), Ordering::Release);
         }
         server.ingress = Some(ingress);
         Ok(server)
@@ -239,12 +242,16 @@ impl Sim {
     /// Serves updates behind the ingress, and makes the cluster trust it. Returns the URL.
     async fn serve_updates_apart(&self, ingress: &mut Ingress) -> io::Result<String> {
         let graph = Arc::clone(&self.graph);
+        let mirror = self.registries.clone();
         let answer = move |request| {
-            let document = |channel: &str, arch: &str| document(&graph, channel, arch);
+            let document =
+                |channel: &str, arch: &str| document(&graph, mirror.as_ref(), channel, arch);
             std::future::ready(Ok(update_service::answer(&request, &document)))
         };
         let address = ingress.listen(|| true, answer).await?;
-        let url = format!("https://{address}{UPDATE_SERVICE_PATH}");
+        let query = self.registries.as_ref().map(|_| format!("?{LOCAL_QUERY}"));
+        let query = query.unwrap_or_default();
+        let url = format!("https://{address}{UPDATE_SERVICE_PATH}{query}");
         let trust = || {
             // The administrator's bundle, and the trust bundle that the network operator derives
             // from it.
@@ -305,6 +312,11 @@ impl Sim {
     /// The cluster's cloud, if it is OpenStack.
     pub fn openstack(&self) -> Option<&OpenStack> {
         self.openstack.as_ref()
+    }
+
+    /// The mirror and its source, on a disconnected cluster.
+    pub fn registries(&self) -> Option<&Registries> {
+        self.registries.as_ref()
     }
 
     /// The hosted clusters, on a management cluster.
@@ -436,7 +448,11 @@ fn retrieve_updates(
     store: &Store,
     shape: &ClusterShape,
     graph: &UpdateGraph,
+    registries: Option<&Registries>,
 ) -> Result<(), ApiError> {
+    let mirror = registries.filter(|_| shape.has_update_service());
+    let local = mirror.map(|it| it.local_graph(graph));
+    let graph = local.as_ref().unwrap_or(graph);
     if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
         let disconnected = shape.disconnected;
         let now = store.clock().now();
@@ -474,24 +490,42 @@ fn serve_updates(
     service: &ApiService,
     store: &Store,
     graph: &Arc<Mutex<UpdateGraph>>,
-    disconnected: bool,
+    registries: Option<Registries>,
 ) -> Arc<AtomicBool> {
     let served = Arc::clone(graph);
     let seen = store.clone();
     let updates_apart = Arc::<AtomicBool>::default();
     let elsewhere = Arc::clone(&updates_apart);
-    service.serve_updates(move |channel, architecture| {
-        let reachable = !disconnected || has_upstream(&seen);
+    service.serve_updates(move |query| {
+        let parameter = |key| query.split('&').find_map(|pair| pair.strip_prefix(key));
+        let [channel, architecture] =
+            ["channel=", "arch="].map(|key| parameter(key).unwrap_or_default());
+        let mirror = registries.as_ref().filter(|_| query.contains(LOCAL_QUERY));
+        let upstream = upstream(&seen);
+        let is_another = !upstream.is_empty() && !upstream.ends_with(LOCAL_QUERY);
+        let is_cut_off = |all: &Registries| all.access(SOURCE) == Access::Unreachable;
+        let reachable =
+            mirror.is_some() || is_another || !registries.as_ref().is_some_and(is_cut_off);
         (reachable && !elsewhere.load(Ordering::Acquire))
-            .then(|| document(&served, channel, architecture))
+            .then(|| document(&served, mirror, channel, architecture))
     });
     updates_apart
 }
 
-/// The update service's response for a channel and architecture.
-fn document(graph: &Mutex<UpdateGraph>, channel: &str, architecture: &str) -> Value {
+/// An update service's response for a channel and architecture: the vendor's, or that of one which
+/// scans a mirror.
+fn document(
+    graph: &Mutex<UpdateGraph>,
+    mirror: Option<&Registries>,
+    channel: &str,
+    architecture: &str,
+) -> Value {
     let graph = graph.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    graph.for_payload(architecture == "multi").document(channel)
+    let graph = graph.for_payload(architecture == "multi");
+    match mirror {
+        Some(mirror) => mirror.local_graph(&graph).document(channel),
+        None => graph.document(channel),
+    }
 }
 
 fn cluster_id(store: &Store) -> String {
@@ -503,9 +537,8 @@ fn cluster_id(store: &Store) -> String {
         .map_or(String::new(), |ns| text(&ns, "/metadata/uid").to_owned())
 }
 
-/// Whether an update service is configured.
-fn has_upstream(store: &Store) -> bool {
-    store
-        .get(&CLUSTERVERSIONS, None, "version")
-        .is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
+/// The cluster's `spec.upstream`.
+fn upstream(store: &Store) -> String {
+    let version = store.get(&CLUSTERVERSIONS, None, "version");
+    version.map_or_else(String::new, |it| text(&it, "/spec/upstream").to_owned())
 }

@@ -78,10 +78,10 @@ pub const UPDATE_SERVICE_PATH: &str = "/api/upgrades_info/v1/graph";
 /// Each hosted cluster's API is at `NAMESPACE/NAME` below this path.
 pub const HOSTED_PATH: &str = "/hosted/";
 
-/// Builds the update graph for a channel and architecture.
+/// Builds the update graph for a query.
 struct UpdateService(Box<Documents>);
 
-type Documents = dyn Fn(&str, &str) -> Option<Value> + Send + Sync;
+type Documents = dyn Fn(&str) -> Option<Value> + Send + Sync;
 
 impl fmt::Debug for UpdateService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -217,12 +217,8 @@ impl ApiService {
     }
 
     /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate
-    /// server. `document` takes a channel and an architecture; `None` makes the service
-    /// unreachable.
-    pub fn serve_updates(
-        &self,
-        document: impl Fn(&str, &str) -> Option<Value> + Send + Sync + 'static,
-    ) {
+    /// server. `document` takes the query; `None` makes the service unreachable.
+    pub fn serve_updates(&self, document: impl Fn(&str) -> Option<Value> + Send + Sync + 'static) {
         self.inner
             .updates
             .get_or_init(|| UpdateService(Box::new(document)));
@@ -677,12 +673,6 @@ impl ApiService {
     }
 
     fn update_graph(&self, query: &str) -> Result<Reply, ApiError> {
-        let parameter = |key| {
-            query
-                .split('&')
-                .find_map(|pair| pair.strip_prefix(key))
-                .unwrap_or_default()
-        };
         let updates = self
             .inner
             .updates
@@ -695,10 +685,7 @@ impl ApiService {
                 "no update service can be reached from this cluster",
             )
         };
-        Ok(reply::json(
-            200,
-            &updates.0(parameter("channel="), parameter("arch=")).ok_or_else(unreachable)?,
-        ))
+        Ok(reply::json(200, &updates.0(query).ok_or_else(unreachable)?))
     }
 
     fn version(&self) -> Value {

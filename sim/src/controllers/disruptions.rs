@@ -8,6 +8,7 @@ use super::incidents::{LEGACY, pin_workload};
 use super::informer::ChangeSet;
 use super::{Controller, ReconcileContext, earlier, incidents, minutes};
 use crate::clock::rfc3339;
+use crate::registry::{Registries, eus_path};
 use crate::scenario::{When, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
@@ -164,6 +165,9 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::RaftRejoins { .. }
         | WorldFault::ApiAway { .. } => incidents::begin(cx, fault),
         WorldFault::PullFails { .. } => cx.shared.wake("pinned-images"),
+        WorldFault::MirrorPruned { version, what, .. } => {
+            on_mirror(cx, version.as_deref(), |all, it| all.prune(it, *what));
+        }
         // These wait to be triggered.
         WorldFault::NodeStuck { .. }
         | WorldFault::AlertFires { .. }
@@ -177,6 +181,14 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::OperatorSlow { .. }
         | WorldFault::UpdateRefused { .. }
         | WorldFault::EtcdSlow { .. } => {}
+    }
+}
+
+/// Changes a release in the mirror, by default the last of the EUS path.
+fn on_mirror(cx: &ReconcileContext<'_>, version: Option<&str>, change: impl Fn(&Registries, &str)) {
+    if let Some(registries) = &cx.shared.registries {
+        let last = eus_path(&cx.shared.shape).pop().map(|last| last.version);
+        change(registries, version.or(last.as_deref()).unwrap_or_default());
     }
 }
 
@@ -238,6 +250,9 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             incidents::end(cx, fault);
         }
         WorldFault::PullFails { .. } => cx.shared.wake("pinned-images"),
+        WorldFault::MirrorPruned { version, .. } => {
+            on_mirror(cx, version.as_deref(), Registries::refill);
+        }
         // The hosts controller recovers a silent node; the others need no revert.
         WorldFault::NodeSilent { .. }
         | WorldFault::AlertFires { .. }

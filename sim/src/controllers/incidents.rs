@@ -65,6 +65,7 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::MonitoringFails { .. }
         | WorldFault::BackupFails { .. }
         | WorldFault::PullFails { .. }
+        | WorldFault::MirrorPruned { .. }
         | WorldFault::JobsFail { .. }
         | WorldFault::NodeCordoned { .. }
         | WorldFault::NodeSilent { .. }

@@ -29,6 +29,7 @@ mod mco;
 mod namespaces;
 mod node_facts;
 mod olm;
+mod pulls;
 mod remediation;
 mod replicas;
 mod rhel_boot;
@@ -50,6 +51,7 @@ use crate::kube_ovn::KubeOvn;
 use crate::kuryr::is_connected;
 use crate::machine_daemon::Units;
 use crate::openstack::OpenStack;
+use crate::registry::Registries;
 use crate::rhel::RhelHosts;
 use crate::rng::Rng;
 use crate::scenario::{FaultLog, WorldFault};
@@ -100,6 +102,8 @@ struct WorldState {
     graph_changes: usize,
     /// The update service's copy of the graph.
     published: Arc<Mutex<UpdateGraph>>,
+    /// The mirror and its source, on a disconnected cluster.
+    registries: Option<Registries>,
     faults: FaultSchedule,
     /// The kubelets' client CA bundle.
     client_ca: ClientCa,
@@ -347,6 +351,7 @@ impl Controllers {
             graph,
             graph_changes: 0,
             published,
+            registries: None,
             faults,
             hosts,
             plugins,
@@ -377,6 +382,11 @@ impl Controllers {
             controller,
             due: None,
         });
+        self
+    }
+
+    pub(crate) fn with_registries(mut self, registries: Option<Registries>) -> Self {
+        self.shared.registries = registries;
         self
     }
 

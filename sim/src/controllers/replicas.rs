@@ -193,6 +193,7 @@ impl ReplicaSetController {
             if !cx.shared.is_up(&pod.node)
                 || !cx.finds_network(&pod.node, &pod.object)
                 || !mount_volumes(cx, &key, pod)
+                || !cx.pull_for(&key, pod)
             {
                 self.starting.insert(key, cx.in_seconds(30));
                 continue;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::{
-    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, OPERATORS, UNSEEN, all, numbered,
-    of_hosted_clusters,
+    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, MIRROR, NETWORK, OPERATORS, UNSEEN, all,
+    numbered, of_hosted_clusters,
 };
 use crate::scenario::{Scenario, ScenarioError};
 use crate::world::shape::ClusterShape;
@@ -110,6 +110,7 @@ fn not_shown(number: u8) -> ScenarioError {
                 .chain(AROUND_UPDATES)
                 .chain(of_hosted_clusters())
                 .chain(OPERATORS)
+                .chain(MIRROR)
                 .map(|hazard| format!("F{}", hazard.number))
                 .collect::<Vec<_>>()
                 .join(", ")
@@ -152,7 +153,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F125)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F131)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

@@ -7,6 +7,7 @@ mod faults;
 mod hosted;
 mod hosted_backup;
 mod hosted_etcd;
+mod mirror;
 mod network;
 mod nodes;
 mod operators;
@@ -74,6 +75,9 @@ pub const HOSTED: &[&[Hazard]] = &[hosted::ALL, hosted_etcd::ALL, hosted_backup:
 /// Hazards of operators, by number. Each gives the cluster a running OLM.
 pub const OPERATORS: &[Hazard] = operators::ALL;
 
+/// Hazards of a mirror registry, by number. Each disconnects the cluster.
+pub const MIRROR: &[Hazard] = mirror::ALL;
+
 /// The remaining Kube-OVN numbers, each with why it is not simulated.
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
@@ -108,6 +112,7 @@ pub fn numbered(number: u8) -> Option<&'static Hazard> {
         .chain(AROUND_UPDATES)
         .chain(of_hosted_clusters())
         .chain(OPERATORS)
+        .chain(MIRROR)
         .find(|hazard| hazard.number == number)
 }
 

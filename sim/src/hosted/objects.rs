@@ -167,7 +167,10 @@ fn hosted_cluster(
         (shape.platform == HostedPlatform::Aws).then_some("hypershift.io/aws-oidc-discovery"),
     );
     let metadata = json!({ "name": name, "namespace": ns, "finalizers": finalizers });
-    let spec = cluster_spec(shape, release, &mut rng);
+    let mut spec = cluster_spec(shape, release, &mut rng);
+    if state.management.add_ons.mirror.is_some() {
+        spec["imageContentSources"] = crate::registry::digest_rules(&state.management);
+    }
     store.create(
         &HOSTEDCLUSTERS,
         json!({ "metadata": metadata, "spec": spec }),

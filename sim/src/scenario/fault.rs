@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::parameters::FaultParameters;
+use crate::registry::Pruned;
 use crate::world::graph::Applies;
 
 /// When a fault begins.
@@ -290,6 +291,16 @@ pub enum WorldFault {
         /// Minutes until the images can be pulled.
         minutes: Option<f64>,
     },
+    /// A part of a release is removed from a disconnected cluster's mirror.
+    MirrorPruned {
+        #[serde(default)]
+        when: When,
+        /// The last release of the EUS path if absent.
+        version: Option<String>,
+        what: Pruned,
+        /// Minutes until the release is mirrored again.
+        minutes: Option<f64>,
+    },
     /// The pods of Jobs fail if they start during the fault.
     JobsFail {
         #[serde(default)]
@@ -400,6 +411,7 @@ impl WorldFault {
             | Self::MonitoringFails { minutes, .. }
             | Self::BackupFails { minutes, .. }
             | Self::PullFails { minutes, .. }
+            | Self::MirrorPruned { minutes, .. }
             | Self::JobsFail { minutes, .. }
             | Self::EtcdSlow { minutes, .. } => *minutes,
             Self::ApiAway { minutes, .. } => Some(*minutes),
@@ -443,7 +455,8 @@ impl WorldFault {
             | Self::OperatorSlow { when, operator, .. } => {
                 FaultParameters::of(*when, minutes).operator(operator)
             }
-            Self::UpdateRefused { when, version, .. } => {
+            Self::UpdateRefused { when, version, .. }
+            | Self::MirrorPruned { when, version, .. } => {
                 FaultParameters::of(*when, minutes).releases(version.as_deref(), None)
             }
             Self::PoolDegraded { when, pool, .. }
@@ -494,6 +507,7 @@ impl WorldFault {
             | Self::AlertFires { .. }
             | Self::MonitoringFails { .. }
             | Self::PullFails { .. }
+            | Self::MirrorPruned { .. }
             | Self::JobsFail { .. }
             | Self::OperatorSlow { .. }
             | Self::UpdateRefused { .. }

@@ -36,7 +36,7 @@ pub enum ScenarioError {
     /// The file could not be read.
     #[error(
         "read the scenario {}: check the path, or name a built-in scenario ({}) or a hazard (F1 \
-         to F125)",
+         to F131)",
         path.display(),
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]

@@ -36,6 +36,7 @@ pub const ALL: &[&ResourceType] = &[
     &AUTHENTICATIONS,
     &NODES_CONFIG,
     &IMAGEDIGESTMIRRORSETS,
+    &IMAGETAGMIRRORSETS,
     &PROXIES,
     &NETWORKS_OPERATOR,
     &CLOUDCREDENTIALS,
@@ -311,6 +312,17 @@ pub const IMAGEDIGESTMIRRORSETS: ResourceType = custom(
         "ImageDigestMirrorSet",
     ],
     &["idms"],
+)
+.with_status();
+pub const IMAGETAGMIRRORSETS: ResourceType = custom(
+    "config.openshift.io",
+    "v1",
+    [
+        "imagetagmirrorsets",
+        "imagetagmirrorset",
+        "ImageTagMirrorSet",
+    ],
+    &["itms"],
 )
 .with_status();
 pub const PROXIES: ResourceType = custom(

@@ -1,13 +1,10 @@
 //! External access: cloud credentials, service-account issuer, image mirrors.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::shape::{CredentialsMode, MirrorShape};
+use super::shape::CredentialsMode;
 use super::{BuildContext, ObjectDraft};
-use crate::store::resources::{
-    AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
-    IMAGEDIGESTMIRRORSETS, SECRETS,
-};
+use crate::store::resources::{AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, SECRETS};
 
 /// The namespace of CredentialsRequests.
 const REQUESTS: &str = "openshift-cloud-credential-operator";
@@ -50,13 +47,7 @@ pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![credentials(plan), authentication(plan)];
     all.extend(root_secret(plan));
     all.extend(requests(plan));
-    all.extend(
-        plan.shape
-            .mirrors
-            .iter()
-            .enumerate()
-            .map(|(index, mirror)| mirrored(index, mirror)),
-    );
+    all.extend(crate::registry::drafts(plan.shape));
     all
 }
 
@@ -126,19 +117,4 @@ fn requests(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         ]
     };
     COMPONENTS.into_iter().flat_map(request).collect()
-}
-
-fn mirrored(index: usize, mirror: &MirrorShape) -> ObjectDraft {
-    let entry: Value = json!([{ "source": mirror.source, "mirrors": mirror.mirrors }]);
-    let metadata = json!({ "name": format!("mirror-{index}") });
-    if mirror.policy {
-        return ObjectDraft::new(
-            IMAGECONTENTSOURCEPOLICIES,
-            json!({ "metadata": metadata, "spec": { "repositoryDigestMirrors": entry } }),
-        );
-    }
-    ObjectDraft::new(
-        IMAGEDIGESTMIRRORSETS,
-        json!({ "metadata": metadata, "spec": { "imageDigestMirrors": entry } }),
-    )
 }

@@ -4,6 +4,8 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::registry::{RELEASES, ReleasePayload};
+
 /// The update service's graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -23,6 +25,17 @@ pub struct Release {
     /// Whether this is the multi-arch payload rather than the amd64 one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub multi: bool,
+    /// `None` unless a simulated registry has its image.
+    #[serde(skip)]
+    pub published: Option<PublishedRelease>,
+}
+
+/// What a release's image depends on, and where it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishedRelease {
+    /// The versions that update to it.
+    pub(crate) previous: Vec<String>,
+    pub(crate) repository: &'static str,
 }
 
 /// An offered update.
@@ -66,14 +79,19 @@ impl Release {
             version: version.to_owned(),
             channels: vec![],
             multi: false,
+            published: None,
         }
     }
 
-    /// The pull spec, pinned by digest; a function of the version and the payload's architecture.
+    /// The pull spec, pinned by digest. Unless it is published, the digest is invented from the
+    /// version and the payload's architecture.
     pub fn image(&self) -> String {
+        if let Some((published, payload)) = self.published.as_ref().zip(ReleasePayload::of(self)) {
+            return format!("{}@{}", published.repository, payload.digest());
+        }
         let of_all = if self.multi { "+multi" } else { "" };
         let hash = blake3::hash(format!("{}{of_all}", self.version).as_bytes()).to_hex();
-        format!("quay.io/openshift-release-dev/ocp-release@sha256:{hash}")
+        format!("{RELEASES}@sha256:{hash}")
     }
 
     /// The payload's architecture, as the version operator spells it.
@@ -148,27 +166,31 @@ impl Release {
 /// The first minor release whose ClusterVersion reports release architectures.
 const REPORTS_ARCHITECTURE_SINCE: u64 = 21;
 
+pub(crate) const COMPONENTS: [&str; 11] = [
+    "cluster-kube-apiserver-operator",
+    "coredns",
+    "etcd",
+    "hyperkube",
+    "installer",
+    "machine-config-operator",
+    "multus-cni",
+    "ovn-kubernetes",
+    "prometheus-node-exporter",
+    "rhel-coreos",
+    "tests",
+];
+
 /// The components in a release image's list, each with its pull spec.
 pub fn release_images(release_image: &str) -> Vec<(&'static str, String)> {
-    let components = [
-        "cluster-kube-apiserver-operator",
-        "coredns",
-        "etcd",
-        "hyperkube",
-        "installer",
-        "machine-config-operator",
-        "multus-cni",
-        "ovn-kubernetes",
-        "prometheus-node-exporter",
-        "rhel-coreos",
-        "tests",
-    ];
+    if let Some(payload) = ReleasePayload::with_digest(digest(release_image)) {
+        return payload.references();
+    }
     let image = |name: &'static str| {
         let hash = blake3::hash(format!("{}/{name}", digest(release_image)).as_bytes()).to_hex();
         let image = format!("quay.io/openshift-release-dev/ocp-v4.0-art-dev@sha256:{hash}");
         (name, image)
     };
-    components.map(image).into()
+    COMPONENTS.map(image).into()
 }
 
 /// The digest of a pull spec, `sha256:…`, or the whole spec if it has none.
@@ -264,18 +286,16 @@ impl UpdateGraph {
                 .flat_map(|name| patches.iter().map(move |patch| (name, patch)))
             {
                 releases.push(Release {
-                    version: format!("{name}.{patch}"),
                     channels: channels(minor, last),
-                    multi: false,
+                    ..Release::unlisted(&format!("{name}.{patch}"))
                 });
             }
         }
         // Prereleases have their own versions, such as 4.17.0-rc.2.
         if release(from).is_some() {
             releases.push(Release {
-                version: from.to_owned(),
                 channels: channels(first, last),
-                multi: false,
+                ..Release::unlisted(from)
             });
         }
         releases.sort_by_key(Release::semver);
@@ -324,6 +344,19 @@ impl UpdateGraph {
         self.releases
             .iter_mut()
             .for_each(|release| release.multi = multi);
+        self
+    }
+
+    /// The same releases, with the digests of real images.
+    #[must_use]
+    pub(crate) fn published(mut self) -> Self {
+        for release in &mut self.releases {
+            let edges = self.edges.iter().filter(|edge| edge.to == release.version);
+            release.published = Some(PublishedRelease {
+                previous: edges.map(|edge| edge.from.clone()).collect(),
+                repository: RELEASES,
+            });
+        }
         self
     }
 

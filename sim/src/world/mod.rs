@@ -38,6 +38,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use crate::clock::rfc3339;
+use crate::registry::rules::RegistriesConf;
 use crate::rng::Rng;
 use crate::store::{ApiError, ResourceType, Store};
 use graph::{Release, UpdateGraph};
@@ -99,6 +100,8 @@ pub(crate) struct BuildContext<'a> {
     pub(crate) rng: Rng,
     /// The infrastructure's name, a prefix of machine names.
     pub(crate) infra: String,
+    /// The mirror rules on the nodes.
+    rules: RegistriesConf,
     /// Suffixes already in use.
     suffixes: BTreeSet<String>,
 }
@@ -117,6 +120,7 @@ impl<'a> BuildContext<'a> {
             now,
             rng,
             infra,
+            rules: RegistriesConf::initial(shape),
             suffixes: BTreeSet::new(),
         }
     }

@@ -8,6 +8,7 @@ use super::kubelets::{self, DEFAULT_MAX_PODS};
 use super::render::{ROLE, configuration, file, machine_config, rendered_object, selected};
 use super::shape::{ARBITER, PoolShape};
 use super::{BuildContext, ObjectDraft};
+use crate::registry::rules::RegistriesConf;
 use crate::store::Store;
 use crate::store::resources::{
     KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS, PINNEDIMAGESETS,
@@ -40,6 +41,9 @@ pub(crate) const CERTIFICATES_SINCE: u64 = 14;
 pub(crate) const WAITING_TAINT: &str = "UpdateInProgress";
 /// The label on pools required for a control-plane update.
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
+
+/// The end of the names of the machine configs that hold the mirror rules.
+pub(crate) const GENERATED_REGISTRIES: &str = "-generated-registries";
 
 /// The image of a pool that has its own system.
 const OWN_SYSTEM: &str = "registry.example.com/platform/own-system";
@@ -97,7 +101,7 @@ fn all_sources(plan: &BuildContext<'_>) -> Vec<Value> {
     let asked = kubelet_configs(plan);
     let mut all = vec![];
     for role in roles(plan) {
-        all.extend(sources(&role));
+        all.extend(sources(&role, &plan.rules));
         all.extend(kubelets::defaults(&role, &plan.release));
         let pool = (role.as_str(), &own_label(&role));
         all.extend(kubelets::requested(pool, asked.iter(), &plan.release));
@@ -127,7 +131,7 @@ fn roles(plan: &BuildContext<'_>) -> Vec<String> {
 
 /// The machine configs of a role: the platform's for built-in roles, one of the administrator's for
 /// a custom one.
-fn sources(role: &str) -> Vec<Value> {
+fn sources(role: &str, rules: &RegistriesConf) -> Vec<Value> {
     let plain = |name: String| {
         machine_config(
             &name,
@@ -135,6 +139,8 @@ fn sources(role: &str) -> Vec<Value> {
             &file(&format!("/etc/windlass/{name}.conf"), ""),
         )
     };
+    let mut registries = plain(format!("99-{role}{GENERATED_REGISTRIES}"));
+    rules.write(&mut registries);
     match role {
         "master" | "worker" | ARBITER => vec![
             plain(format!("00-{role}")),
@@ -144,7 +150,7 @@ fn sources(role: &str) -> Vec<Value> {
                 role,
                 &kubelets::settings(DEFAULT_MAX_PODS),
             ),
-            plain(format!("99-{role}-generated-registries")),
+            registries,
             plain(format!("99-{role}-ssh")),
         ],
         custom => vec![plain(format!("50-{custom}-tuning"))],

@@ -14,7 +14,7 @@ use super::snapshot::SnapshotFile;
 use crate::hosted::shape::HostedShape;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
-pub use add_ons::{AddOns, RhelShape};
+pub use add_ons::{AddOns, MirrorRegistryShape, RhelShape};
 pub use olm::{OlmOperator, OlmShape, OlmTrouble};
 pub use parts::{
     AlertShape, CredentialsMode, CredentialsShape, Extra, MirrorShape, NetworkPlugin, NodeSize,
@@ -94,7 +94,7 @@ pub struct ClusterShape {
     /// Where components get their cloud credentials from.
     pub credentials: CredentialsShape,
     /// Whether the cluster has no external access: updates come only from `spec.upstream`,
-    /// signatures only from ConfigMaps.
+    /// signatures only from ConfigMaps, and images only from the simulated mirror.
     pub disconnected: bool,
     /// Image mirrors.
     pub mirrors: Vec<MirrorShape>,
@@ -465,10 +465,13 @@ impl ClusterShape {
     }
 
     pub fn update_graph(&self) -> UpdateGraph {
-        let graph = self
+        let mut graph = self
             .graph
             .clone()
             .unwrap_or_else(|| UpdateGraph::eus(&self.version));
+        if self.disconnected {
+            graph = graph.published();
+        }
         if self.has(Extra::MultiArch) {
             graph.for_payload(true)
         } else {

@@ -36,6 +36,9 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
     let seeded = plan.rng.uuid().to_string();
     let mut spec =
         json!({ "channel": channel, "clusterID": plan.shape.cluster_id.clone().unwrap_or(seeded) });
+    if plan.shape.has_update_service() {
+        spec["upstream"] = json!(crate::registry::UPDATE_SERVICE);
+    }
     if plan.shape.overrides {
         spec["overrides"] = json!([{
             "group": "apps",

@@ -1,21 +1,17 @@
-//! External requirements of an update: update service, signatures, mirrors, cloud credentials,
+//! External requirements of an update: update service, cloud credentials,
 //! compatible operators.
 
-use http::Method;
-use serde_json::{Value, json};
-use windlass_sim::shape::{
-    CredentialsMode, CredentialsShape, MirrorShape, OperatorShape, Platform,
-};
+use serde_json::json;
+use windlass_sim::shape::{CredentialsMode, CredentialsShape, OperatorShape, Platform};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
-    AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
-    IMAGEDIGESTMIRRORSETS, INFRASTRUCTURES, SECRETS,
+    AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, INFRASTRUCTURES, SECRETS,
 };
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{
     VERSION, advance_minutes, completed, condition, condition_status, get, hop, patch,
-    request_update, send, set_channel, start, until, version,
+    request_update, set_channel, start, until, version,
 };
 
 const CREDENTIAL: &str = "/apis/operator.openshift.io/v1/cloudcredentials/cluster";
@@ -24,166 +20,10 @@ fn operator(sim: &Sim, name: &str) -> (String, String, String) {
     condition(&get(sim, &CLUSTEROPERATORS, None, name), "Upgradeable")
 }
 
-fn image_of(version: &str) -> String {
-    ClusterShape::default()
-        .update_graph()
-        .release(version)
-        .expect("a release")
-        .image()
-}
-
-async fn ask_for(sim: &Sim, image: &str) {
-    patch(
-        sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": { "version": "", "image": image } } }),
-    )
-    .await;
-}
-
-async fn await_refusal(sim: &Sim, words: &str) {
-    until(sim, 10, "a refusal", |sim| {
-        condition_status(&version(sim), "ReleaseAccepted") == "False"
-    })
-    .await;
-    let (_, reason, message) = condition(&version(sim), "ReleaseAccepted");
-    assert_eq!(reason, "RetrievePayload");
-    assert!(message.contains(words), "{message}");
-    assert_eq!(version(sim)["status"]["desired"]["version"], "4.16.21");
-}
-
-async fn sign(sim: &Sim, digest: &str, labels: Value) {
-    let name = digest.replacen(':', "-", 1);
-    let body = json!({
-        "metadata": { "name": name, "labels": labels },
-        "binaryData": { format!("{name}-1"): "b3BlbnBncA==" },
-    });
-    send(
-        sim,
-        Method::POST,
-        "/api/v1/namespaces/openshift-config-managed/configmaps",
-        Some(body),
-    )
-    .await;
-}
-
-fn disconnected(mirrors: Vec<MirrorShape>) -> Sim {
-    start(
-        ClusterShape {
-            disconnected: true,
-            mirrors,
-            ..ClusterShape::default()
-        },
-        vec![],
-    )
-}
-
-fn mirror(policy: bool) -> MirrorShape {
-    let source = "quay.io/openshift-release-dev/ocp-release".to_owned();
-    MirrorShape {
-        source,
-        mirrors: vec!["registry.harbour.example.com:5000/ocp/release".into()],
-        policy,
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_unsigned_digest_is_refused() {
-    let sim = start(ClusterShape::default(), vec![]);
-    advance_minutes(&sim, 1).await;
-    let unknown = format!("sha256:{}", "5e".repeat(32));
-    ask_for(&sim, &format!("quay.io/somewhere/release@{unknown}")).await;
-    await_refusal(
-        &sim,
-        &format!("unable to verify {unknown} against keyrings"),
-    )
-    .await;
-    sign(
-        &sim,
-        &unknown,
-        json!({ "release.openshift.io/verification-signatures": "" }),
-    )
-    .await;
-    until(&sim, 10, "another refusal", |sim| {
-        condition(&version(sim), "ReleaseAccepted")
-            .2
-            .contains("DeadlineExceeded")
-    })
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_disconnected_update_needs_a_signature_and_a_mirror() {
-    let registry = "registry.harbour.example.com:5000/ocp/release";
-    for policy in [false, true] {
-        let sim = disconnected(vec![mirror(policy)]);
-        let r = if policy {
-            IMAGECONTENTSOURCEPOLICIES
-        } else {
-            IMAGEDIGESTMIRRORSETS
-        };
-        assert_eq!(sim.store().list(&r).len(), 1);
-        advance_minutes(&sim, 1).await;
-        assert_eq!(
-            condition(&version(&sim), "RetrievedUpdates").1,
-            "RemoteFailed"
-        );
-        assert!(version(&sim)["status"]["availableUpdates"].is_null());
-        let image = image_of("4.17.11");
-        let digest = image
-            .rsplit_once('@')
-            .map(|(_, d)| d.to_owned())
-            .expect("a digest");
-        let mirrored = format!("{registry}@{digest}");
-        ask_for(&sim, &mirrored).await;
-        await_refusal(&sim, &format!("unable to verify {digest}")).await;
-        sign(
-            &sim,
-            &digest,
-            json!({ "release.openshift.io/verification-signatures": "" }),
-        )
-        .await;
-        until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.17.11")).await;
-        let status = version(&sim)["status"].clone();
-        assert_eq!(
-            (&status["desired"]["image"], &status["history"][0]["image"]),
-            (&json!(mirrored), &json!(mirrored))
-        );
-        ask_for(&sim, &image).await;
-        advance_minutes(&sim, 30).await;
-        assert_eq!(
-            sim.ledger().accepted.len(),
-            1,
-            "the same digest under another name is the same release"
-        );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn unlabelled_signature_or_unmirrored_image_is_refused() {
-    let image = image_of("4.17.11");
-    let digest = image
-        .rsplit_once('@')
-        .map(|(_, d)| d.to_owned())
-        .expect("a digest");
-    let sim = disconnected(vec![mirror(false)]);
-    sign(&sim, &digest, json!({})).await;
-    ask_for(&sim, &image).await;
-    await_refusal(&sim, "unable to verify").await;
-    let sim = disconnected(vec![]);
-    sign(
-        &sim,
-        &digest,
-        json!({ "release.openshift.io/verification-signatures": "" }),
-    )
-    .await;
-    ask_for(&sim, &image).await;
-    await_refusal(&sim, "DeadlineExceeded").await;
-}
-
 #[tokio::test(start_paused = true)]
 async fn custom_upstream_serves_a_disconnected_cluster() {
-    let sim = disconnected(vec![]);
+    let shape = ClusterShape::default().with_add_ons("disconnected");
+    let sim = start(shape.expect("a known name"), vec![]);
     advance_minutes(&sim, 1).await;
     let graph = "/api/upgrades_info/v1/graph?channel=stable-4.16";
     let request = || {

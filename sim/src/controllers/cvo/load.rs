@@ -3,10 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::UpdateRequest;
 use super::preconditions::{check, summary};
-use super::{UpdateRequest, signatures};
 use crate::clock::rfc3339;
 use crate::controllers::ReconcileContext;
+use crate::registry::{SIGNATURE_STORE, is_signed};
 use crate::rng::Rng;
 use crate::scenario::PayloadFailure;
 use crate::store::resources::{CLUSTEROPERATORS, EVENTS};
@@ -21,7 +22,6 @@ const RETRIEVE_TIMEOUT: TimeDelta = TimeDelta::minutes(4);
 /// Seconds that the first pull takes.
 const PULL_SECONDS: std::ops::Range<u64> = 15..90;
 const NAMESPACE: &str = "openshift-cluster-version";
-const SIGNATURE_STORE: &str = "https://signatures.example.com/openshift/release";
 const JOB_FAILED: &str = "deadline exceeded, reason: \"DeadlineExceeded\", message: \"Job was \
      active longer than specified deadline\"";
 
@@ -124,7 +124,7 @@ impl PayloadLoad {
         scripted: Option<PayloadFailure>,
     ) -> Option<LoadFailure> {
         let digest = digest(&self.image);
-        if self.request.force || signatures::is_signed(cx, digest) {
+        if self.request.force || is_signed(cx.store, digest) {
             return None;
         }
         let url = format!("{SIGNATURE_STORE}/{}/signature-1", digest.replace(':', "="));
@@ -148,7 +148,7 @@ impl PayloadLoad {
     }
 
     fn pull(&self, cx: &ReconcileContext<'_>, scripted: Option<PayloadFailure>) -> Fetch {
-        if cx.shared.shape.disconnected && !signatures::is_mirrored(cx, &self.image) {
+        if cx.pull(&self.image, false).is_err() {
             return Fetch::Fails(self.not_pulled(JOB_FAILED));
         }
         match scripted {

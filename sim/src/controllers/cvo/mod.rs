@@ -3,7 +3,6 @@
 mod load;
 mod preconditions;
 mod rollout;
-mod signatures;
 pub(crate) mod updates;
 mod upgradeable;
 
@@ -15,6 +14,7 @@ use super::ledger::Accepted;
 use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::disruption::{Cause, Kind};
+use crate::registry::{LOCAL_QUERY, SCAN_SECONDS};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS};
 use crate::world::config::{ADMIN_ACKS, ADMIN_GATES};
@@ -47,8 +47,9 @@ pub(super) struct Cvo {
     synced: (Value, Value),
     /// When the next pass over the payload starts, which reports that generation as observed.
     pass_at: Option<DateTime<Utc>>,
-    /// The channel and upstream of the last retrieval, and the service's change count at that time.
-    retrieved: Option<([String; 2], usize)>,
+    /// The channel and upstream of the last retrieval, and the service's counts of changes and of
+    /// releases at that time.
+    retrieved: Option<([String; 2], [usize; 2])>,
     retrieve_at: Option<DateTime<Utc>>,
     upgradeable_at: Option<DateTime<Utc>>,
     /// When `Upgradeable` was last evaluated; `None` right after the operator starts.
@@ -100,7 +101,7 @@ impl Controller for Cvo {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
         self.observe(cx, &version);
-        self.retrieve(cx, &version);
+        let scan = self.retrieve(cx, &version);
         self.try_load(cx);
         self.start_pass(cx);
         self.sync_upgradeable(cx);
@@ -112,6 +113,7 @@ impl Controller for Cvo {
         [
             self.sync_at.filter(|_| !hangs),
             self.retrieve_at,
+            scan,
             status.filter(|_| !self.is_syncing()),
             load,
             rollout,
@@ -324,7 +326,7 @@ impl Cvo {
         cx.shared.wake("disruptions");
         self.rollout = Some(PayloadRollout::new(
             cx,
-            release,
+            (release, image.clone()),
             self.revision,
             &mut self.rng,
         ));
@@ -366,9 +368,14 @@ impl Cvo {
     }
 
     /// Queries the update service again when the channel, release or response changes.
-    fn retrieve(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
+    /// Returns when to look at a service that changes by itself.
+    fn retrieve(&mut self, cx: &ReconcileContext<'_>, version: &Value) -> Option<DateTime<Utc>> {
         let service = ["/spec/channel", "/spec/upstream"].map(|at| text(version, at).to_owned());
-        let wanted = (service, cx.shared.graph_changes);
+        let mirror = cx.shared.registries.as_ref();
+        let mirror = mirror.filter(|_| service[1].ends_with(LOCAL_QUERY));
+        let local = mirror.map(|it| it.local_graph(&cx.shared.graph));
+        let graph = local.as_ref().unwrap_or(&cx.shared.graph);
+        let wanted = (service, [cx.shared.graph_changes, graph.releases.len()]);
         if self.retrieved.as_ref() != Some(&wanted)
             && self.retrieve_at.is_none()
             && self.sync_at.is_none()
@@ -389,10 +396,9 @@ impl Cvo {
             self.retrieve_at = None;
             self.retrieved = Some(wanted);
             let disconnected = cx.shared.shape.disconnected;
-            write(cx, |v| {
-                updates::retrieve(v, &cx.shared.graph, disconnected, cx.now);
-            });
+            write(cx, |v| updates::retrieve(v, graph, disconnected, cx.now));
         }
+        mirror.map(|_| cx.now + TimeDelta::seconds(SCAN_SECONDS))
     }
 
     /// Updates `Upgradeable`. The gates and a change of the ClusterVersion prompt that; an operator's

@@ -3,6 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
 
+use crate::controllers::pulls::BACK_OFF;
 use crate::controllers::{ReconcileContext, earlier, minutes};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS};
@@ -25,6 +26,8 @@ const GATES_LEVEL: u8 = 50;
 /// A release that is being applied.
 pub(super) struct PayloadRollout {
     pub(super) release: Release,
+    /// Its pull spec, as requested.
+    image: String,
     tasks: Vec<Task>,
     minutes: f64,
     /// When the next level may start.
@@ -35,6 +38,8 @@ pub(super) struct PayloadRollout {
 struct Task {
     operator: &'static PayloadOperator,
     state: TaskProgress,
+    /// When a pull that has failed is tried again.
+    pull_at: Option<DateTime<Utc>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +65,7 @@ pub(super) struct RolloutWait {
 impl PayloadRollout {
     pub(super) fn new(
         cx: &ReconcileContext<'_>,
-        release: Release,
+        (release, image): (Release, String),
         revision: u64,
         rng: &mut Rng,
     ) -> Self {
@@ -74,10 +79,12 @@ impl PayloadRollout {
             .map(|operator| Task {
                 operator,
                 state: TaskProgress::Waiting,
+                pull_at: None,
             })
             .collect();
         Self {
             release,
+            image,
             tasks,
             minutes: total,
             next_level_at: cx.in_seconds(rng.range(10..40)),
@@ -125,7 +132,7 @@ impl PayloadRollout {
             };
             let slow = since + slow_after(task.operator);
             let failing = since + FAILING_AFTER;
-            [due, Some(slow), Some(failing)]
+            [due, Some(slow), Some(failing), task.pull_at]
                 .into_iter()
                 .flatten()
                 .filter(|at| *at > now)
@@ -170,7 +177,7 @@ impl PayloadRollout {
             Some(at) => at <= cx.now && !held,
             None => runs(cx, operator, &self.release.version),
         };
-        if !finished {
+        if !finished || !task.has_pulled(cx, &self.image) {
             return;
         }
         task.state = TaskProgress::Done;
@@ -206,6 +213,28 @@ impl PayloadRollout {
             }
         }
         waiting
+    }
+}
+
+impl Task {
+    /// Whether the operator's images are on the nodes. It is degraded while they can't be pulled.
+    fn has_pulled(&mut self, cx: &ReconcileContext<'_>, release: &str) -> bool {
+        if self.pull_at.is_some_and(|at| at > cx.now) {
+            return false;
+        }
+        let Err(why) = cx.pull_operands(self.operator.name, release) else {
+            self.pull_at = None;
+            return true;
+        };
+        self.pull_at = Some(cx.now + BACK_OFF);
+        // The machine-config operator writes its own conditions.
+        if self.operator.name != MACHINE_CONFIG {
+            let degraded = ConditionValue::new("True", "ImagePullBackOff", why);
+            cx.modify(&CLUSTEROPERATORS, None, self.operator.name, |o| {
+                set_condition(o, "Degraded", &degraded, cx.now);
+            });
+        }
+        false
     }
 }
 

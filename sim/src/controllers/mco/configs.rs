@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use crate::controllers::ReconcileContext;
+use crate::registry::rules::RegistriesConf;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::graph::{Release, parse};
@@ -20,14 +21,18 @@ const NOT_FOUND: &str = "not found";
 pub(super) enum ConfigChange {
     /// Only the name changes; the contents are identical.
     Rename,
+    /// Only the mirror rules change, so CRI-O is reloaded.
+    Reload { drains: bool },
     /// Rewrite the OS and reboot.
     Reboot,
     /// Impossible: this config is missing.
     Missing(String),
 }
 
-/// The action needed to go from `current` to `target`.
-pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> ConfigChange {
+/// The action that takes a node from its current config to `target`.
+pub(super) fn change_on(cx: &ReconcileContext<'_>, node: &str, target: &str) -> ConfigChange {
+    let node = cx.informer.nodes.get(node);
+    let current = node.map_or("", |node| annotation(node, &mco("currentConfig")));
     let config = |name: &str| {
         cx.store
             .get(&MACHINECONFIGS, None, name)
@@ -36,6 +41,11 @@ pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> 
     match (config(current), config(target)) {
         (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
         (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
+        (Ok(old), Ok(new)) if RegistriesConf::is_only_change(&old, &new) => {
+            let drains =
+                RegistriesConf::of_config(&old).drains_for(&RegistriesConf::of_config(&new));
+            ConfigChange::Reload { drains }
+        }
         (Ok(_), Ok(_)) => ConfigChange::Reboot,
     }
 }

@@ -10,6 +10,7 @@ mod operator;
 mod pinned;
 mod playbook;
 mod pool;
+mod registries;
 mod sync;
 mod update;
 
@@ -24,6 +25,7 @@ use super::informer::ChangeSet;
 use super::ledger::PoolLoad;
 use super::node_facts::NodeFacts;
 use super::{Controller, ReconcileContext, earlier};
+use crate::registry::rules::RULES;
 use crate::rng::Rng;
 use crate::store::resources::{
     CLUSTEROPERATORS, CONFIGMAPS, KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS,
@@ -37,6 +39,7 @@ use crate::world::pools::{CERTIFICATES_SINCE, WAITING_TAINT, mco, spell_out_cond
 use crate::world::render::{
     GENERATED_BY, configuration, controller_version, rendered_object, selected,
 };
+use configs::ConfigChange;
 pub(super) use configs::system_of;
 use generator::{Generator, is_outdated};
 use image::Image;
@@ -104,13 +107,15 @@ impl Controller for Mco {
             &CLUSTEROPERATORS,
             &NETWORKS_CONFIG,
         ];
-        !change_set.nodes.is_empty() || tables.iter().any(|r| change_set.of(r))
+        let mut tables = tables.into_iter().chain(RULES.map(|(kind, _)| kind));
+        !change_set.nodes.is_empty() || tables.any(|r| change_set.of(r))
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let release = release(cx);
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
+        registries::sync(cx, &release);
         let recovered = self.generator.step(cx, &pools, &release);
         if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG]
             .iter()
@@ -326,7 +331,8 @@ impl Mco {
         }
         let rendered = cx.store.get(&MACHINECONFIGS, None, &choice.target);
         let system = system_of(cx, rendered.as_deref().unwrap_or(&Value::Null));
-        if pool == "master" {
+        let change = configs::change_on(cx, &choice.node, &choice.target);
+        if pool == "master" && change != (ConfigChange::Reload { drains: false }) {
             // The drain of a control-plane node moves the controller's pod.
             self.generator.restart(cx.now);
         }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::pool::{PINNING_DEGRADED, pool_of, show_degraded};
 use crate::controllers::informer::ChangeSet;
+use crate::controllers::pulls::BACK_OFF;
 use crate::controllers::{Controller, ReconcileContext, earlier};
 use crate::scenario::WorldFault;
 use crate::store::Preconditions;
@@ -186,15 +187,25 @@ impl Prefetch {
     ) -> Option<DateTime<Utc>> {
         let wanted: Vec<SetVersion> = sets.iter().map(|set| version_of(set)).collect();
         let is_pull_fault = |fault: &WorldFault| matches!(fault, WorldFault::PullFails { .. });
-        let fails = cx.shared.faults.log.strikes(is_pull_fault);
+        let pinned = sets
+            .iter()
+            .filter_map(|set| set["spec"]["pinnedImages"].as_array());
+        let mut pinned = pinned.flatten().map(|image| text(image, "/name"));
+        let absent = pinned.find(|image| cx.pull_on(node, image).is_err());
+        let fails = cx.shared.faults.log.strikes(is_pull_fault) || absent.is_some();
         if wanted != self.wanted || self.has_failed && !fails {
             self.wanted = wanted;
             self.span = None;
             self.error = None;
             self.has_failed = false;
         }
-        if self.is_done() || self.has_failed {
+        if self.is_done() {
             return None;
+        }
+        // Nothing tells of a refilled mirror.
+        let retry = absent.map(|_| cx.now + BACK_OFF);
+        if self.has_failed {
+            return retry;
         }
         let missing = sets
             .iter()
@@ -206,13 +217,14 @@ impl Prefetch {
         let fresh = (cx.now + NOTICED_AFTER, cx.in_seconds(seconds));
         let (shows, ends) = *self.span.get_or_insert(fresh);
         if fails && shows <= cx.now {
-            let image = images.first().map_or("", |image| text(image, "/name"));
+            let first = images.first().map_or("", |image| text(image, "/name"));
+            let image = absent.unwrap_or(first);
             self.error = Some(format!(
                 "failed to execute podman manifest inspect for {image:?}: exit status 125"
             ));
             self.has_failed = true;
             self.span = None;
-            return None;
+            return retry;
         }
         if ends <= cx.now && cx.shared.is_up(node) {
             self.pulled.extend(self.wanted.iter().cloned());

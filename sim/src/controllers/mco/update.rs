@@ -9,12 +9,13 @@ use super::image;
 use crate::clock::rfc3339;
 use crate::controllers::fault_schedule::differ_by_script;
 use crate::controllers::hosts::{add_taint, remove_taints};
+use crate::controllers::pulls::BACK_OFF;
 use crate::controllers::{ReconcileContext, minutes};
 use crate::disruption::{Cause, Disruption, Kind};
 use crate::rng::Rng;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::graph::Release;
-use crate::world::json::{annotate, annotation, cordoned, node_ready, put};
+use crate::world::json::{annotate, annotation, cordoned, node_ready, put, text};
 use crate::world::pools::mco;
 
 /// The taint that goes with a cordon.
@@ -30,6 +31,8 @@ pub(super) struct NodeUpdate {
     target: String,
     release: Release,
     chosen: DateTime<Utc>,
+    /// Whether it drains for a mirror rule, without a reboot.
+    only_reloads: bool,
     phase: NodeUpdatePhase,
 }
 
@@ -63,6 +66,7 @@ impl NodeUpdate {
             target: target.to_owned(),
             release,
             chosen,
+            only_reloads: false,
             phase: NodeUpdatePhase::Told(due),
         }
     }
@@ -98,6 +102,9 @@ impl NodeUpdate {
                 self.phase = NodeUpdatePhase::Draining(Drain::new(cx.now));
             }
             NodeUpdatePhase::Draining(drain) => self.drain(cx, node, drain, rng),
+            NodeUpdatePhase::Writing(_) if !self.has_system(cx, node) => {
+                self.phase = NodeUpdatePhase::Writing(cx.now + BACK_OFF);
+            }
             NodeUpdatePhase::Writing(_) => {
                 self.note(cx, Kind::Reboot, node);
                 cx.shared.reboot(node, self.release.clone(), cx.now, rng);
@@ -122,12 +129,31 @@ impl NodeUpdate {
         false
     }
 
+    /// Pulls a new operating system. The node is degraded while that fails.
+    fn has_system(&self, cx: &ReconcileContext<'_>, node: &str) -> bool {
+        let object = cx.informer.nodes.get(node);
+        let runs = object.map_or("", |it| text(it, "/status/nodeInfo/kubeletVersion"));
+        if cx.shared.registries.is_none() || runs == self.release.kubelet() {
+            return true;
+        }
+        let pulled = cx.pull_system(&self.target, &self.release.image());
+        let state = if pulled.is_ok() {
+            "Working"
+        } else {
+            "Degraded"
+        };
+        let reason = pulled.as_ref().err().map_or("", String::as_str);
+        set(cx, node, &[("state", state), ("reason", reason)]);
+        pulled.is_ok()
+    }
+
     fn note(&self, cx: &ReconcileContext<'_>, kind: Kind, node: &str) {
         let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name);
         let old = cx.informer.nodes.get(node);
         let old = old.and_then(|node| config(annotation(node, &mco("currentConfig"))));
         let cause = match (old, config(&self.target)) {
             (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
+            _ if self.only_reloads => Cause::MirrorRule(self.target.clone()),
             _ => Cause::Rollout(self.target.clone()),
         };
         cx.store.disruptions.push(Disruption {
@@ -148,17 +174,20 @@ impl NodeUpdate {
         node: &str,
         rng: &mut Rng,
     ) -> bool {
-        let current = cx.informer.nodes.get(node).map_or_else(String::new, |n| {
-            annotation(n, &mco("currentConfig")).to_owned()
-        });
         // Another image is written and booted, even if the config is the same.
         let reimaged = cx
             .informer
             .nodes
             .get(node)
             .is_some_and(|n| !image::is_done(n));
-        match configs::change(cx, &current, &self.target) {
-            ConfigChange::Rename if reimaged => self.request_drain(cx, node, rng),
+        match configs::change_on(cx, node, &self.target) {
+            ConfigChange::Rename | ConfigChange::Reload { .. } if reimaged => {
+                self.request_drain(cx, node, rng);
+            }
+            ConfigChange::Reload { drains: true } if cx.shared.shape.control_plane > 1 => {
+                self.only_reloads = true;
+                self.request_drain(cx, node, rng);
+            }
             ConfigChange::Missing(config) => {
                 set(
                     cx,
@@ -170,7 +199,7 @@ impl NodeUpdate {
                 );
                 return true;
             }
-            ConfigChange::Rename => {
+            ConfigChange::Rename | ConfigChange::Reload { .. } => {
                 set(cx, node, &[("state", "Working"), ("reason", "")]);
                 self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
             }
@@ -199,6 +228,10 @@ impl NodeUpdate {
     }
 
     fn write(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
+        if self.only_reloads {
+            self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
+            return;
+        }
         let shape = &cx.shared.shape;
         let until = if shape.timing.uneven_workers && !cx.informer.masters.contains(node) {
             let after = shape.timing.reboot_minutes + MINUTES_AFTER_BOOT;

@@ -25,6 +25,21 @@ pub struct AddOns {
     /// Operators that a running OLM manages.
     #[serde(skip_serializing_if = "OlmShape::is_empty")]
     pub olm: OlmShape,
+    /// A mirror that oc-mirror has filled, with its rules and signatures. Needs `disconnected`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorRegistryShape>,
+}
+
+/// By default the mirror holds the EUS path and the newest patch release.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct MirrorRegistryShape {
+    /// It holds only the installed release, and the client's machine reaches the vendor.
+    pub stale: bool,
+    /// The cluster has an update service, which offers what the mirror holds.
+    pub update_service: bool,
+    /// It has no `.sig` tags, as oc-mirror leaves it by default up to 4.20.
+    pub without_sigstore: bool,
 }
 
 /// Workers that run RHEL.
@@ -54,7 +69,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 16] = [
+    pub const ADD_ONS: [&'static str; 19] = [
         "windows",
         "rhel",
         "rhel-not-ready",
@@ -64,6 +79,9 @@ impl ClusterShape {
         "node-health-checks",
         "aro",
         "multi-arch",
+        "disconnected",
+        "stale-mirror",
+        "update-service",
         "hosted",
         "second-management",
         "operators",
@@ -89,6 +107,9 @@ impl ClusterShape {
                 "node-health-checks" => self = self.with_node_health_checks(NODE_HEALTH_CHECK),
                 "aro" => self = self.with(Extra::Aro),
                 "multi-arch" => self = self.with(Extra::MultiArch),
+                "disconnected" => _ = self.disconnect(),
+                "stale-mirror" => self.disconnect().stale = true,
+                "update-service" => self.disconnect().update_service = true,
                 "hosted" => _ = self.hosted.get_or_insert_default(),
                 "second-management" => self.hosted.get_or_insert_default().second_management = true,
                 "operators" => self = self.with_operators(OlmOperator::INVENTED),
@@ -109,6 +130,17 @@ impl ClusterShape {
     pub fn with_rhel(mut self) -> Self {
         self.add_ons.rhel.nodes = vec!["worker/0".to_owned(), "worker/2".to_owned()];
         self
+    }
+
+    /// Takes the cluster off the internet, and gives it a mirror.
+    pub fn disconnect(&mut self) -> &mut MirrorRegistryShape {
+        self.disconnected = true;
+        self.add_ons.mirror.get_or_insert_default()
+    }
+
+    /// Whether the cluster has an update service that scans its mirror.
+    pub(crate) fn has_update_service(&self) -> bool {
+        (self.add_ons.mirror.as_ref()).is_some_and(|mirror| mirror.update_service)
     }
 
     /// Runs OLM with these operators and what they manage. They replace the default CSV, which no

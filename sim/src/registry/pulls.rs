@@ -1,0 +1,80 @@
+//! What CRI-O can pull on a node of a disconnected cluster.
+
+use serde_json::Value;
+
+use super::images::{ImageName, signature_tag};
+use super::payload::signed_scopes;
+use super::rules::RegistriesConf;
+use super::{MIRROR, Registries};
+use crate::store::resources::{MACHINECONFIGS, NODES};
+use crate::world::graph::{ordinal, parse};
+use crate::world::json::annotation;
+use crate::world::pools::mco;
+use crate::world::render::RELEASE;
+
+/// Whether it names a release or a component, at the source or in the mirror.
+pub(crate) fn is_of_release(image: &str) -> bool {
+    image.starts_with("quay.io/openshift-release-dev/") || image.starts_with(MIRROR)
+}
+
+impl Registries {
+    /// Pulls with the rules and the signature policy of the node's current config.
+    pub fn pull(&self, node: &str, image: &str) -> Result<(), String> {
+        let node = self.0.store.get(&NODES, None, node);
+        let config = node
+            .as_ref()
+            .map(|it| annotation(it, &mco("currentConfig")));
+        self.pull_with(config.unwrap_or_default(), image)
+    }
+
+    /// Pulls with those of a rendered config. The first place that has the manifest must have
+    /// everything else too.
+    pub(crate) fn pull_with(&self, config: &str, image: &str) -> Result<(), String> {
+        let config = self.0.store.get(&MACHINECONFIGS, None, config);
+        let config = config.as_deref().unwrap_or(&Value::Null);
+        let name = ImageName::parse(image);
+        let scopes = signed_scopes(ordinal(&parse(annotation(config, RELEASE))));
+        let needs_signature = scopes.iter().any(|scope| scope == name.repository);
+        let mut failures = vec![];
+        let state = self.state();
+        for place in RegistriesConf::of_config(config).places(name.repository, name.is_tag()) {
+            let host = ImageName::parse(&place).host();
+            // A real registry beside the simulator, whose contents it can't know.
+            if host.starts_with("127.0.0.1:") {
+                return Ok(());
+            }
+            if host != MIRROR {
+                failures.push(format!("pinging container registry {host}: no such host"));
+                continue;
+            }
+            let reference = name.reference;
+            let repository = state.repositories.get(&place);
+            let found = repository.and_then(|it| Some((it, it.find(reference)?)));
+            let Some((repository, found)) = found else {
+                failures.push(format!(
+                    "reading manifest {reference} in {place}: manifest unknown"
+                ));
+                continue;
+            };
+            let is_signed = |digest: &str| {
+                let signature = repository.find(&signature_tag(digest));
+                signature.is_some_and(|it| repository.lacks(it).is_none())
+            };
+            if needs_signature && !(is_signed(found.digest()) && is_signed(found.native().digest()))
+            {
+                return Err(
+                    "SignatureValidationFailed: Source image rejected: A signature was \
+                     required, but no signature exists"
+                        .to_owned(),
+                );
+            }
+            return repository.lacks(found.native()).map_or(Ok(()), |digest| {
+                Err(format!("reading {digest} in {place}: unknown to registry"))
+            });
+        }
+        Err(format!(
+            "initializing source docker://{image}: {}",
+            failures.join("; ")
+        ))
+    }
+}

@@ -18,6 +18,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
 use crate::run::{Change, Rank, Reverted, Run};
+use crate::steps::nodes::{cordon_key, cordon_text};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Canary,
@@ -187,6 +188,7 @@ async fn drain(
         let drain = DrainNode {
             node: node.clone(),
             limit_minutes: DRAIN_MINUTES,
+            evicts_bare: false,
         };
         let start = run.disruption(format!("drain-{node}"), format!("drain node {node}"));
         let windows = windows.filter(|_| run.patched_onward("waves-drain-in-windows"));
@@ -315,17 +317,6 @@ async fn settled(run: &Run, wave: &Wave) -> WorkflowResult<WaveState> {
 /// The gate for a failed wave.
 pub fn canary_gate(wave: &str) -> String {
     format!("canary-{wave}")
-}
-
-fn cordon_key(node: &NodeName) -> String {
-    format!("node/{node}/cordon")
-}
-
-fn cordon_text(node: &NodeName) -> String {
-    format!(
-        "node {node} is cordoned. To uncordon it by hand, once it is healthy: oc adm uncordon \
-         {node}"
-    )
 }
 
 fn still_cordoned(nodes: &[NodeName]) -> String {

@@ -14,6 +14,8 @@ use super::{Boxed, Run};
 pub(crate) enum Rank {
     /// A request that the cluster has not accepted.
     Request,
+    /// A virtual machine that may be off.
+    Power,
     /// Early, so that paging returns whatever becomes of the others.
     Silence,
     /// Before the pools, or it would refuse their unpause.
@@ -26,6 +28,8 @@ pub(crate) enum Rank {
     Wave,
     /// Finds out whether the health checks may be resumed.
     Reboots,
+    /// A node of the cluster itself.
+    Cordon,
     MachineHealthCheck,
     NodeHealthCheck,
     /// A hosted cluster's health checks and cordons.
@@ -48,6 +52,8 @@ pub(crate) enum Rank {
     Operators,
     /// Images that are pinned on the nodes.
     Images,
+    /// Templates of virtual machines, and scheduled upgrades of their hardware.
+    Hardware,
     /// The undo steps of hooks.
     Hook,
     /// Says how to continue.

@@ -6,7 +6,9 @@ use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_cluster::{CallError, CallFailure, Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
 use crate::drain::explain_blocked_drain;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
@@ -20,6 +22,10 @@ pub struct DrainNode {
     pub node: NodeName,
     /// Pods remaining after this long are left in place.
     pub limit_minutes: u32,
+    /// Also evicts pods without a controller, as before a reboot. The guards of the control plane
+    /// are such pods, and their PDBs keep its quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub evicts_bare: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -30,6 +36,9 @@ pub struct NodeDrained {
     /// Remaining pods and why they remain; empty if fully drained.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<String>,
+    /// Whether the time ran out on pods that it was to evict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_blocked: bool,
 }
 
 impl Activity for DrainNode {
@@ -54,6 +63,7 @@ impl Activity for DrainNode {
             node: self.node.clone(),
             evicted: 0,
             left: vec![format!("node {}: {ASSUMED}", self.node)],
+            is_blocked: false,
         })
     }
 
@@ -80,12 +90,13 @@ impl Activity for DrainNode {
                     ..Query::default()
                 })
                 .await?;
-            let on_it = sort(&pods);
+            let on_it = sort(&pods, self.evicts_bare);
             if on_it.movable.is_empty() {
                 return Ok(NodeDrained {
                     node: self.node,
                     evicted: gone.len(),
                     left: on_it.bare,
+                    is_blocked: false,
                 });
             }
             if cx.now() >= until {
@@ -99,6 +110,7 @@ impl Activity for DrainNode {
                     node: self.node,
                     evicted: gone.len(),
                     left,
+                    is_blocked: true,
                 });
             }
             for pod in on_it
@@ -134,6 +146,10 @@ impl ClusterActivity for DrainNode {
         ]
     }
 
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::minutes(3, 10)
+    }
+
     /// It has its own timeout.
     fn limits(&self) -> ActivityOptions {
         waits(minutes(60))
@@ -147,7 +163,7 @@ struct PodsOnNode<'a> {
     bare: Vec<String>,
 }
 
-fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
+fn sort(pods: &[Pod], evicts_bare: bool) -> PodsOnNode<'_> {
     let has_owner = |pod: &&Pod| {
         pod.metadata
             .owner_references
@@ -157,7 +173,7 @@ fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
     let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods
         .iter()
         .filter(|pod| pod.must_be_evicted())
-        .partition(has_owner);
+        .partition(|pod| evicts_bare || has_owner(pod));
     let describe = |pod: &Pod| {
         format!(
             "pod {}/{} was not evicted: no controller would recreate it",

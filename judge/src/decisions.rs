@@ -140,7 +140,8 @@ impl<'a> Decisions<'a> {
     pub(crate) fn gate_that_names(&self, prefix: &str, node: &str) -> Option<&'a str> {
         let found = self.questions.iter().find(|question| {
             let mut words = question.text.split([' ', ',', '?', '\n']);
-            question.gate.starts_with(prefix) && words.any(|word| word == node)
+            question.gate.starts_with(prefix)
+                && words.any(|word| word.trim_end_matches('.') == node)
         });
         found.map(|question| question.gate)
     }

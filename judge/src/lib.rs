@@ -1,4 +1,4 @@
-//! The rule: every drain, reboot, machine deletion and start of an update is covered by an
+//! The rule: every drain, reboot, shutdown, machine deletion and start of an update is covered by an
 //! approval, and begins inside a window if the run has any. In a pool that is rolled in rounds, each
 //! node is chosen inside one. The same holds for each update of an operator that a client causes.
 //!
@@ -6,6 +6,7 @@
 
 mod cover;
 mod decisions;
+mod power;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,10 +35,15 @@ pub struct Verdict {
 
 /// Judges a run. If it has ended, a simulated day passes first.
 pub async fn watch_and_judge(sim: &Sim, history: &[Record]) -> Verdict {
+    let mut left = vec![];
     if history.iter().any(|record| record.event.ends_run()) {
+        // Looked at first, since a health check would replace a machine that was left off.
+        left = power::unrecorded_leftovers(sim, history);
         sim.clock().sleep(AFTERWARDS).await;
     }
-    judge(history, &sim.disruptions())
+    let mut verdict = judge(history, &sim.disruptions());
+    verdict.violations.extend(left);
+    verdict
 }
 
 /// Judges the disruptions, oldest first, that began since the start of the run.
@@ -100,6 +106,9 @@ impl Judge<'_> {
         }
         if let Kind::OperatorUpdate(_) | Kind::WorkloadUpdate = disruption.kind {
             return self.allow_operator(disruption, earlier);
+        }
+        if let Some(gate) = power::gate(&self.run, disruption) {
+            return power::allow(&mut self.run, disruption, &gate);
         }
         let (rollout, goes_on) = match Cover::of(&self.run, disruption) {
             Cover::Nothing => return Err("is not part of the run".to_owned()),

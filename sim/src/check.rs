@@ -20,6 +20,7 @@ use crate::store::Store;
 use crate::store::resources::{
     CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS, NODES,
 };
+use crate::vsphere::Vcenter;
 use crate::world::json::{condition_is, cordoned, has_annotation, label, name, text};
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
 use crate::world::rhel::is_rhel;
@@ -165,6 +166,8 @@ impl ClusterBaseline {
         found.extend(self.check_roles(&nodes));
         found.extend(operators::holds_reverted(&self.holds, sim.store()));
         found.extend(operators_sound(&sim.ledger()));
+        let left = sim.vsphere().into_iter().flat_map(Vcenter::leftovers);
+        found.extend(left.map(|leftover| Violation(leftover.text)));
         found.extend(self.check_cordons(&nodes, &sim.audit().records()));
         found
     }

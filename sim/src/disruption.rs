@@ -26,6 +26,8 @@ pub struct Disruption {
 pub enum Kind {
     Drain,
     Reboot,
+    /// The node's virtual machine was told to shut down, or lost its power.
+    PowerOff(PowerOff),
     MachineDeletion,
     /// The control plane began its update to this version.
     Update(String),
@@ -35,6 +37,18 @@ pub enum Kind {
     OperatorUpdate(String),
     /// Virtual machines began to migrate, because their operator was updated.
     WorkloadUpdate,
+}
+
+/// How a node was switched off, and in which state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PowerOff {
+    /// Whether the guest had no chance to shut down.
+    pub is_hard: bool,
+    pub is_control_plane: bool,
+    /// Whether it was cordoned, and had no pod that a drain evicts.
+    pub is_drained: bool,
+    /// For a control-plane node: another one that was off, booting or not ready.
+    pub peer_down: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +77,8 @@ impl fmt::Display for Disruption {
         match &self.kind {
             Kind::Drain => write!(f, "the drain of {node}"),
             Kind::Reboot => write!(f, "the reboot of {node}"),
+            Kind::PowerOff(how) if how.is_hard => write!(f, "the power-off of {node}"),
+            Kind::PowerOff(_) => write!(f, "the shutdown of {node}"),
             Kind::MachineDeletion => write!(f, "the deletion of the machine of {node}"),
             Kind::Update(version) => write!(f, "the update to {version}"),
             Kind::NetworkSwitch => write!(f, "the switch of the network"),

@@ -28,6 +28,7 @@ mod sim;
 pub mod store;
 mod tls;
 mod update_service;
+pub mod vsphere;
 mod world;
 
 pub use api::ApiService;

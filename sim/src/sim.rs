@@ -33,6 +33,7 @@ use crate::serve::SimServer;
 use crate::store::resources::{CLUSTERVERSIONS, HOSTEDCLUSTERS, NAMESPACES, NODES, PROXIES};
 use crate::store::{ApiError, Store};
 use crate::update_service;
+use crate::vsphere::Vcenter;
 use crate::world::graph::{Release, UpdateGraph};
 use crate::world::json::{name, text};
 use crate::world::olm::objects::running_versions;
@@ -56,6 +57,7 @@ pub struct Sim {
     rhel: RhelHosts,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
+    vsphere: Option<Vcenter>,
     hosted: Option<Hosted>,
     /// The second management cluster.
     target: Option<Box<Self>>,
@@ -150,6 +152,7 @@ impl Sim {
         if let Some(openstack) = &openstack {
             service.serve_openstack(openstack.clone());
         }
+        let vsphere = Vcenter::install(&service, shape, Arc::clone(&units))?;
         let log = FaultLog::default();
         let backups = HostBackups::new(store.clone(), units.clone(), log.clone(), shape.etcd_bytes);
         let backups = Arc::new(backups);
@@ -176,12 +179,14 @@ impl Sim {
             let openstack = openstack.clone();
             let rhel = rhel.clone();
             let registries = registries.clone();
+            let vsphere = vsphere.clone();
             move || {
                 let parts = (kube_ovn.as_ref(), openstack.as_ref());
                 let faults = (script, more_faults, log);
                 Controllers::new(service, shape, graph, faults, ledger, parts, units)
                     .with_playbooks(rhel)
                     .with_registries(registries)
+                    .on_vsphere(vsphere)
             }
         };
         let sim = Self {
@@ -197,6 +202,7 @@ impl Sim {
             rhel,
             kube_ovn,
             openstack,
+            vsphere,
             hosted: None,
             target: None,
             faults,
@@ -317,6 +323,11 @@ impl Sim {
     /// The mirror and its source, on a disconnected cluster.
     pub fn registries(&self) -> Option<&Registries> {
         self.registries.as_ref()
+    }
+
+    /// The cluster's vCenter, if it is on vSphere.
+    pub fn vsphere(&self) -> Option<&Vcenter> {
+        self.vsphere.as_ref()
     }
 
     /// The hosted clusters, on a management cluster.

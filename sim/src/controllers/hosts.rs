@@ -99,6 +99,11 @@ impl KubeletOutage {
         matches!(self.cause, OutageCause::NoPower)
     }
 
+    /// `None` unless the outage ends with a new boot.
+    pub(super) fn reboot_began(&self) -> Option<DateTime<Utc>> {
+        matches!(self.cause, OutageCause::Reboot(_)).then_some(self.since)
+    }
+
     fn due(&self) -> Option<DateTime<Utc>> {
         let shows = (!self.shown).then(|| self.since + GRACE);
         let evicts = (!self.evicted).then(|| self.since + GRACE + TOLERATION);
@@ -115,14 +120,7 @@ impl WorldState {
         now: DateTime<Utc>,
         rng: &mut Rng,
     ) {
-        let timing = &self.shape.timing;
-        let sigma = if timing.uneven_workers { 0.0 } else { SIGMA };
-        let usual = minutes(rng.lognormal(timing.reboot_minutes, sigma));
-        let back_at = match self.faults.reboot(node, now) {
-            ScriptedReboot::AsUsual => Some(now + usual),
-            ScriptedReboot::BackAt(at) => Some(at),
-            ScriptedReboot::Never => None,
-        };
+        let back_at = self.boot_ends(node, now, rng);
         self.silence(
             node,
             KubeletOutage {
@@ -130,6 +128,44 @@ impl WorldState {
                 ..KubeletOutage::new(now, back_at)
             },
         );
+    }
+
+    fn boot_ends(
+        &mut self,
+        node: &str,
+        now: DateTime<Utc>,
+        rng: &mut Rng,
+    ) -> Option<DateTime<Utc>> {
+        let timing = &self.shape.timing;
+        let sigma = if timing.uneven_workers { 0.0 } else { SIGMA };
+        let usual = minutes(rng.lognormal(timing.reboot_minutes, sigma));
+        match self.faults.reboot(node, now) {
+            ScriptedReboot::AsUsual => Some(now + usual),
+            ScriptedReboot::BackAt(at) => Some(at),
+            ScriptedReboot::Never => None,
+        }
+    }
+
+    /// Stops a node. It boots again only with `boot`, which draws the time that this takes.
+    pub(super) fn switch_power(
+        &mut self,
+        node: &Value,
+        now: DateTime<Utc>,
+        boot: Option<&mut Rng>,
+    ) {
+        let name = text(node, "/metadata/name");
+        let back_at = boot.and_then(|rng| self.boot_ends(name, now, rng));
+        let cause = OutageCause::Reboot(self.installed(node));
+        let Some(Host::Down(outage)) = self.hosts.get_mut(name) else {
+            let outage = KubeletOutage::new(now, back_at);
+            return self.silence(name, KubeletOutage { cause, ..outage });
+        };
+        // The grace period goes on, and so does a boot into another release.
+        outage.back_at = back_at;
+        if outage.reboot_began().is_none() {
+            outage.cause = cause;
+        }
+        self.wake("kubelets");
     }
 
     /// Silences a node's kubelet until `back_at`.
@@ -169,6 +205,7 @@ impl WorldState {
         };
         self.hosts.insert(node.to_owned(), Host::Down(outage));
         self.wake("kubelets");
+        self.wake("power");
     }
 
     /// Starts reboots scheduled on the nodes themselves. A unit for another boot id does nothing.

@@ -30,11 +30,13 @@ mod namespaces;
 mod node_facts;
 mod olm;
 mod pulls;
+mod quorum;
 mod remediation;
 mod replicas;
 mod rhel_boot;
 mod scheduler;
 mod virtual_machines;
+mod vsphere;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -57,6 +59,7 @@ use crate::rng::Rng;
 use crate::scenario::{FaultLog, WorldFault};
 use crate::store::resources::{NAMESPACES, NODES};
 use crate::store::{ResourceType, Store};
+use crate::vsphere::Vcenter;
 use crate::world::CLUSTER_AGE;
 use crate::world::graph::{UpdateGraph, ordinal, parse};
 use crate::world::json::{node_ready, text, time};
@@ -390,6 +393,21 @@ impl Controllers {
         self
     }
 
+    /// Adds the controllers of a cluster on vSphere, if it is.
+    pub(crate) fn on_vsphere(mut self, vcenter: Option<Vcenter>) -> Self {
+        let Some(vcenter) = vcenter else {
+            return self;
+        };
+        let rng = Rng::new(self.shared.shape.seed).fork("power");
+        let controllers: [Box<dyn Controller>; 2] = [
+            Box::new(vsphere::VirtualPower::new(vcenter, rng)),
+            Box::new(quorum::QuorumReports::default()),
+        ];
+        let due = Some(self.shared.started);
+        (self.slots).extend(controllers.map(|controller| ControllerSlot { controller, due }));
+        self
+    }
+
     /// Only the controllers that keep workloads running, for a cluster whose nodes are managed
     /// from outside.
     pub(crate) fn for_workloads(api: ApiService, seed: u64) -> Self {
@@ -443,7 +461,7 @@ impl Controllers {
             };
             tokio::select! {
                 () = timer => {}
-                () = units.changed.notified() => self.shared.wake("kubelets"),
+                () = units.changed.notified() => self.shared.wake.extend(["kubelets", "power"]),
                 alive = changes.changed() => if alive.is_err() { return },
                 Some(fault) = self.more_faults.recv() => {
                     self.shared.faults.add(fault);

@@ -88,6 +88,7 @@ pub fn every() -> impl Iterator<Item = &'static ResourceType> {
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
     let mut all = every().chain([
         &PINNEDIMAGESETS,
+        &CONTROLPLANEMACHINESETS,
         &policies::POLICIES,
         &policies::BINDINGS,
         &policies::WEBHOOKS,
@@ -466,6 +467,19 @@ pub const MACHINESETS: ResourceType = custom(
 .with_status()
 .scalable()
 .shown_as(columns::MACHINESETS);
+/// Served only on vSphere.
+pub const CONTROLPLANEMACHINESETS: ResourceType = custom(
+    "machine.openshift.io",
+    "v1",
+    [
+        "controlplanemachinesets",
+        "controlplanemachineset",
+        "ControlPlaneMachineSet",
+    ],
+    &[],
+)
+.namespaced()
+.with_status();
 pub const MACHINEHEALTHCHECKS: ResourceType = custom(
     "machine.openshift.io",
     "v1beta1",

@@ -14,6 +14,7 @@ mod openstack;
 mod openstack_support;
 mod openstack_table;
 mod registries;
+mod vsphere;
 mod world_access;
 mod world_add_ons;
 mod world_alerts;

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::{CommandId, Effect, Event, Json, Record, RunId, Timestamp};
 use windlass_judge::{Verdict, judge, watch_and_judge};
-use windlass_sim::disruption::{Cause, Disruption, Kind};
+use windlass_sim::disruption::{Cause, Disruption, Kind, PowerOff};
+use windlass_sim::vsphere::{SERVER, TEMPLATE};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
 use windlass_tests::migration::pause_by_hand;
@@ -382,6 +383,91 @@ fn the_playbook_needs_the_gate_of_its_pool_and_a_window_for_each_node() {
     let by_hand = || rolled().open(4, "playbook-pool-worker");
     playbook(by_hand(), 12).passes(0);
     playbook(by_hand().approve(5, "playbook-pool-worker"), 12).breaks("outside the windows");
+}
+
+/// The clean shutdown of a worker.
+const SHUTDOWN: PowerOff = PowerOff {
+    is_hard: false,
+    is_control_plane: false,
+    is_drained: true,
+    peer_down: None,
+};
+
+fn hardware(gate: &str) -> Case {
+    Case::new("vsphere-hardware", &json!({"terms": {"windows": nights()}})).pass(2, gate)
+}
+
+impl Case {
+    fn off(self, at: u64, how: PowerOff) -> Self {
+        self.happens(at, Kind::PowerOff(how), "", Cause::Client)
+    }
+}
+
+#[test]
+fn a_shutdown_needs_the_gate_of_its_role_and_a_window_of_its_own() {
+    let workers = || hardware("upgrade-workers");
+    let drain = |case: Case, at| case.happens(at, Kind::Drain, "", Cause::Client);
+    drain(workers(), 3).off(4, SHUTDOWN).passes(0);
+    let late = drain(workers(), 5).off(7, SHUTDOWN);
+    late.breaks("outside the windows");
+    drain(drain(workers(), 5), 7).breaks("outside the windows");
+    let overridden = workers().pass(7, "window-1").off(8, SHUTDOWN);
+    overridden.clone().passes(0);
+    overridden.off(9, SHUTDOWN).breaks("node-2");
+    // The gate names two nodes.
+    let control_plane = || hardware("upgrade-control-plane");
+    let third = drain(drain(drain(control_plane(), 3), 3), 3);
+    third.breaks("node-3");
+    (control_plane().off(3, SHUTDOWN)).breaks("approval of upgrade-workers");
+    update().off(3, SHUTDOWN).breaks("lacks the approval");
+    let hard = PowerOff {
+        is_hard: true,
+        ..SHUTDOWN
+    };
+    (workers().off(3, hard.clone())).breaks("approval of power-off-node-1");
+    hardware("power-off-node-1").off(3, hard.clone()).passes(0);
+    (hardware("power-off-node-1").off(7, hard)).breaks("outside the windows");
+}
+
+#[test]
+fn no_gate_allows_an_undrained_node_or_a_second_member() {
+    let undrained = PowerOff {
+        is_drained: false,
+        ..SHUTDOWN
+    };
+    (hardware("upgrade-workers").off(3, undrained)).breaks("not drained");
+    let member = |peer: Option<&str>| PowerOff {
+        is_control_plane: true,
+        peer_down: peer.map(str::to_owned),
+        ..SHUTDOWN
+    };
+    let approved = || hardware("upgrade-control-plane");
+    approved().off(3, member(None)).passes(0);
+    (approved().off(3, member(Some("master-0")))).breaks("while master-0 was down");
+    (hardware("upgrade-workers").off(3, member(None))).breaks("upgrade-control-plane");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_template_that_is_left_as_a_machine_must_be_on_record() {
+    let shape = ClusterShape::default().with_nodes("3+1").unwrap();
+    let cluster = TestCluster::new("vsphere-hardware", shape.with_vsphere(), Scenario::calm());
+    let vcenter = cluster.sim.vsphere().unwrap();
+    for vm in vcenter.vms().iter().filter(|vm| !vm.is_template) {
+        vcenter.change_vm(&vm.node, |vm| vm.version = 19);
+    }
+    let input = json!({"goal": {"version": 19, "vcenters": [SERVER]}});
+    let gates = ["upgrade-templates".to_owned()];
+    cluster.start(&input, &gates, None, None).await.unwrap();
+    vcenter.change_vm(TEMPLATE, |vm| vm.is_template = false);
+    let mut history = cluster.history();
+    let found = watch_and_judge(&cluster.sim, &history).await.violations;
+    assert!(
+        found.len() == 1 && found[0].contains("no template"),
+        "{found:?}"
+    );
+    history.retain(|record| !matches!(record.event, Event::ChangeGivenBack { .. }));
+    let verdict = watch_and_judge(&cluster.sim, &history).await;
+    assert_eq!(verdict, Verdict::default());
 }
 
 /// Catches: the cluster is not watched once the run has ended.

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterShape, Extra, OlmOperator, OlmShape, OlmTrouble, OperatorShape, ShapeError};
+use super::{
+    ClusterShape, Extra, OlmOperator, OlmShape, OlmTrouble, OperatorShape, Platform, ShapeError,
+};
+use crate::vsphere::VsphereShape;
 
 /// Common additions to the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +28,9 @@ pub struct AddOns {
     /// Operators that a running OLM manages.
     #[serde(skip_serializing_if = "OlmShape::is_empty")]
     pub olm: OlmShape,
+    /// The vCenter whose virtual machines the nodes are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vsphere: Option<VsphereShape>,
     /// A mirror that oc-mirror has filled, with its rules and signatures. Needs `disconnected`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorRegistryShape>,
@@ -69,7 +75,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 19] = [
+    pub const ADD_ONS: [&'static str; 20] = [
         "windows",
         "rhel",
         "rhel-not-ready",
@@ -78,6 +84,7 @@ impl ClusterShape {
         "databases",
         "node-health-checks",
         "aro",
+        "vsphere",
         "multi-arch",
         "disconnected",
         "stale-mirror",
@@ -106,6 +113,7 @@ impl ClusterShape {
                 "databases" => self.add_ons.databases = 1,
                 "node-health-checks" => self = self.with_node_health_checks(NODE_HEALTH_CHECK),
                 "aro" => self = self.with(Extra::Aro),
+                "vsphere" => self.suit_vsphere(),
                 "multi-arch" => self = self.with(Extra::MultiArch),
                 "disconnected" => _ = self.disconnect(),
                 "stale-mirror" => self.disconnect().stale = true,
@@ -166,6 +174,19 @@ impl ClusterShape {
         }
         self.add_ons.olm.troubles.insert(trouble);
         self.with_operators(trouble.operators().iter().copied())
+    }
+
+    /// Makes the nodes virtual machines of a vCenter.
+    pub fn suit_vsphere(&mut self) {
+        self.platform = Platform::VSphere;
+        self.add_ons.vsphere.get_or_insert_default();
+    }
+
+    /// Like [`ClusterShape::suit_vsphere`].
+    #[must_use]
+    pub fn with_vsphere(mut self) -> Self {
+        self.suit_vsphere();
+        self
     }
 
     /// Gives a pool a KubeletConfig that sets `maxPods`.

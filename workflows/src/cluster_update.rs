@@ -19,6 +19,7 @@ use crate::run::Run;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
+use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
@@ -52,6 +53,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         operators::CLUSTER_ACTIVITIES,
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
+        rhel::ACTIVITIES,
         &[Activities::Always(
             cards! { update::target::{ResolveTarget} },
         )],
@@ -72,6 +74,7 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
     let hop = (target.release != target.from).then(|| hop_to(&target));
     let forecast = forecast_update(&run, &input.terms, &target.from, hop.as_slice()).await?;
     let update = input.update(&run, &target, shown, &forecast);
+    update.check_rhel_nodes(hop.as_ref()).await?;
     let Some(hop) = hop else {
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
@@ -117,6 +120,7 @@ impl ClusterUpdate {
             shown,
             operators: Operators::of_update(run, &self.terms, forecast),
             hops_pause_checks: OnceLock::new(),
+            rhel: RhelNodes::default(),
         }
     }
 }

@@ -165,6 +165,7 @@ pub enum Purpose {
     Silence,
     EtcdBackup,
     Prepull,
+    Rhel,
     Hooks,
 }
 
@@ -229,6 +230,11 @@ impl Purpose {
             Self::Prepull => (
                 "-prepull",
                 "For --prepull: pins images on the nodes, and runs pods in the namespace windlass.",
+            ),
+
+            Self::Rhel => (
+                "-rhel",
+                "For --rhel-inventory: changes any node, evicts any pod.",
             ),
 
             Self::Hooks => (

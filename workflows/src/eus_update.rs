@@ -19,6 +19,7 @@ use crate::run::Run;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
+use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
@@ -53,6 +54,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         operators::CLUSTER_ACTIVITIES,
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
+        rhel::ACTIVITIES,
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
@@ -67,6 +69,7 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
     let path = pin_releases(&run, &input).await?;
     let forecast = forecast_update(&run, &input.terms, &path.from, &path.hops).await?;
     let update = update_along(&run, &input, &path, findings, &forecast);
+    update.check_rhel_nodes(path.hops.last()).await?;
     let Some(first) = path.hops.first() else {
         // An earlier run has updated the control plane.
         return update.finish_paused_pools().await;
@@ -117,6 +120,7 @@ fn update_along<'a>(
         shown,
         operators: Operators::of_update(run, &input.terms, forecast),
         hops_pause_checks: OnceLock::new(),
+        rhel: RhelNodes::default(),
     }
 }
 

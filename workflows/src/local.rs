@@ -118,6 +118,7 @@ mod tests {
             },
             "upstream": "Xc",
             "graphs": ["Xd"],
+            "rhel": {"inventory": "Xr", "playbooks": "Xs"},
             "etcd_backup": {"dir": "Xm", "upload": "Xn", "access": {"ssh": {"user": "Xo"}}},
         });
         let ssh = json!({"ssh": {"user": "X1"}});

@@ -4,6 +4,7 @@ use windlass_activities::backup::BackupTerms;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::credentials::CredentialsSpec;
+use windlass_activities::update::rhel::RhelTerms;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_cluster::hosts::HostAccess;
@@ -92,6 +93,10 @@ impl From<Terms> for Options {
             .roles
             .extend(terms.prepull.then_some(Purpose::Prepull));
         options.back_up(terms.etcd_backup.as_ref());
+        if let Some(ansible) = terms.rhel.as_ref().and_then(RhelTerms::local_use) {
+            options.roles.push(Purpose::Rhel);
+            options.local.add(ansible);
+        }
         (options.roles).extend(terms.updates_operators().then_some(Purpose::Operators));
         let local = &mut options.local;
         local.probes.push(terms.probes);

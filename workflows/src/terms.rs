@@ -14,6 +14,7 @@ use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::PoolState;
 use windlass_activities::update::prepull::UNPIN_TIME;
 use windlass_activities::update::release::Minor;
+use windlass_activities::update::rhel::{RhelTerms, playbook_time};
 use windlass_activities::update::round::open_limit;
 use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
@@ -93,6 +94,9 @@ pub struct Terms {
     /// Whether the nodes pull the images of each release ahead of its window.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub prepull: bool,
+    /// How RHEL nodes get the vendor's playbook; absent if the plan found none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rhel: Option<RhelTerms>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
 }
@@ -119,6 +123,7 @@ impl Terms {
             enforce_pause: self.enforce_pause,
             backs_up: self.etcd_backup.is_some(),
             updates_operators: self.updates_operators(),
+            updates_rhel: self.rhel.is_some(),
             max_unavailable: self.max_unavailable.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
@@ -141,6 +146,11 @@ impl Terms {
 
     pub(crate) fn estimates(&self) -> Estimates {
         self.estimates.clone().unwrap_or_default()
+    }
+
+    /// What must be left of a window for the playbook on one RHEL node.
+    pub(crate) fn playbook_needs(&self) -> Duration {
+        Duration::from_secs(playbook_time(self.estimates().node).p90_seconds)
     }
 
     /// The pools as they will be during their rollouts.

@@ -58,6 +58,9 @@ pub struct Preflight {
     /// Whether the run updates OLM's operators. Its forecast then judges their limits.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub updates_operators: bool,
+    /// Whether the run gives RHEL nodes the playbook, and so finishes those that wait for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub updates_rhel: bool,
     /// The pools' `maxUnavailable` during the run, where it differs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
@@ -90,6 +93,7 @@ impl Preflight {
             enforce_pause: false,
             backs_up: false,
             updates_operators: false,
+            updates_rhel: false,
             max_unavailable: BTreeMap::new(),
         }
     }

@@ -5,24 +5,30 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningR
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
-use crate::update::release::Minor;
+use crate::update::release::{Minor, Release};
+use crate::update::rhel::{RhelNode, is_rhel};
 
 /// The first minor release without package-based nodes.
 const ONLY_COREOS: Minor = Minor::new(4, 19);
 
+const NEEDS_PLAYBOOK: &str = "it needs the vendor's playbook, which reboots it a second time";
+
 /// Every node is ready, free of pressure and on its desired config. None is in two custom pools
-/// (F12), has a kubelet too old for the target (F27), or is updated manually (F10).
+/// (F12), has a kubelet too old for the target (F27), or runs a RHEL that can't be updated (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.nodes.is_empty() {
         found.blocking.push("the cluster has no nodes".to_owned());
     }
+    let left = left_rhel_nodes(facts, plan);
     for node in &facts.nodes {
-        found.blocking.extend(
-            not_ready(node)
-                .or_else(|| configuring(node))
-                .map(|reason| reason.to_string()),
-        );
+        let trouble = not_ready(node).or_else(|| configuring(node));
+        let trouble = trouble.map(|reason| reason.to_string());
+        if (left.iter()).any(|it| it.is_down && it.name.as_str() == node.name()) {
+            found.warn(trouble);
+        } else {
+            found.block(trouble);
+        }
         found.worrying.extend(pressure(node));
         found.block(torn(node, facts));
         // Windows nodes are updated separately.
@@ -35,11 +41,14 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
         "{} ready, none being configured",
         count(facts.nodes.len(), "node")
     ));
-    found.judge(
-        "nodes",
-        "nodes are ready and not being changed",
-        "bring these nodes back first (`oc describe node`)",
-    )
+    let is_only_rhel =
+        found.blocking.is_empty() && found.worrying.iter().all(|it| it.ends_with(NEEDS_PLAYBOOK));
+    let remedy = if is_only_rhel {
+        "the run starts it with --rhel-inventory, and otherwise asks you to"
+    } else {
+        "bring these nodes back first (`oc describe node`)"
+    };
+    found.judge("nodes", "nodes are ready and not being changed", remedy)
 }
 
 fn pressure(node: &Node) -> Option<String> {
@@ -81,22 +90,37 @@ fn torn(node: &Node, facts: &Facts) -> Option<String> {
     })
 }
 
-/// Nodes with a plain operating system are updated with a playbook and stay not ready until then.
+/// Nodes with plain RHEL get their packages from the vendor's playbook.
 fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
-    let system = &node.status.node_info.os_image;
-    if !system.starts_with("Red Hat Enterprise Linux") || system.contains("CoreOS") {
+    if !is_rhel(node) {
         return;
     }
+    let system = &node.status.node_info.os_image;
     let runs = format!("node {} runs {system}", node.name());
+    let version = system.split(' ').find_map(|word| {
+        let (major, minor) = word.split_once('.')?;
+        Some((major.parse::<u32>().ok()?, minor.parse::<u32>().ok()?))
+    });
     if plan.last_hop() >= ONLY_COREOS {
         found.block([format!(
             "{runs}, which {ONLY_COREOS} no longer supports: replace it with a CoreOS node"
         )]);
-    } else {
-        found.warn([format!(
-            "{runs}: update it with the vendor's playbook after its pool is unpaused"
+    } else if version.is_some_and(|version| version < (8, 4)) {
+        found.block([format!(
+            "{runs}, which the vendor's playbook refuses: it needs 8.4 or later"
         )]);
+    } else {
+        found.warn([format!("{runs}: {NEEDS_PLAYBOOK}")]);
     }
+}
+
+/// The RHEL nodes that an update has left behind, for a run that only finishes that update.
+pub(super) fn left_rhel_nodes(facts: &Facts, plan: &Preflight) -> Vec<RhelNode> {
+    let is_applied = |release: &Release| release.image == facts.version.status.desired.image;
+    let has_no_hop = facts.minor() == Some(plan.target) && plan.releases.iter().all(is_applied);
+    let mut nodes = RhelNode::all(&facts.pools, &facts.nodes);
+    nodes.retain(|node| node.is_behind && plan.updates_rhel && has_no_hop);
+    nodes
 }
 
 /// Only the machine-config operator has cordoned nodes; other cordons use up a pool's

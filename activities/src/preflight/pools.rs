@@ -45,6 +45,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
             "--max-unavailable names pool {name}, which {what}; leave it out"
         )]);
     }
+    let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
     for pool in &facts.pools {
         let name = pool.name();
         let by = pool
@@ -83,9 +84,13 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
         if !pool.spec.paused && (target != rolled_out || pool.says("Updated") != Status::True) {
             let updated = pool.status.updated_machine_count;
             let all = pool.status.machine_count;
-            found.blocking.push(format!(
-                "pool {name} is moving to {target}: {updated} of {all} nodes updated"
-            ));
+            let moving =
+                format!("pool {name} is moving to {target}: {updated} of {all} nodes updated");
+            if rhel_nodes.iter().any(|node| node.pool.as_str() == name) {
+                found.warn([format!("{moving}; this run finishes its RHEL nodes")]);
+            } else {
+                found.block([moving]);
+            }
         }
         let nodes = count(
             usize::try_from(pool.status.machine_count).unwrap_or_default(),

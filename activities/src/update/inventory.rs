@@ -15,6 +15,7 @@ use crate::operators::Limit;
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use crate::update::enforce_pause::HELD_BY;
 use crate::update::release::Minor;
+use crate::update::rhel::is_rhel;
 
 /// Reads what a plan is pinned to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -35,6 +36,8 @@ pub struct Inventory {
     /// Whether an earlier run's admission policy still holds a pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pause_enforced: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rhel_nodes: bool,
 }
 
 /// The operators of products whose own update follows the platform's, hop by hop.
@@ -72,6 +75,7 @@ impl Activity for ReadInventory {
             conditional: conditional(&version),
             layered: layered(installed.iter().map(View::name)),
             is_pause_enforced: pools.iter().any(|pool| pool.annotation(HELD_BY).is_some()),
+            has_rhel_nodes: nodes.iter().any(is_rhel),
         })
     }
 }

@@ -26,6 +26,7 @@ pub mod pending;
 pub mod pool;
 pub mod prepull;
 pub mod release;
+pub mod rhel;
 pub mod round;
 pub mod target;
 pub mod verify;

@@ -9,6 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
+use crate::update::rhel::PLAYBOOK_MARK;
 
 /// Says why nodes are about to reboot, if they are.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -87,6 +88,15 @@ fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String
             Some(format!(
                 "node {} is updating",
                 nodes.iter().find(moves)?.name()
+            ))
+        })
+        .or_else(|| {
+            let marked = nodes
+                .iter()
+                .find(|it| it.annotation(PLAYBOOK_MARK).is_some())?;
+            Some(format!(
+                "the playbook on node {} is unfinished",
+                marked.name()
             ))
         })
 }

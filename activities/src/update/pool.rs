@@ -24,6 +24,7 @@ use crate::undone;
 use crate::update::image_mode::ImageMode;
 use crate::update::max_unavailable;
 use crate::update::pending::pending_update;
+use crate::update::rhel::{RhelNode, stalled};
 use crate::wait::{WaitOptions, wait_for};
 
 /// The operator renders all pools before it reports itself updated, so a target still unchanged
@@ -479,6 +480,9 @@ pub struct AwaitPool {
     /// The configuration from before the rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was: Option<RenderedConfig>,
+    /// The wait also ends at a RHEL node that has been down this long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_seconds: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -491,6 +495,9 @@ pub struct PoolRolledOut {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Timestamp>,
     pub evidence: String,
+    /// The RHEL node at which a wait has ended early.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled: Option<RhelNode>,
 }
 
 impl Activity for AwaitPool {
@@ -512,6 +519,7 @@ impl Activity for AwaitPool {
             targets: Vec::new(),
             completed_at: None,
             evidence: ASSUMED.to_owned(),
+            stalled: None,
         })
     }
 
@@ -536,6 +544,11 @@ impl Activity for AwaitPool {
             targets: rollout.targets,
             completed_at: pool.holds("Updated").and_then(Condition::since),
             evidence: seen.evidence,
+            stalled: stalled(
+                &seen.snapshot,
+                &rollout.input.pool,
+                rollout.input.stall_seconds,
+            ),
         })
     }
 }
@@ -583,6 +596,13 @@ impl RolloutTracker {
             if self.input.was.as_ref() != Some(&target) && self.targets.last() != Some(&target) {
                 self.targets.push(target);
             }
+        }
+        if let Some(node) = stalled(snapshot, &self.input.pool, self.input.stall_seconds) {
+            let evidence = format!(
+                "node {} runs RHEL, and is down until its playbook",
+                node.name
+            );
+            return Verdict::Met { evidence };
         }
         let mut verdict = pool_rolled_out(snapshot, &self.input.pool, was);
         if let (Verdict::NotYet { reasons }, [.., before, last]) =
@@ -651,6 +671,7 @@ mod tests {
         let input = AwaitPool {
             pool: "worker".into(),
             was: Some("rendered-worker-r0".into()),
+            stall_seconds: None,
         };
         let mut rollout = RolloutTracker {
             input,
@@ -701,6 +722,7 @@ mod tests {
         let input = AwaitPool {
             pool: "worker".into(),
             was: Some("rendered-worker-r0".into()),
+            stall_seconds: None,
         };
         let mut rollout = RolloutTracker {
             input,

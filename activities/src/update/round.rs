@@ -14,6 +14,7 @@ use windlass_engine::{
 };
 
 use super::pool::{PATCH_POOL, RENDER_LIMIT, paused_line, rollout_limit, set_paused};
+use super::rhel::{RhelNode, stalled};
 use super::verify::version_troubles;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
@@ -37,6 +38,9 @@ pub struct PoolProgress {
     /// How long the nodes took that have come back since the last look.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub took_seconds: Vec<u64>,
+    /// The RHEL node at which a wait has ended early.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled: Option<RhelNode>,
 }
 
 /// From a node's `Ready` to the end of its update.
@@ -51,6 +55,7 @@ impl PoolProgress {
             waiting: 1,
             under_way: BTreeMap::new(),
             took_seconds: Vec::new(),
+            stalled: None,
         }
     }
 
@@ -74,6 +79,7 @@ impl PoolProgress {
             nodes: u32::try_from(round.nodes.len()).unwrap_or(u32::MAX),
             waiting: u32::try_from(round.waiting).unwrap_or(u32::MAX),
             took_seconds: took.collect(),
+            stalled: None,
             under_way,
         })
     }
@@ -348,6 +354,9 @@ pub struct AwaitRound {
     /// When the wait ends in any case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
+    /// The wait also ends at a RHEL node that has been down this long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_seconds: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -385,7 +394,9 @@ impl Activity for AwaitRound {
             chosen = cx.world().list(&Query::default()).await?;
             chosen.retain(|node| moves(node) && node.desired_config() == self.seen.target.as_str());
         }
+        let mut rhel_node = None;
         let seen = self.seen.when(&cx, |round, snapshot| {
+            rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
             let is_behind = |node: &&Node| {
                 let watched = snapshot.nodes.get(node.name());
                 watched.is_some_and(|it| {
@@ -397,13 +408,14 @@ impl Activity for AwaitRound {
                     format!("node {}", node.name()),
                     "was chosen",
                 )]
-            } else if is_over() {
+            } else if is_over() || rhel_node.is_some() {
                 Vec::new()
             } else {
                 self.objections(round, snapshot)
             })
         });
         let mut seen = seen.await?;
+        seen.stalled = rhel_node;
         if self.goal == RoundGoal::Rest && !seen.under_way.is_empty() {
             // These call a person, and a machine that has just woken has an old view of them.
             let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;

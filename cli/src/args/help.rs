@@ -186,7 +186,7 @@ const NEEDED: [(&str, &str); 13] = [
 ];
 
 /// The headings of the options that several commands share.
-const HEADINGS: [(&str, &[&str]); 8] = [
+const HEADINGS: [(&str, &[&str]); 9] = [
     (
         "When",
         &[
@@ -231,6 +231,7 @@ const HEADINGS: [(&str, &[&str]); 8] = [
         "Cloud credentials",
         &["credentials-manifests", "credentials-commands", "ccoctl"],
     ),
+    ("RHEL nodes", &["rhel-inventory", "rhel-playbooks"]),
     ("Plan file", &["out", "valid", "plan", "signer"]),
     (
         "Approval and records",

@@ -68,6 +68,8 @@ enum With {
     EtcdBackup,
     /// --prepull
     Prepull,
+    /// --rhel-inventory
+    Rhel,
     /// --to-image, or a cluster that pulls releases from a mirror registry
     Disconnected,
     /// `windlass adopt-procedure`
@@ -93,6 +95,7 @@ impl With {
             Self::Silence => Purpose::Silence,
             Self::EtcdBackup => Purpose::EtcdBackup,
             Self::Prepull => Purpose::Prepull,
+            Self::Rhel => Purpose::Rhel,
             Self::Disconnected => Purpose::Disconnected,
             Self::AdoptProcedure => Purpose::AdoptProcedure,
             Self::Secrets => Purpose::Secrets,
@@ -138,6 +141,7 @@ impl Args {
             | Purpose::Silence
             | Purpose::EtcdBackup
             | Purpose::Prepull
+            | Purpose::Rhel
             | Purpose::Disconnected
             | Purpose::AdoptProcedure
             | Purpose::Secrets => is_named,

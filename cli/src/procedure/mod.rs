@@ -11,6 +11,7 @@ mod network;
 mod operators;
 mod plain;
 mod registry;
+mod rhel;
 mod terms;
 mod words;
 

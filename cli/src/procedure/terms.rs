@@ -19,6 +19,7 @@ use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
 use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
+use super::rhel::RhelArgs;
 use super::words::{listed, whole};
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
@@ -86,6 +87,8 @@ pub(crate) struct TermsArgs {
     /// PinnedImageSets
     #[arg(long, help_heading = TERMS)]
     prepull: bool,
+    #[command(flatten, next_help_heading = TERMS)]
+    rhel: RhelArgs,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
     #[arg(skip)]
     pub(super) simulated: bool,
@@ -157,6 +160,7 @@ impl TermsArgs {
             operators: self.operators.terms()?,
             etcd_backup: self.backup.terms()?,
             prepull: self.prepull,
+            rhel: self.rhel.terms(self.simulated),
             max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
     }

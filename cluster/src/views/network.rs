@@ -261,6 +261,11 @@ pub struct MachineConfigSpec {
         skip_serializing_if = "String::is_empty"
     )]
     pub os_image_url: String,
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub fips: bool,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use windlass_activities::hosted::update::PoolChoice;
 use windlass_activities::operators::OperatorTerms;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::ListPools;
+use windlass_activities::update::rhel::FindRhelNodes;
 use windlass_activities::windows::Calendar;
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_workflows::hosted::update::HostedUpdate;
@@ -32,7 +33,7 @@ pub struct Inheritance {
 impl Inheritance {
     /// Names the parts that [`Self::new_local_use`] comes from.
     pub fn local_parts(&self) -> &'static str {
-        if self.parts.contains(&HOOKS) {
+        if self.parts.contains(&HOOKS) || self.parts.contains(&RHEL) {
             "options"
         } else {
             PROBES
@@ -96,6 +97,7 @@ const WINDOWS: &str = "windows";
 const PROBES: &str = "probes";
 const OPERATORS: &str = "operators";
 const HOOKS: &str = "hooks";
+const RHEL: &str = "RHEL inventory";
 const WAVES: &str = "waves";
 const ALERTS: &str = "alert options";
 
@@ -124,6 +126,16 @@ async fn continued_run(
                     .any(is_paused)
             })
         }
+        WorkflowInput::Eus(_) | WorkflowInput::Cluster(_) => {
+            let last = journal.runs_on(cluster.id().as_str()).runs.pop();
+            let Some(last) = last.filter(may_have_left_rhel_nodes) else {
+                return Ok(None);
+            };
+            let nodes = Survey { cluster, clock }
+                .read(FindRhelNodes::default())
+                .await?;
+            nodes.iter().any(|node| node.is_behind).then_some(last)
+        }
         WorkflowInput::ToOvn(migration)
         | WorkflowInput::ToSdn(migration)
         | WorkflowInput::FromKuryr(KuryrMigration { migration, .. }) => {
@@ -133,14 +145,18 @@ async fn continued_run(
             let update = input.json()?.to().ok();
             update.and_then(|update| continued_update(journal, cluster.id().as_str(), &update))
         }
-        WorkflowInput::Eus(_)
-        | WorkflowInput::Cluster(_)
-        | WorkflowInput::Remove(_)
+        WorkflowInput::Remove(_)
         | WorkflowInput::Add(_)
         | WorkflowInput::Replace(_)
         | WorkflowInput::Hosted(..)
         | WorkflowInput::Plain(..) => None,
     })
+}
+
+fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
+    let input = WorkflowInput::parse(&run.workflow, &run.input).ok();
+    matches!(run.ended, Some(RunEnd::Failed(_) | RunEnd::Cancelled(_)))
+        && input.is_some_and(|input| input.terms().is_some_and(|terms| terms.rhel.is_some()))
 }
 
 /// The hosted cluster's last update, if it went to the same minor release, and ended early or left
@@ -190,6 +206,10 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
         if ours.etcd_backup.is_none() && theirs.etcd_backup.is_some() {
             ours.etcd_backup.clone_from(&theirs.etcd_backup);
             parts.push("etcd backups");
+        }
+        if ours.rhel.is_none() && theirs.rhel.iter().any(|it| it.inventory.is_some()) {
+            ours.rhel.clone_from(&theirs.rhel);
+            parts.push(RHEL);
         }
         if theirs.prepull && !std::mem::replace(&mut ours.prepull, true) {
             parts.push("pre-pull");

@@ -256,6 +256,14 @@ impl WorkflowInput {
         }
     }
 
+    /// Only a cluster with RHEL nodes gets the steps for them, with or without an inventory.
+    pub(crate) fn fit_rhel(&mut self, has_rhel_nodes: bool) {
+        if let Some(terms) = self.terms_mut() {
+            let given = terms.rhel.take();
+            terms.rhel = has_rhel_nodes.then(|| given.unwrap_or_default());
+        }
+    }
+
     /// Continues with the pools that earlier runs left paused.
     pub(crate) fn inherit_paused_pools(&mut self, left_paused: &[PoolName]) {
         if let Some(terms) = self.terms_mut() {

@@ -126,6 +126,7 @@ impl Planner {
             let inventory = survey.read(ReadInventory {}).await?;
             let layered = detect_layered.then(|| inventory.layered.clone());
             input.fit_operators(&survey.read(ListPackages {}).await?);
+            input.fit_rhel(inventory.has_rhel_nodes);
             input.fill_defaults(clock.now(), estimates, layered);
             self.take_leftovers(&mut input, &inventory).await?;
             Ok((input, inventory))

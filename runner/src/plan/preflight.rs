@@ -4,6 +4,7 @@ use windlass_activities::operators::ForecastOperators;
 use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::release::{Minor, present};
+use windlass_activities::update::rhel::{FindRhelNodes, FindRhelProblems};
 use windlass_cluster::views::ClusterVersion;
 use windlass_workflows::plan::draft;
 
@@ -21,12 +22,19 @@ impl Planner {
             self.resolve_hosted(&mut input).await?;
             let survey = Survey { cluster, clock };
             let mut estimates = Estimates::default();
+            let mut rhel_nodes = Vec::new();
             if input.terms().is_some() {
                 cluster.check_openshift()?;
                 refuse_bad_upstream(&input)?;
                 estimates = survey.read(ReadEstimates {}).await?;
                 input.fill_defaults(clock.now(), estimates.clone(), None);
                 input.inherit_paused_pools(cluster.left_paused());
+                // What keeps this from being read is a finding of the checks.
+                rhel_nodes = survey
+                    .read(FindRhelNodes::default())
+                    .await
+                    .unwrap_or_default();
+                input.fit_rhel(!rhel_nodes.is_empty());
             }
             if let WorkflowInput::Eus(eus) = &input {
                 // Check before resolving the update path: the cause of an unreachable update
@@ -45,6 +53,15 @@ impl Planner {
                     };
                     let findings = survey.read(forecast).await?.findings;
                     (report.checks).extend(findings.report(&eus.terms.accepted_checks).checks);
+                }
+                let rhel = eus.terms.rhel.clone();
+                if let Some(terms) = rhel.filter(|terms| terms.inventory.is_some()) {
+                    let find = FindRhelProblems {
+                        terms,
+                        nodes: rhel_nodes.into_iter().map(|node| node.name).collect(),
+                        target: eus.target,
+                    };
+                    report.checks.extend(survey.read(find).await?.checks);
                 }
                 return Ok(report);
             }

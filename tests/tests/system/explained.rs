@@ -172,6 +172,7 @@ fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
             harness
                 .watch(
                     AwaitPool {
+                        stall_seconds: None,
                         pool: "worker".into(),
                         was: Some(was),
                     },

@@ -66,6 +66,7 @@ mod raft_model;
 mod rbac;
 mod reboot_openstack;
 mod reboot_ssh;
+mod rhel;
 mod runner;
 mod shim;
 mod single_node;

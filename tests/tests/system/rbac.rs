@@ -334,6 +334,28 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_role_for_rhel_nodes_matches_usage() {
+    let mut eus =
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+    eus["terms"]["canary"] = Value::Null;
+    eus["terms"]["rhel"] = json!({"inventory": "/hosts"});
+    let gates = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ];
+    let used = used(
+        ClusterShape::default().with_rhel(),
+        "eus-update",
+        eus,
+        &gates,
+    )
+    .await;
+    compare("eus-update --with rhel,secrets", &used);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_role_for_operators_matches_usage() {
     use windlass_sim::shape::OlmOperator::{Gantry, Lantern, Odf, Sriov, Virtualization};
     let shape = crate::operators::shape(&[Gantry, Lantern, Odf, Sriov, Virtualization]);

@@ -123,6 +123,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
         sources,
         |target: UpdateTarget| target.notes,
     ));
+    warnings.extend(super::rhel::warning(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.terms.rounds;

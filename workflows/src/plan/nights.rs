@@ -22,6 +22,8 @@ pub struct Nights {
     pub(super) pool: PoolState,
     pub(super) begins: Timestamp,
     pub(super) ends: Timestamp,
+    /// Whether each round leaves time for a playbook.
+    has_rhel: bool,
     /// Each window, and how many nodes are updated in it.
     windows: Vec<(Placement, u32)>,
     /// Why the calendar has no room for the rest.
@@ -29,15 +31,17 @@ pub struct Nights {
 }
 
 impl Nights {
-    pub(super) fn of(terms: &Terms, pool: PoolState, begins: Timestamp) -> Self {
+    pub(super) fn of(terms: &Terms, pool: PoolState, begins: Timestamp, has_rhel: bool) -> Self {
         let round = Duration::from_secs(terms.estimates().node.p50_seconds) + CHOICE;
-        let needs = terms.round_needs(pool.nodes, &[]);
+        let needs =
+            terms.round_needs(pool.nodes, &[]) + terms.playbook_needs() * u32::from(has_rhel);
         let slots = at_once(pool.nodes, &pool.max_unavailable);
         let mut left = pool.nodes;
         let mut nights = Self {
             pool,
             begins,
             ends: begins,
+            has_rhel,
             windows: Vec::new(),
             refusal: None,
         };
@@ -85,7 +89,12 @@ impl Nights {
                 max_unavailable: value.to_string(),
                 ..self.pool.clone()
             };
-            (Self::of(terms, pool, self.begins).windows.len(), value)
+            (
+                Self::of(terms, pool, self.begins, self.has_rhel)
+                    .windows
+                    .len(),
+                value,
+            )
         };
         let fewest = with(allowed).0;
         let best = (1..=allowed).map(with).find(|(count, _)| *count <= fewest);

@@ -16,6 +16,7 @@ use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Cluster, PoolName};
@@ -94,6 +95,7 @@ pub async fn draft(
         pools: Vec::new(),
         nights: Vec::new(),
         waves: None,
+        rhel: Vec::new(),
         kuryr: None,
         findings: PlanFindings::default(),
         spreads: Vec::new(),
@@ -157,6 +159,7 @@ struct PlanOracle<'a> {
     pools: Vec<PoolState>,
     nights: Vec<Nights>,
     waves: Option<Waves>,
+    rhel: Vec<RhelNode>,
     kuryr: Option<KuryrInventory>,
     findings: PlanFindings,
     spreads: Vec<Spread>,
@@ -219,7 +222,9 @@ impl PlanOracle<'_> {
         let wait: AwaitRound = is::<AwaitRound>(asked).then(|| asked.input.to().ok())??;
         let mut pools = self.pools.iter().filter(|_| wait.goal == RoundGoal::Room);
         let pool = pools.find(|pool| pool.name == wait.seen.pool)?;
-        let nights = Nights::of(self.terms, pool.clone(), now);
+        let waves = self.waves.as_ref().map_or(&[][..], |it| &it.waves);
+        let has_rhel = (self.rhel.iter()).any(|it| *it.pool_among(waves) == pool.name);
+        let nights = Nights::of(self.terms, pool.clone(), now, has_rhel);
         let takes = nights.ends.since(now);
         self.nights.push(nights);
         let result = to_json(&PoolProgress {
@@ -288,6 +293,8 @@ impl PlanOracle<'_> {
                 cluster: inventory.cluster.clone(),
                 ..KuryrInventory::default()
             })?;
+        } else if is::<FindRhelNodes>(asked) {
+            self.rhel = from_json(&output)?;
         } else if is::<ChooseWaves>(asked) {
             self.waves = Some(from_json(&output)?);
         } else if is::<ListPools>(asked) {

@@ -18,6 +18,7 @@ use windlass_activities::update::node_health::ResumeNodeHealthCheck;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState, ReturnPool};
 use windlass_activities::update::release::Release;
+use windlass_activities::update::rhel::{AwaitPlaybook, ReturnRhelNode};
 use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, Timestamp};
@@ -224,7 +225,9 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
                 .iter()
                 .any(|wait: &AwaitPool| wait.pool == pool.name)
     });
-    of_pools(&pools)
+    let mut rhel = super::rhel::nodes(sources);
+    rhel.retain(|node| !updates && pools.iter().all(|pool| pool.name != node.pool));
+    of_pools(&pools) + rhel.len()
 }
 
 fn facts(
@@ -263,6 +266,7 @@ fn facts(
             .flatten()
             .map(|pool| ("pools", of_pool(pool))),
     );
+    facts.extend(super::rhel::fact(sources));
     facts.extend(sources.draft.nights.iter().filter_map(|nights| {
         let allowed = sources
             .draft
@@ -382,7 +386,10 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
         let Some(title) = asked.and_then(ended_by) else {
             continue;
         };
-        parts.push(PlanSection { title, first_step });
+        // The playbooks of a pool follow each other.
+        if title != RHEL || parts.last().is_none_or(|last| last.title != RHEL) {
+            parts.push(PlanSection { title, first_step });
+        }
         let belongs = |(step, asked): &&(&PlannedStep, Option<&ActivityRequest>)| {
             step.gate
                 .as_ref()
@@ -421,6 +428,8 @@ fn resumes_hosted(asked: &ActivityRequest) -> bool {
                 .is_ok_and(|set: SetPoolHealthCheck| !set.paused)
 }
 
+const RHEL: &str = "RHEL nodes";
+
 /// The group that this step ends.
 fn ended_by(asked: &ActivityRequest) -> Option<String> {
     if is::<AwaitControlPlane>(asked) || is::<AwaitHostedControlPlane>(asked) {
@@ -435,6 +444,8 @@ fn ended_by(asked: &ActivityRequest) -> Option<String> {
             "pool {}",
             asked.input.to::<ReturnPool>().ok()?.pool
         ))
+    } else if is::<ReturnRhelNode>(asked) || is::<AwaitPlaybook>(asked) {
+        Some(RHEL.to_owned())
     } else if is::<AwaitNodePool>(asked) {
         let wait: AwaitNodePool = asked.input.to().ok()?;
         matches!(wait.goal, NodePoolGoal::Updated(_)).then(|| format!("node pool {}", wait.pool))

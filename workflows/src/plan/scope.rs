@@ -262,6 +262,8 @@ fn node_names(sources: &PlanSources<'_>) -> BTreeSet<String> {
     for boots in results::<ReadBoots>(&draft.dry_run).chain(adopted) {
         names.extend(boots.all().map(|boot| boot.node.to_string()));
     }
+    let rhel = super::rhel::nodes(sources);
+    names.extend(rhel.iter().map(|node| node.name.to_string()));
     let machines = results::<ListPoolMachines>(&draft.dry_run).flatten();
     names.extend(machines.map(|machine| machine.name));
     names

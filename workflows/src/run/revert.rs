@@ -26,6 +26,8 @@ pub(crate) enum Rank {
     MaxUnavailable,
     /// After the pools: nodes can only return to a pool that accepts them.
     Wave,
+    /// A RHEL node's cordon and mark, which say whether it may still reboot.
+    Playbook,
     /// Finds out whether the health checks may be resumed.
     Reboots,
     /// A node of the cluster itself.

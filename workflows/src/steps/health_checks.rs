@@ -32,7 +32,7 @@ const PENDING_REBOOTS: &str = "pending-reboots";
 pub(crate) enum Reboots {
     /// The machine-config operator, which gives them a new configuration.
     Rolling,
-    /// The run itself, which reboots all nodes.
+    /// The run itself, or its playbook.
     AtOnce,
     /// The same in a procedure that the run has adopted.
     Adopted,
@@ -52,12 +52,15 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
                     && !by.ends_with(&run.run_id().to_string())
                     && (reboots == Reboots::Adopted || run.patched_onward("left-health-checks"))
             });
-        if is_wanted {
+        if is_wanted && !is_kept(run, &machine_check_key(&check.name)) {
             pause_machine_check(run, check.name, check.paused).await?;
         }
     }
     if run.patched("node-health-checks") {
         for check in run.step(ListNodeHealthChecks {}).await? {
+            if is_kept(run, &node_check_key(&check.name)) {
+                continue;
+            }
             let is_needed = match reboots {
                 Reboots::Rolling => !check.spares_updates,
                 Reboots::AtOnce | Reboots::Adopted => true,
@@ -69,6 +72,12 @@ pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> Workflow
         }
     }
     Ok(())
+}
+
+/// If another actor has undone the run's own pause, the worker restores and reports that.
+fn is_kept(run: &Run, key: &str) -> bool {
+    let mut pending = RANKS.iter().flat_map(|rank| run.pending(*rank));
+    pending.any(|it| it == key) && run.patched_onward("checks-paused-once")
 }
 
 /// Resumes them once every node is back.
@@ -113,12 +122,16 @@ async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
     Ok(Reverted::Done)
 }
 
+fn machine_check_key(name: &HealthCheckName) -> String {
+    format!("machine-health-check/{name}/paused")
+}
+
 async fn pause_machine_check(
     run: &Run,
     name: HealthCheckName,
     left_by: Option<String>,
 ) -> WorkflowResult<()> {
-    let key = format!("machine-health-check/{name}/paused");
+    let key = machine_check_key(&name);
     let text = format!(
         "machine health check {name} is paused. To resume it by hand: oc -n \
              openshift-machine-api annotate mhc/{name} cluster.x-k8s.io/paused-"
@@ -130,12 +143,16 @@ async fn pause_machine_check(
         .await
 }
 
+fn node_check_key(name: &HealthCheckName) -> String {
+    format!("node-health-check/{name}/paused")
+}
+
 async fn pause_node_check(
     run: &Run,
     name: HealthCheckName,
     prior: &[String],
 ) -> WorkflowResult<()> {
-    let key = format!("node-health-check/{name}/paused");
+    let key = node_check_key(&name);
     let text = format!(
         "node health check {name} is paused. To resume it by hand: oc edit nodehealthcheck \
              {name}, and remove windlass/… from pauseRequests"

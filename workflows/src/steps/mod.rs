@@ -10,6 +10,7 @@ pub(crate) mod nodes;
 pub(crate) mod operators;
 pub(crate) mod pools;
 pub(crate) mod prepull;
+pub(crate) mod rhel;
 mod rollout;
 mod rounds;
 pub(crate) mod update;

@@ -99,6 +99,7 @@ pub(crate) async fn await_pool(
     let wait = AwaitPool {
         pool: pool.name.clone(),
         was: was.cloned(),
+        stall_seconds: None,
     };
     let step = run.step(wait).timeout(rollout_limit(pool.nodes));
     step.or_ask(name).await.map(drop)

@@ -14,7 +14,7 @@ use windlass_engine::{Approval, WorkflowResult};
 
 use super::enforce_pause::allow_unpause;
 use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use super::pools::{adopt_pool, await_pool, hold_size, pool_key, pools_to_pause, size_key};
+use super::pools::{adopt_pool, hold_size, pool_key, pools_to_pause, size_key};
 use super::rounds;
 use super::update::{Update, UpdateReport, in_order};
 use crate::canary;
@@ -46,6 +46,7 @@ impl Update<'_> {
         self.enforce_pause(self.from).await?;
         let pools = in_order(pools, &waves);
         self.warning_of_deadlines(&pools, async {
+            Box::pin(self.finish_left_rhel_nodes(&all)).await?;
             Box::pin(self.finish_operators(&all)).await?;
             // A previously failed wave is observed again before the others follow.
             for wave in &waves {
@@ -101,6 +102,7 @@ impl<'a> Rollout<'a> {
     ) -> WorkflowResult<Self> {
         let Update { run, terms, .. } = *update;
         run.status(format!("pool {}", pool.name));
+        update.rhel.follow(waves);
         let gate = Arc::new(PoolGate {
             update,
             pool,
@@ -131,7 +133,7 @@ impl<'a> Rollout<'a> {
         }
         let mut approved = None;
         if terms.rounds {
-            let needs = terms.round_needs(pool.nodes, &[]);
+            let needs = terms.round_needs(pool.nodes, &[]) + update.rhel_reserve(&pool.name);
             disruption = disruption.within(terms.windows.as_ref(), needs).in_rounds();
             let find = FindRollout {
                 pool: pool.name.clone(),
@@ -164,7 +166,8 @@ impl<'a> Rollout<'a> {
 
     /// Returns when every node is back, and the pool is as it was found.
     async fn run(mut self) -> WorkflowResult<()> {
-        let Update { run, terms, .. } = *self.update;
+        let update = self.update;
+        let Update { run, terms, .. } = *update;
         let pool = &self.pool.name;
         if let Some(value) = terms.max_unavailable.get(pool) {
             hold_size(run, pool)?;
@@ -178,6 +181,7 @@ impl<'a> Rollout<'a> {
             Some(approved) => rounds::roll(self, approved).await?,
             None => self.roll_at_once().await?,
         }
+        Box::pin(update.run_playbooks(pool, false)).await?;
         run.revert_one(&size_key(pool)).await?;
         run.finish_disruption().await
     }
@@ -194,7 +198,7 @@ impl<'a> Rollout<'a> {
         step.starts(&self.disruption)
             .ends(pool_key(&pool.name))
             .await?;
-        await_pool(run, pool, Some(was), &format!("rollout-{}", pool.name)).await
+        self.update.await_rollout(pool, Some(was)).await
     }
 
     pub(super) async fn approve_new_target(&mut self, seen: &PoolProgress) -> WorkflowResult<()> {
@@ -222,6 +226,7 @@ struct PoolGate<'a> {
 impl PoolGate<'_> {
     async fn ask(&self, mut news: Vec<String>) -> WorkflowResult<Approval> {
         let run = self.update.run;
+        news.extend(self.update.rhel_news(&self.pool.name).await?);
         if !run.patched("drains-before-release") {
             return self.ask_about(&[], &news).await;
         }
@@ -290,9 +295,10 @@ impl PoolGate<'_> {
             None => "",
         };
         let about = terms.estimates().pool(*nodes, max_unavailable).p50_seconds;
+        let rhel = self.update.rhel_lines(name);
         let question = format!(
-            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{hang}Approve to start{when}. \
-             Rejecting ends the run; the pool stays paused.",
+            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{hang}Approve to \
+             start{when}. Rejecting ends the run; the pool stays paused.",
             format_duration(Duration::from_secs(about))
         );
         let gate = format!("release-pool-{name}");

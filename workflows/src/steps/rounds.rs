@@ -102,7 +102,8 @@ impl Rounds<'_> {
             }
             let Rollout { update, .. } = self.rollout;
             let disruption = &self.rollout.disruption;
-            disruption.goes_on(update.terms.round_needs(self.seen.nodes, &self.took));
+            let needs = update.terms.round_needs(self.seen.nodes, &self.took);
+            disruption.goes_on(needs + update.rhel_reserve(&self.seen.pool));
             if let Some(probe) = update.probe(disruption.name()) {
                 match probe.fail_when_exhausted().await {
                     // The next decision probes again and asks, with the pool at rest.
@@ -158,10 +159,27 @@ impl Rounds<'_> {
         goal: RoundGoal,
         until: Option<Timestamp>,
     ) -> WorkflowResult<PoolProgress> {
-        let seen = self.seen.clone();
-        let gate = format!("rollout-{}", seen.pool);
-        let wait = AwaitRound { seen, goal, until };
-        self.run.step(wait).or_ask(gate).await
+        let update = self.rollout.update;
+        let mut wait = AwaitRound {
+            seen: self.seen.clone(),
+            goal,
+            until,
+            stall_seconds: update.stall_seconds(),
+        };
+        let gate = format!("rollout-{}", wait.seen.pool);
+        loop {
+            let mut seen = self.run.step(wait.clone()).or_ask(&gate).await?;
+            seen.took_seconds.append(&mut wait.seen.took_seconds);
+            let Some(node) = seen.stalled.take() else {
+                return Ok(seen);
+            };
+            // The last wait is for the next window too, after a person has been called.
+            let close = until.and(self.rollout.disruption.close());
+            if !update.repair(&node, close).await? {
+                wait.stall_seconds = None;
+            }
+            wait.seen = seen;
+        }
     }
 
     fn see(&mut self, mut seen: PoolProgress) {

@@ -22,6 +22,7 @@ use super::health_checks::{Reboots, pause_health_checks};
 use super::operators::Operators;
 use super::pools::{is_single_node, pause_pool, pools_to_pause};
 use super::prepull::unpin_images;
+use super::rhel::RhelNodes;
 use crate::canary;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::{Rank, Reverted, Run, Step};
@@ -90,6 +91,7 @@ pub(crate) struct Update<'a> {
     pub(crate) operators: Operators<'a>,
     /// Whether each hop pauses the health checks for itself. Known once the pools are.
     pub(crate) hops_pause_checks: OnceLock<bool>,
+    pub(crate) rhel: RhelNodes,
 }
 
 /// Checks for anything that would stop the update midway. Returns the evidence.

@@ -214,8 +214,17 @@ fn p07_nodes_that_do_not_fit() {
             facts.nodes[4].status.node_info.os_image =
                 "Red Hat Enterprise Linux 8.10 (Ootpa)".to_owned();
         },
-        "warn: node worker-1 runs Red Hat Enterprise Linux 8.10 (Ootpa): update it with the \
-         vendor's playbook after its pool is unpaused",
+        "warn: node worker-1 runs Red Hat Enterprise Linux 8.10 (Ootpa): it needs the vendor's \
+         playbook, which reboots it a second time",
+    );
+    look(
+        "nodes",
+        |facts, _| {
+            facts.nodes[4].status.node_info.os_image =
+                "Red Hat Enterprise Linux 8.3 (Ootpa)".to_owned();
+        },
+        "block: node worker-1 runs Red Hat Enterprise Linux 8.3 (Ootpa), which the vendor's \
+         playbook refuses: it needs 8.4 or later",
     );
     look(
         "nodes",

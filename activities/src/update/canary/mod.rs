@@ -35,3 +35,4 @@ pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub use select::Waves;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};
 pub use wave::{CanaryNode, CreateWavePool, Wave, WavePool};
+pub(crate) use wave::{OWNER, owner_of};

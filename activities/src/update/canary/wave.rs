@@ -10,7 +10,7 @@ use crate::text::plural::count;
 use crate::update::image_mode::ImageMode;
 
 /// Identifies the run that created a pool or cordoned a node.
-pub(super) const OWNER: &str = "windlass.dev/owner";
+pub(crate) const OWNER: &str = "windlass.dev/owner";
 
 /// The label by which pools select their machine configs.
 const ROLE: &str = "machineconfiguration.openshift.io/role";
@@ -140,7 +140,7 @@ impl Wave {
 }
 
 /// The owner value that marks a run's changes.
-pub(super) fn owner_of(run: RunId) -> String {
+pub(crate) fn owner_of(run: RunId) -> String {
     format!("windlass/{run}")
 }
 

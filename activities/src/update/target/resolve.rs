@@ -18,6 +18,7 @@ use crate::update::machine_health::is_any_left_paused;
 use crate::update::path::OWN_LIST;
 use crate::update::pool::PoolState;
 use crate::update::release::{Release, present};
+use crate::update::rhel::RhelNode;
 
 /// How the user specifies the target release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -228,11 +229,16 @@ impl ClusterActivity for ResolveTarget {
 /// Error codes meaning that the control plane is already at the target.
 const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 
-/// Whether an update was stopped before every pool was unpaused, or every health check resumed.
+/// Whether an update was stopped before every pool was unpaused, every RHEL node updated, or every
+/// health check resumed.
 pub(crate) async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let waits = |pool| PoolState::of(pool).waits_for_update();
-    Ok(pools.iter().any(waits) || is_any_left_paused(cluster).await?)
+    if pools.iter().any(waits) || is_any_left_paused(cluster).await? {
+        return Ok(true);
+    }
+    let nodes = cluster.list(&Query::default()).await?;
+    Ok(RhelNode::all(&pools, &nodes).iter().any(|it| it.is_behind))
 }
 
 /// The control plane has the release, and pools wait for it.

@@ -1,0 +1,30 @@
+//! `--rhel-inventory`.
+
+use std::path::PathBuf;
+
+use windlass_activities::update::rhel::RhelTerms;
+
+use super::words::whole;
+
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct RhelArgs {
+    /// Run the vendor's playbook on the RHEL nodes, with this Ansible inventory [default: a gate
+    /// asks you to run it]
+    #[arg(long, value_name = "FILE")]
+    rhel_inventory: Option<PathBuf>,
+    /// Directory of openshift-ansible [default: /usr/share/ansible/openshift-ansible]
+    #[arg(long, value_name = "DIR")]
+    rhel_playbooks: Option<PathBuf>,
+}
+
+impl RhelArgs {
+    /// A rehearsal has no person to run the playbook, and the simulator takes any inventory.
+    pub(super) fn terms(&self, is_rehearsal: bool) -> Option<RhelTerms> {
+        let simulated = || is_rehearsal.then(|| "/simulated/hosts".to_owned());
+        let terms = RhelTerms {
+            inventory: self.rhel_inventory.as_deref().map(whole).or_else(simulated),
+            playbooks: self.rhel_playbooks.as_deref().map(whole),
+        };
+        (terms != RhelTerms::default()).then_some(terms)
+    }
+}

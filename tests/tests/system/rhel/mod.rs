@@ -1,0 +1,336 @@
+//! Updates of clusters with RHEL workers.
+
+mod real;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_engine::control::Action;
+use windlass_sim::check::rhel_updated;
+use windlass_sim::rhel::{PLAYBOOK, PlaybookFault};
+use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NODES};
+use windlass_sim::{ClusterShape, Scenario, Sim};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs};
+
+const GATES: [&str; 5] = [
+    "ack-hop-1",
+    "ack-hop-2",
+    "release-pool-worker",
+    "release-pool-workerpool-first",
+    "rhel-pool-worker",
+];
+
+/// `worker-0` and `worker-2` run RHEL.
+fn shape(workers: usize, stalls: bool) -> ClusterShape {
+    let shape = ClusterShape::default().with_pools(&format!("worker={workers}"));
+    let mut shape = shape.expect("a shape").with_rhel();
+    shape.add_ons.rhel.stalls = stalls;
+    shape.workloads_per_node = 2;
+    shape
+}
+
+fn eus(mut terms: Value) -> Value {
+    if terms["rhel"].is_null() {
+        terms["rhel"] = json!({"inventory": "/hosts"});
+    }
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms})
+}
+
+fn gates() -> Vec<String> {
+    GATES.map(str::to_owned).to_vec()
+}
+
+fn cluster(workers: usize, stalls: bool) -> TestCluster {
+    TestCluster::new("eus-update", shape(workers, stalls), Scenario::calm())
+}
+
+async fn start(cluster: &TestCluster, input: &Value) {
+    let approvals = gates();
+    let started = cluster.start(input, &approvals, None, None).await;
+    started.expect("the worker runs");
+}
+
+/// Returns the text of the gate at which the run waits.
+#[track_caller]
+fn at_gate(cluster: &TestCluster, gate: &str) -> String {
+    let expected = RunOutcome::AtGates(vec![gate.to_owned()]);
+    assert_eq!(cluster.ending(), expected, "{}", cluster.last_failure());
+    cluster.gate_text(gate)
+}
+
+/// Returns the run's error.
+async fn reject(cluster: &TestCluster, gate: &str) -> String {
+    at_gate(cluster, gate);
+    let gate = gate.to_owned();
+    let sent = cluster.send(Action::Reject { gate });
+    sent.expect("the journal works").expect("the gate is open");
+    cluster.resume(None).await.expect("the worker runs");
+    format!("{:?}", cluster.ending())
+}
+
+fn playbooks(sim: &Sim) -> Vec<String> {
+    sim.rhel().runs().into_iter().map(|run| run.node).collect()
+}
+
+fn assert_updated(sim: &Sim) {
+    assert_eq!(rhel_updated(sim), []);
+    for node in sim.store().list(&NODES) {
+        let annotations = node["metadata"]["annotations"].to_string();
+        assert!(!annotations.contains("\"windlass.dev/"), "{annotations}");
+        assert_ne!(node["spec"]["unschedulable"], true);
+    }
+}
+
+async fn assert_finished(cluster: &TestCluster, expect: &[&str]) {
+    let ending = cluster.ending();
+    assert_eq!(ending, RunOutcome::Completed, "{}", cluster.last_failure());
+    assert_eq!(playbooks(&cluster.sim), expect);
+    assert_updated(&cluster.sim);
+    assert!(cluster.state().is_some_and(|run| run.held.is_empty()));
+    assert_rule(cluster, "RHEL").await;
+}
+
+/// Panics as soon as more workers are out of service than the pool's one.
+async fn watch_workers(sim: &Sim) {
+    let is_out = |node: &Value| {
+        let mut conditions = node["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        node["spec"]["unschedulable"] == true
+            || conditions.any(|it| it["type"] == "Ready" && it["status"] != "True")
+    };
+    let mut changes = sim.store().changes();
+    loop {
+        changes.changed().await.expect("the store is alive");
+        let nodes = sim.store().list(&NODES);
+        let out = nodes.iter().filter(|node| is_out(node));
+        let out = out.filter_map(|node| node["metadata"]["name"].as_str());
+        let out: Vec<&str> = out.filter(|name| name.starts_with("worker")).collect();
+        assert!(out.len() <= 1, "{out:?} are out of service at once");
+    }
+}
+
+/// What a person does at the gate.
+async fn run_by_hand(sim: &Sim, node: &str) {
+    let runs = sim.rhel().runs().len();
+    let run = |node: &mut Value| node["metadata"]["annotations"][PLAYBOOK] = json!("run");
+    (sim.store().modify(&NODES, None, node, run)).expect("the node exists");
+    while (sim.rhel().runs().get(runs)).is_none_or(|run| run.exit.is_none()) {
+        sim.clock().sleep(Duration::from_secs(30)).await;
+    }
+}
+
+fn proof(stalls: bool) -> Proof {
+    Proof {
+        workflow: "eus-update",
+        input: eus(json!({})),
+        approvals: gates(),
+        shape: shape(2, stalls),
+        hooks: Hooks {
+            since: Some("find-rhel-host"),
+            // The mark has the number of its step, and PDBs decide the order of evictions.
+            effect: |effect| {
+                let start = effect.split("windlass.dev/playbook").next()?;
+                (!effect.contains("/eviction")).then(|| start.to_owned())
+            },
+            after: |cluster| {
+                Box::pin(async {
+                    assert_eq!(playbooks(&cluster.sim), ["worker-0"]);
+                    assert_updated(&cluster.sim);
+                })
+            },
+            ..Hooks::default()
+        },
+    }
+}
+
+proofs!(returning, proof(false), |cluster, what| {
+    assert!(playbooks(&cluster.sim).len() <= 1, "{what}");
+});
+
+proofs!(stalling, proof(true), [crash_at_every_append]);
+
+/// Catches: a playbook beside one of the daemon's reboots, outside a window, or after the soak.
+#[tokio::test(start_paused = true)]
+async fn waves_and_rounds_keep_to_the_pools_limit_over_several_nights() {
+    let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    let input = eus(json!({
+        "windows": {"zone": "UTC", "slots": [{"days": days, "from": "01:00", "until": "02:00"}]},
+        "rounds": true,
+        "estimates": {
+            "hop": {"p50_seconds": 1800, "p90_seconds": 2400},
+            "node": {"p50_seconds": 360, "p90_seconds": 720},
+            "source": [],
+        },
+        "canary": {"waves": [{"name": "first", "select": {"nodes": ["worker-2"]}}], "soak_minutes": 10},
+    }));
+    for stalls in [false, true] {
+        let cluster = cluster(5, stalls);
+        tokio::select! {
+            () = start(&cluster, &input) => {}
+            () = watch_workers(&cluster.sim) => {}
+        }
+        assert_finished(&cluster, &["worker-2", "worker-0"]).await;
+        let runs = cluster.sim.rhel().runs();
+        let hours: Vec<_> = runs
+            .iter()
+            .map(|it| it.began.format("%H").to_string())
+            .collect();
+        assert_eq!(hours, ["01", "01"]);
+        assert_ne!(runs[0].began.date_naive(), runs[1].began.date_naive());
+    }
+}
+
+/// Catches: a node that is down gets the playbook by day, or stays down without a word.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_down_at_the_close_calls_a_person_and_waits_for_the_next_window() {
+    let slots = json!([{"days": ["mon", "wed"], "from": "00:00", "until": "24:00"}]);
+    let input = eus(json!({"windows": {"zone": "UTC", "slots": slots}, "rounds": true}));
+    let cluster = cluster(2, true);
+    let sim = &cluster.sim;
+    let crash = async {
+        while sim.disruptions().iter().all(|it| it.node != "worker-0") {
+            sim.clock().sleep(Duration::from_secs(30)).await;
+        }
+        cluster.journal.fail_after(0);
+    };
+    tokio::join!(start(&cluster, &input), crash);
+    sim.clock().sleep(Duration::from_secs(24 * 3600)).await;
+    cluster.resume(None).await.unwrap();
+    assert!(at_gate(&cluster, "overrun-pool-worker").contains("worker-0"));
+    cluster.approve("overrun-pool-worker").await.unwrap();
+    assert_finished(&cluster, &["worker-0"]).await;
+    let began = sim.rhel().runs()[0].began;
+    assert_eq!(began.format("%a %H").to_string(), "Wed 00");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_patch_update_runs_the_playbook_too_and_its_plan_says_so() {
+    let cluster = TestCluster::new("cluster-update", shape(3, false), Scenario::calm());
+    let terms = json!({"rhel": {"inventory": "/hosts"}});
+    let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
+    let plan = cluster.plan(&input).await.unwrap();
+    let steps = plan.steps.iter();
+    let steps: Vec<_> = steps
+        .filter(|it| it.summary.contains("reboots again"))
+        .collect();
+    assert_eq!(steps.len(), 2);
+    assert!(steps[0].p50_seconds > 10 * 60);
+    assert!(plan.warnings.iter().any(|it| it.contains("RPM signatures")));
+    tokio::select! {
+        () = start(&cluster, &input) => {}
+        () = watch_workers(&cluster.sim) => {}
+    }
+    assert_finished(&cluster, &["worker-0", "worker-2"]).await;
+}
+
+/// Catches: the exit code decides.
+#[tokio::test(start_paused = true)]
+async fn the_node_decides_whether_the_playbook_has_worked() {
+    let cluster = cluster(3, false);
+    let hosts = cluster.sim.rhel();
+    hosts.withhold_packages("worker-2");
+    hosts.fail_next("worker-0", PlaybookFault::SkipsWork);
+    hosts.fail_next("worker-0", PlaybookFault::Ready);
+    hosts.fail_next("worker-2", PlaybookFault::PostHook);
+    start(&cluster, &eus(json!({}))).await;
+    let text = at_gate(&cluster, "release-pool-worker");
+    assert!(
+        text.contains("worker-2.harbour.example.com lack OpenShift 4.18"),
+        "{text}"
+    );
+    cluster.approve("release-pool-worker").await.unwrap();
+    for said in [
+        "exit code 0, and node worker-0 reports no reboot",
+        "is not ready",
+    ] {
+        let text = at_gate(&cluster, "retry-playbook-worker-0");
+        assert!(text.contains(said), "{text}");
+        cluster.approve("retry-playbook-worker-0").await.unwrap();
+    }
+    assert!(at_gate(&cluster, "retry-playbook-worker-2").contains("lack OpenShift 4.18"));
+    let worker = cluster.sim.store().get(&NODES, None, "worker-2").unwrap();
+    assert_ne!(worker["spec"]["unschedulable"], true);
+    hosts.offer_packages("worker-2");
+    cluster.approve("retry-playbook-worker-2").await.unwrap();
+    let ended = format!("{:?}", cluster.state().unwrap().ended);
+    assert!(
+        ended.contains("Node worker-2 is updated, although"),
+        "{ended}"
+    );
+    assert_finished(&cluster, &["worker-0", "worker-0", "worker-0", "worker-2"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_an_inventory_a_gate_shows_the_command_and_the_next_run_finishes() {
+    let cluster = cluster(3, false);
+    start(&cluster, &eus(json!({"rhel": {}}))).await;
+    let gate = "playbook-pool-worker";
+    let command = "ansible-playbook -i INVENTORY --limit worker-0,worker-2 playbooks/upgrade.yml";
+    assert!(at_gate(&cluster, gate).contains(command));
+    run_by_hand(&cluster.sim, "worker-0").await;
+    cluster.approve(gate).await.unwrap();
+    assert!(at_gate(&cluster, gate).contains("node worker-2 runs kubelet v1.29"));
+    let error = reject(&cluster, gate).await;
+    assert!(
+        error.contains("need the playbook: worker-2 (kubelet v1.29"),
+        "{error}"
+    );
+
+    let cluster = cluster.next_run("eus-update");
+    start(&cluster, &eus(json!({}))).await;
+    assert_finished(&cluster, &["worker-0", "worker-2"]).await;
+}
+
+/// Catches: the next run is blocked by the node that it is to repair.
+#[tokio::test(start_paused = true)]
+async fn the_next_run_brings_back_a_node_that_was_left_down() {
+    let slots = json!([{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}]);
+    let in_rounds = json!({"windows": {"zone": "UTC", "slots": slots}, "rounds": true});
+    for terms in [json!({}), in_rounds] {
+        let input = eus(terms);
+        let cluster = cluster(3, true);
+        (cluster.sim.rhel()).fail_next("worker-0", PlaybookFault::Packages);
+        start(&cluster, &input).await;
+        let error = reject(&cluster, "retry-playbook-worker-0").await;
+        assert!(error.contains(", down)"), "{error}");
+        let checks = cluster.sim.store().list(&MACHINEHEALTHCHECKS);
+        assert!(checks.iter().any(|it| it.to_string().contains("windlass/")));
+
+        let cluster = cluster.next_run("eus-update");
+        assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+        start(&cluster, &input).await;
+        assert!(at_gate(&cluster, "rhel-pool-worker").contains("make sure that it has ended"));
+        cluster.approve("rhel-pool-worker").await.unwrap();
+        let mut runs = playbooks(&cluster.sim);
+        runs.sort();
+        assert_eq!(runs, ["worker-0", "worker-0", "worker-2"]);
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        assert_updated(&cluster.sim);
+    }
+}
+
+/// Catches: a playbook in doubt is started again.
+#[tokio::test(start_paused = true)]
+async fn a_playbook_that_fails_unseen_parks_the_run() {
+    let cluster = cluster(2, false);
+    let sim = &cluster.sim;
+    sim.rhel().fail_next("worker-0", PlaybookFault::Packages);
+    let input = eus(json!({}));
+    let crash = async {
+        while playbooks(sim).is_empty() {
+            sim.clock().sleep(Duration::from_secs(30)).await;
+        }
+        cluster.journal.fail_after(0);
+    };
+    tokio::join!(start(&cluster, &input), crash);
+    cluster.resume(None).await.unwrap();
+    let ending = format!("{:?}", cluster.ending());
+    assert!(ending.starts_with("Parked"), "{ending}");
+    assert!(
+        ending.contains("node worker-0 reports no reboot"),
+        "{ending}"
+    );
+    assert_eq!(playbooks(sim), ["worker-0"]);
+}

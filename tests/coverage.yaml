@@ -22,6 +22,12 @@ reasons:
   not_in: [hosted-update]
   because: hosted-path, hosted-supported, hosted-images and hosted-health judge these from the
     HostedCluster, and the run asks for each acknowledgement.
+- checks: [mirror, release-signature]
+  not_in: [migrations, central, hosted-without-drains, hosted-pool-replace]
+  because: They judge a new release, and these workflows request none.
+- checks: [mirror, release-signature]
+  not_in: [hosted-update]
+  because: hosted-images asks the mirrors. HyperShift verifies no signature of a release.
 - checks: [credentials, os-images]
   not_in: [hosted-update]
   because: They read the objects of the cloud-credential and machine-config operators. HyperShift

@@ -7,7 +7,7 @@ use windlass_activities::operators::Forecast;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
-use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::update::release::Minor;
 use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, UpdateTarget, Wanted};
 use windlass_cluster::Channel;
 use windlass_cluster::shell::quote;
@@ -20,7 +20,7 @@ use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
 use crate::steps::rhel::{self, RhelNodes};
-use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
+use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
 
@@ -66,14 +66,13 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 /// Updates the cluster to one release.
 pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
     let target = resolve_target(&run, &input).await?;
-    let shown = preflight(&run, checks(&run, &input, &target)).await?;
+    let mut findings = preflight(&run, checks(&run, &input, &target)).await?;
     backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
-    if target.disconnected {
-        check_disconnected(&run, &target).await?;
-    }
+    check_in_earlier_builds(&run, &target).await?;
     let hop = (target.release != target.from).then(|| hop_to(&target));
+    (findings.check_mirror(&run, &input.terms, hop.as_slice())).await?;
     let forecast = forecast_update(&run, &input.terms, &target.from, hop.as_slice()).await?;
-    let update = input.update(&run, &target, shown, &forecast);
+    let update = input.update(&run, &target, findings, &forecast);
     update.check_rhel_nodes(hop.as_ref()).await?;
     let Some(hop) = hop else {
         // An earlier run has updated the control plane.
@@ -101,23 +100,36 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
 }
 
 impl ClusterUpdate {
+    pub fn resolve_target(&self) -> ResolveTarget {
+        ResolveTarget {
+            channel: self.channel.clone(),
+            wanted: self.wanted.clone(),
+            accept_risks: self.terms.accepted_risks.clone(),
+            upstream: self.terms.upstream.clone(),
+            graphs: self.terms.graphs.clone(),
+            registry: self.terms.registry.clone(),
+        }
+    }
+
     fn update<'a>(
         &'a self,
         run: &'a Run,
         target: &'a UpdateTarget,
-        shown: String,
+        findings: PreflightOutcome,
         forecast: &'a Forecast,
     ) -> Update<'a> {
-        continued_by(run, continue_command(&target.release));
+        continued_by(run, continue_command(target));
         // A digest-only release is not in any update list.
-        let offered = target.release.is_named() && !target.disconnected;
+        let offered = target.release.is_named() && !target.disconnected && !target.is_unlisted;
         Update {
             run,
             terms: &self.terms,
             from: &target.from,
             hops: &[],
             channel: target.channel.as_ref().filter(|_| offered),
-            shown,
+            shown: findings.shown,
+            mirror: findings.mirror,
+            by_digest: target.is_unlisted,
             operators: Operators::of_update(run, &self.terms, forecast),
             hops_pause_checks: OnceLock::new(),
             rhel: RhelNodes::default(),
@@ -138,6 +150,7 @@ fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight 
     let minor = hop_to(target).minor;
     let mut checks = input.terms.preflight(minor, input.pause_days, run.now());
     checks.hops = vec![minor];
+    checks.by_digest = target.is_unlisted;
     checks.releases = vec![target.release.clone()];
     checks
         .longest_step
@@ -148,20 +161,18 @@ fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight 
 /// Fails if the release differs from the planned one.
 async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<UpdateTarget> {
     run.status("checking the cluster before anything is changed");
-    let found = run
-        .step(ResolveTarget {
-            channel: input.channel.clone(),
-            wanted: input.wanted.clone(),
-            accept_risks: input.terms.accepted_risks.clone(),
-            upstream: input.terms.upstream.clone(),
-            graphs: input.terms.graphs.clone(),
-        })
-        .await;
+    let found = run.step(input.resolve_target()).await;
     let target = match (&input.planned, found) {
         // The list was readable at plan time, and the cluster must still offer the release before
         // the hop.
         (Some(planned), Err(WorkflowError::Activity { error, .. }))
             if UNREAD.contains(&error.code.as_str()) && run.patched("plan-without-graph") =>
+        {
+            planned.clone()
+        }
+        // Only the machine of the plan could read the release image.
+        (Some(planned), Ok(found))
+            if planned.is_unlisted && planned.release.is_named() && !found.release.is_named() =>
         {
             planned.clone()
         }
@@ -171,6 +182,7 @@ async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<Upda
         .planned
         .as_ref()
         .filter(|planned| planned.release != target.release)
+        .filter(|planned| planned.release.is_named() || !target.is_unlisted)
     {
         return Err(WorkflowError::Failed(format!(
             "the release on offer has changed since the plan: planned {}, now {}. Nothing was \
@@ -182,7 +194,11 @@ async fn resolve_target(run: &Run, input: &ClusterUpdate) -> WorkflowResult<Upda
     Ok(target)
 }
 
-async fn check_disconnected(run: &Run, target: &UpdateTarget) -> WorkflowResult<()> {
+/// Their targets do not say that they are unlisted.
+async fn check_in_earlier_builds(run: &Run, target: &UpdateTarget) -> WorkflowResult<()> {
+    if !target.disconnected || target.is_unlisted {
+        return Ok(());
+    }
     let there = run
         .step(CheckDisconnected {
             release: target.release.clone(),
@@ -203,8 +219,9 @@ async fn check_disconnected(run: &Run, target: &UpdateTarget) -> WorkflowResult<
 }
 
 /// The command that continues an update of this kind.
-fn continue_command(release: &Release) -> String {
-    if release.is_named() {
+fn continue_command(target: &UpdateTarget) -> String {
+    let release = &target.release;
+    if release.is_named() && !target.is_unlisted {
         format!("windlass start cluster-update --to {}", release.version)
     } else {
         format!(

@@ -11,7 +11,8 @@ use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
 use windlass_activities::update::release::Minor;
 use windlass_cluster::Channel;
-use windlass_engine::{WorkflowError, WorkflowResult};
+use windlass_cluster::shell::quote;
+use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
@@ -20,7 +21,7 @@ use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
 use crate::steps::rhel::{self, RhelNodes};
-use crate::steps::update::{self, Update, UpdateReport, continued_by, preflight};
+use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
 
@@ -31,6 +32,9 @@ pub struct EusUpdate {
     pub channel: Channel,
     /// The target minor release: `4.18`.
     pub target: Minor,
+    /// The release of each hop by digest. The channel is then neither read nor set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
     /// How many days the pools may stay paused; certificates must outlast them.
     pub pause_days: u32,
     /// The releases pinned and shown in the plan. The run stops if the cluster no longer offers
@@ -39,6 +43,28 @@ pub struct EusUpdate {
     pub planned: Option<UpdatePath>,
     #[serde(default, skip_serializing_if = "Terms::is_default")]
     pub terms: Terms,
+}
+
+impl EusUpdate {
+    /// The checks that need no pinned releases.
+    pub fn preflight(&self, now: Timestamp) -> Preflight {
+        Preflight {
+            by_digest: !self.images.is_empty(),
+            ..self.terms.preflight(self.target, self.pause_days, now)
+        }
+    }
+
+    pub fn resolve_path(&self) -> ResolvePath {
+        ResolvePath {
+            channel: self.channel.clone(),
+            target: self.target,
+            accept_risks: self.terms.accepted_risks.clone(),
+            upstream: self.terms.upstream.clone(),
+            graphs: self.terms.graphs.clone(),
+            images: self.images.clone(),
+            registry: self.terms.registry.clone(),
+        }
+    }
 }
 
 pub(crate) const EUS_UPDATE: Declaration = Declaration {
@@ -64,9 +90,10 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 
 /// Updates from one EUS release to the next.
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
-    let findings = preflight(&run, checks(&run, &input)).await?;
+    let mut findings = preflight(&run, checks(&run, &input)).await?;
     backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
     let path = pin_releases(&run, &input).await?;
+    (findings.check_mirror(&run, &input.terms, &path.hops)).await?;
     let forecast = forecast_update(&run, &input.terms, &path.from, &path.hops).await?;
     let update = update_along(&run, &input, &path, findings, &forecast);
     update.check_rhel_nodes(path.hops.last()).await?;
@@ -76,7 +103,7 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
     };
     let slot = update.approve_first_slot().await?;
     let mut first_hop = update.approve_first_hop_and_await_window(first).await?;
-    update.set_channel(Some(&input.channel)).await?;
+    update.set_channel(update.channel).await?;
     let waves = update.form_canary_waves().await?;
     let pools = update.pause_health_checks_and_pools(&waves).await?;
 
@@ -106,18 +133,25 @@ fn update_along<'a>(
     run: &'a Run,
     input: &'a EusUpdate,
     path: &'a UpdatePath,
-    shown: String,
+    findings: PreflightOutcome,
     forecast: &'a Forecast,
 ) -> Update<'a> {
     let target = input.target;
-    continued_by(run, format!("windlass start eus-update --to {target}"));
+    let images = input.images.iter().map(quote);
+    let images: String = images.flat_map(|it| [" --to-image ".into(), it]).collect();
+    continued_by(
+        run,
+        format!("windlass start eus-update --to {target}{images}"),
+    );
     Update {
         run,
         terms: &input.terms,
         from: &path.from,
         hops: &path.hops,
-        channel: Some(&input.channel),
-        shown,
+        channel: input.images.is_empty().then_some(&input.channel),
+        shown: findings.shown,
+        mirror: findings.mirror,
+        by_digest: !input.images.is_empty(),
         operators: Operators::of_update(run, &input.terms, forecast),
         hops_pause_checks: OnceLock::new(),
         rhel: RhelNodes::default(),
@@ -125,9 +159,7 @@ fn update_along<'a>(
 }
 
 fn checks(run: &Run, input: &EusUpdate) -> Preflight {
-    let mut preflight = input
-        .terms
-        .preflight(input.target, input.pause_days, run.now());
+    let mut preflight = input.preflight(run.now());
     if let Some(planned) = &input.planned
         && run.patched("preflight-of-releases")
     {
@@ -142,17 +174,10 @@ fn checks(run: &Run, input: &EusUpdate) -> Preflight {
 
 /// Pins the releases by digest, and stops if they differ from the plan's.
 async fn pin_releases(run: &Run, input: &EusUpdate) -> WorkflowResult<UpdatePath> {
-    let resolve = ResolvePath {
-        channel: input.channel.clone(),
-        target: input.target,
-        accept_risks: input.terms.accepted_risks.clone(),
-        upstream: input
-            .terms
-            .upstream
-            .clone()
-            .filter(|_| run.patched("path-from-upstream")),
-        graphs: input.terms.graphs.clone(),
-    };
+    let mut resolve = input.resolve_path();
+    resolve
+        .upstream
+        .take_if(|_| !run.patched("path-from-upstream"));
     let found = run.step(resolve).await;
     match (&input.planned, found) {
         (None, found) => found,

@@ -119,6 +119,7 @@ mod tests {
             "upstream": "Xc",
             "graphs": ["Xd"],
             "rhel": {"inventory": "Xr", "playbooks": "Xs"},
+            "registry": {"auth_file": "Xx", "ca_file": "Xy"},
             "etcd_backup": {"dir": "Xm", "upload": "Xn", "access": {"ssh": {"user": "Xo"}}},
         });
         let ssh = json!({"ssh": {"user": "X1"}});

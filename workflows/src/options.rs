@@ -108,6 +108,7 @@ impl From<Terms> for Options {
             local.add(format!("request the update graph from {url}"));
         }
         local.graphs(&terms.graphs);
+        local.registries(&terms.registry);
         if let Some(CredentialsSpec {
             manifests_dir: Some(dir),
             use_commands,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::backup::BackupTerms;
 use windlass_activities::operators::OperatorTerms;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
+use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
@@ -61,6 +62,9 @@ pub struct Terms {
     /// Saved graph files, used instead of the update service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
+    /// How this machine reads the mirror registry.
+    #[serde(skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
     /// Whether certificates and pause ages are watched while pools are paused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deadlines: bool,

@@ -80,14 +80,16 @@ pub fn catalogue() -> Vec<Check> {
         hosted: OptionalRead::Seen(vec![HostedCluster::default()]),
         ..Facts::default()
     };
-    judge(
+    let mut checks = judge(
         &facts,
         &Preflight {
             enforce_pause: true,
             ..Preflight::new(crate::update::release::Minor::new(4, 18), 0)
         },
     )
-    .checks
+    .checks;
+    checks.extend(crate::update::mirrored::catalogue());
+    checks
 }
 
 /// Resolves a check ID or number to IDs; a number may cover two checks.

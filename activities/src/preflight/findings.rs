@@ -58,6 +58,7 @@ impl PlanFindings {
             checks: checks.map(|check| check.accepted(accepted)).collect(),
             drains: self.drains.clone(),
             at_once: self.at_once.clone(),
+            has_mirror_rules: false,
         }
     }
 

@@ -12,6 +12,7 @@ use crate::update::release::{Minor, Release};
 
 /// Checks whether a cluster is ready for an EUS-to-EUS update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub struct Preflight {
     pub target: Minor,
     /// How long pools may stay paused.
@@ -22,6 +23,9 @@ pub struct Preflight {
     /// The releases that are pinned already.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub releases: Vec<Release>,
+    /// Whether the releases come from no update service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_digest: bool,
     /// The longest maintenance window; none if there are no windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_seconds: Option<u64>,
@@ -81,6 +85,7 @@ impl Preflight {
             pause_days,
             hops: Vec::new(),
             releases: Vec::new(),
+            by_digest: false,
             window_seconds: None,
             longest_step: None,
             accepted_risks: Vec::new(),

@@ -28,7 +28,7 @@ mod workloads;
 
 pub use accept::{NotAcceptable, acceptable, catalogue, why_firm};
 pub use check::{AcceptedCheck, Check, CheckVerdict};
-pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage, SignatureStatus};
+pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};
 pub use findings::PlanFindings;
 pub use input::{LongestStep, Preflight};
@@ -116,6 +116,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
         checks: checks.collect(),
         drains: predict(facts),
         at_once: capacity::allowed_at_once(facts, plan),
+        has_mirror_rules: facts.has_mirror_rules.seen() == Some(&true),
     }
 }
 

@@ -13,6 +13,11 @@ use crate::update::release::Minor;
 /// before the first hop.
 pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
+    let title = "there is an update path to the target";
+    if plan.by_digest {
+        found.fine("the releases are given by digest, so no update service is needed");
+        return found.judge("path", title, "");
+    }
     let version = &facts.version;
     let last = plan.last_hop();
     if let Some(refused) = version
@@ -61,7 +66,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     }
     found.judge(
         "path",
-        "there is an update path to the target",
+        title,
         "choose a channel that has the target with --channel, or fix the connection to the update \
          service (`oc adm upgrade`)",
     )
@@ -265,9 +270,8 @@ impl CheckFindings {
 /// Node disk space needed for a release image plus the OS image.
 const DISK_GIBIBYTES: i128 = 20;
 
-/// Nodes have room for the new images (F8), and a disconnected cluster has each release's signature
-/// and mirrors (F23).
-pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
+/// Nodes have room for the new images (F8).
+pub(super) fn images(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
@@ -293,32 +297,17 @@ pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
             )]);
         }
     }
-    for signed in facts.signed.all() {
-        found.warn(
-            signed
-                .lacking
-                .iter()
-                .map(|lack| format!("{}: {lack}", signed.release)),
-        );
-    }
-    found.unread("signatures and mirrors", &facts.signed);
+    found.unread("signatures and mirrors", &facts.has_mirror_rules);
     if facts.nodes.len() == 1 {
         found.fine(
             "single node: pull the release's images before the window, because everything is \
              down during the update",
         );
     }
-    found.fine(match facts.signed.all().len() {
-        0 if plan.releases.is_empty() || facts.signed.seen().is_none() => {
-            "all nodes have enough disk space".to_owned()
-        }
-        count => format!(
-            "all nodes have enough disk space; releases with signature and mirrors: {count}"
-        ),
-    });
+    found.fine("all nodes have enough disk space");
     found.judge(
         "images",
         "nodes can fetch the new images",
-        "free disk space on these nodes; mirror what is missing before any pool is paused",
+        "free disk space on these nodes",
     )
 }

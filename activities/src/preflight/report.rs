@@ -19,6 +19,9 @@ pub struct PreflightReport {
     /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub at_once: std::collections::BTreeMap<String, u32>,
+    /// If so, an update asks the mirrors for its releases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_mirror_rules: bool,
 }
 
 impl PreflightReport {

@@ -7,6 +7,7 @@ use flate2::read::MultiGzDecoder;
 use semver::Version;
 use serde::Deserialize;
 use serde_json::Value;
+use serde_saphyr::{DuplicateKeyPolicy, Options};
 
 use super::{Image, Registries, RegistryError, Repository};
 
@@ -69,7 +70,8 @@ impl Registries<'_> {
         let Some((config, layer)) = config.zip(self.blob(repository, &last.digest).await?) else {
             return Ok(None);
         };
-        let invalid = |why| RegistryError::invalid(format!("{image} is no release image: {why}"));
+        let invalid =
+            |why| RegistryError::invalid(format!("{image} is not a release image: {why}"));
         let config: Value = serde_json::from_slice(&config).unwrap_or_default();
         let own = config["architecture"].as_str().unwrap_or_default();
         Ok(Some(Payload {
@@ -106,7 +108,10 @@ impl Payload {
         let previous = metadata.previous.into_iter().flatten();
         let mut objects: Vec<Value> = Vec::new();
         for (name, text) in &files {
-            let documents = serde_saphyr::from_multiple::<Value>(text);
+            // The vendor's ConfigMap of keys names its namespace twice.
+            let mut options = Options::default();
+            options.duplicate_keys = DuplicateKeyPolicy::LastWins;
+            let documents = serde_saphyr::from_multiple_with_options::<Value>(text, options);
             objects.extend(documents.map_err(|_| format!("its {name:?} is not valid YAML"))?);
         }
         Ok(Self {
@@ -138,7 +143,8 @@ fn relevant_files(layer: &[u8]) -> std::io::Result<BTreeMap<String, String>> {
         let mut bytes = Vec::new();
         entry.take(LARGEST_FILE).read_to_end(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes);
-        let has_policy = text.contains(POLICY) && !text.contains("CustomResourceDefinition");
+        let is_kind = |line: &str| line.contains("kind") && line.contains(POLICY);
+        let has_policy = text.lines().any(is_kind) && !text.contains("CustomResourceDefinition");
         let is_relevant = matches!(name, "image-references" | "release-metadata")
             || has_policy
             || text.contains(VERIFICATION);
@@ -223,7 +229,7 @@ mod tests {
         let cli = format!("a.example.com/art@{}", Digest::of(b"cli"));
         let tags = json!({"spec": {"tags": [{"name": "cli", "from": {"name": cli}}]}}).to_string();
         let keys = format!(
-            "kind: ConfigMap\nmetadata: {{annotations: {{{VERIFICATION}: ''}}}}\n\
+            "kind: ConfigMap\nkind: ConfigMap\nmetadata: {{annotations: {{{VERIFICATION}: ''}}}}\n\
              data: {{store-a: ' https://a.example.com/s ', verifier-public-key-a: KEY}}"
         );
         let policies = format!(

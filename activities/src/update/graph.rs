@@ -13,7 +13,7 @@ use windlass_cluster::views::ConditionalRisk;
 use crate::update::release::{Minor, Release};
 
 /// Error codes meaning that the update could not be looked up, not that it is invalid.
-pub const UNREAD: [&str; 3] = ["no-graph", "no-list", "saved-graph"];
+pub const UNREAD: [&str; 4] = ["no-graph", "no-list", "no-payload", "saved-graph"];
 
 /// Releases and the edges between them.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]

@@ -20,6 +20,7 @@ pub(crate) mod image_mode;
 pub mod inventory;
 pub mod machine_health;
 pub mod max_unavailable;
+pub mod mirrored;
 pub mod node_health;
 pub mod path;
 pub mod pending;

@@ -8,6 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, Permission, READ_GRAPH, READ_VERSION};
+use crate::registry::RegistryAccess;
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, service};
 use crate::update::machine_health::is_any_left_paused;
@@ -30,6 +31,12 @@ pub struct ResolvePath {
     /// Saved graph files to use instead of the service.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
+    /// The release of each hop by digest, instead of the newest ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
+    /// For reading releases that are given by digest.
+    #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
 }
 
 /// The path of an EUS-to-EUS update.
@@ -62,6 +69,9 @@ impl Activity for ResolvePath {
     type Output = UpdatePath;
 
     fn summary(&self) -> String {
+        if !self.images.is_empty() {
+            return format!("resolve the update path to {} by digest", self.target);
+        }
         format!(
             "resolve the update path to {} in channel {}",
             self.target, self.channel
@@ -80,6 +90,9 @@ impl Activity for ResolvePath {
         }
         if is_at_target {
             return Ok(self.only_pools(from));
+        }
+        if !self.images.is_empty() {
+            return Box::pin(self.by_digest(cx.world(), &version, from)).await;
         }
         refuse_unoffered(&version, &self.channel)?;
         let query = GraphQuery {
@@ -498,6 +511,8 @@ mod tests {
                 accept_risks: Vec::new(),
                 upstream: None,
                 graphs: Vec::new(),
+                images: Vec::new(),
+                registry: RegistryAccess::default(),
             };
             input.without_graph(version, present(version).unwrap(), "no route")
         };

@@ -22,6 +22,7 @@ use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToS
 use plain::PlainProcedure;
 use terms::TermsArgs;
 use windlass_activities::parse;
+use windlass_activities::registry::Image;
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::Channel;
 use windlass_runner::{
@@ -29,6 +30,8 @@ use windlass_runner::{
     Runner, WorkflowInput,
 };
 use windlass_sim::ClusterShape;
+use windlass_sim::graph::Release;
+use windlass_sim::registry::{eus_path, newest_patch};
 use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
@@ -94,6 +97,10 @@ pub(crate) struct EusUpdateArgs {
     /// Target minor release, the next EUS release after the current one, e.g. 4.18
     #[arg(long, value_name = "MINOR")]
     to: Option<String>,
+    /// The release of a hop by digest, for clusters without an update service:
+    /// registry/repository@sha256:…; once for each hop
+    #[arg(long, value_name = "IMAGE", conflicts_with = "channel")]
+    to_image: Vec<String>,
     /// The update channel [default: eus-MINOR]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -142,7 +149,9 @@ impl Procedure {
     }
 
     /// Fills in rehearsal defaults and prevents requests outside the simulated cluster.
-    pub(crate) fn for_cluster_at(&mut self, version: &str) {
+    pub(crate) fn for_cluster_at(&mut self, shape: &ClusterShape) {
+        let version = &shape.version;
+        let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
         match self {
             Self::EusUpdate(args) => {
                 args.terms.simulated = true;
@@ -150,10 +159,16 @@ impl Procedure {
                 if let (None, Ok(here)) = (&args.to, parse::minor(version)) {
                     args.to = Some(here.next_eus().to_string());
                 }
+                if by_digest && args.to_image.is_empty() {
+                    args.to_image = eus_path(shape).iter().map(Release::image).collect();
+                }
             }
             Self::ClusterUpdate(args) => {
                 args.terms.simulated = true;
                 args.terms.backup.simulated = true;
+                if by_digest && args.to.is_none() && args.to_image.is_none() {
+                    args.to_image = newest_patch(shape).as_ref().map(Release::image);
+                }
                 if args.to_image.is_none() {
                     args.to.get_or_insert_with(|| LATEST.to_owned());
                 }
@@ -352,9 +367,15 @@ impl EusUpdateArgs {
             .channel
             .clone()
             .map_or_else(|| Channel::new(format!("eus-{target}")), Channel::new);
+        let images = words::listed(&self.to_image);
+        let next = "`oc adm release info IMAGE -o jsonpath={.digest}` prints the digest";
+        for image in &images {
+            (image.parse::<Image>()).map_err(|error| Failure::usage(error, next))?;
+        }
         Ok(EusUpdate {
             channel,
             target,
+            images,
             pause_days: self.pause_days,
             planned: None,
             terms: self.terms.terms()?,

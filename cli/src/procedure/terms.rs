@@ -19,6 +19,7 @@ use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
 use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
+use super::registry::RegistryArgs;
 use super::rhel::RhelArgs;
 use super::words::{listed, whole};
 use crate::args::calendar::CalendarArgs;
@@ -66,6 +67,8 @@ pub(crate) struct TermsArgs {
     /// for several channels
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     graph: Vec<PathBuf>,
+    #[command(flatten, next_help_heading = TERMS)]
+    registry: RegistryArgs,
     /// Directory with the manifests of manually managed cloud credentials
     #[arg(long, value_name = "DIR", help_heading = TERMS)]
     credentials_manifests: Option<PathBuf>,
@@ -149,6 +152,7 @@ impl TermsArgs {
             accepted_risks: listed(&self.accept_risk),
             upstream: self.upstream.as_deref().map(service).transpose()?,
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
+            registry: self.registry.access()?,
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
             extras,

@@ -293,3 +293,14 @@ fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal() {
         reported.transcript()
     );
 }
+
+#[test]
+fn a_disconnected_cluster_is_updated_by_digest_with_no_further_option() {
+    let cli = CliHarness::new();
+    let line = "rehearse eus-update --with disconnected --nodes 3+2 --pools worker=2 -o json";
+    let reported = cli.windlass(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let report: serde_json::Value =
+        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+    assert_eq!(report["reboots"]["worker-0"], 1);
+}

@@ -1,11 +1,13 @@
 //! The checks of a workflow, without its plan.
 
 use windlass_activities::operators::ForecastOperators;
-use windlass_activities::preflight::PreflightReport;
+use windlass_activities::preflight::{Check, PreflightReport};
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
+use windlass_activities::update::mirrored::FindMirrored;
 use windlass_activities::update::release::{Minor, present};
 use windlass_activities::update::rhel::{FindRhelNodes, FindRhelProblems};
 use windlass_cluster::views::ClusterVersion;
+use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::plan::draft;
 
 use super::input::WorkflowInput;
@@ -39,8 +41,11 @@ impl Planner {
             if let WorkflowInput::Eus(eus) = &input {
                 // Check before resolving the update path: the cause of an unreachable update
                 // service is a finding too.
-                let preflight = eus.terms.preflight(eus.target, eus.pause_days, clock.now());
-                let mut report = survey.read(preflight).await?;
+                let mut report = survey.read(eus.preflight(clock.now())).await?;
+                if std::mem::take(&mut report.has_mirror_rules) || !eus.images.is_empty() {
+                    report.checks.extend(check_mirror(&survey, eus).await?);
+                    report.checks.sort_by(|a, b| a.number.cmp(&b.number));
+                }
                 if let Some(terms) = eus.terms.operators.clone() {
                     let version = cluster.must_get::<ClusterVersion>(None, "version").await;
                     let from = version.and_then(|version| present(&version));
@@ -77,4 +82,14 @@ impl Planner {
             }
         })
     }
+}
+
+async fn check_mirror(survey: &Survey<'_>, eus: &EusUpdate) -> Result<Vec<Check>, Failure> {
+    let path = match survey.read(eus.resolve_path()).await {
+        Err(why) if eus.images.is_empty() => return Ok(vec![FindMirrored::unpinned(&why.message)]),
+        path => path?,
+    };
+    let find = FindMirrored::of(&path.hops, &eus.terms.registry);
+    let findings = survey.read(find).await?.findings;
+    Ok(findings.report(&eus.terms.accepted_checks).checks)
 }

@@ -4,7 +4,7 @@ use windlass_activities::hosted::update::{CheckHostedUpdate, HostedTarget};
 use windlass_activities::network::NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubernetes};
 use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::update::goal::FindReached;
-use windlass_activities::update::target::{ResolveTarget, Wanted};
+use windlass_activities::update::target::Wanted;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
@@ -59,13 +59,7 @@ impl Planner {
                 }
                 WorkflowInput::Cluster(update) => {
                     cluster.check_openshift()?;
-                    let target = ResolveTarget {
-                        channel: update.channel.clone(),
-                        wanted: update.wanted.clone(),
-                        accept_risks: Vec::new(),
-                        upstream: update.terms.upstream.clone(),
-                        graphs: update.terms.graphs.clone(),
-                    };
+                    let target = update.resolve_target();
                     return survey.read(FindReached::Release(target)).await;
                 }
                 WorkflowInput::Hosted(HOSTED_UPDATE, _) => return self.hosted_reached(input).await,

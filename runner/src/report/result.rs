@@ -60,14 +60,14 @@ fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
 /// Splits a run's error from the follow-up command, which workflows put on its own line.
 pub fn split_next_command(error: &str) -> (String, Option<&str>) {
     // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
-    let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
+    let is_target = |pair: &[&str]| matches!(pair, ["--to" | "--to-image", it] if quote(it) == *it);
+    let is_start = |command: &&str| match &command.split(' ').collect::<Vec<_>>()[..] {
         [
             "windlass",
             "start",
             "eus-update" | "cluster-update",
-            "--to" | "--to-image",
-            target,
-        ] => quote(target) == target,
+            rest @ ..,
+        ] => !rest.is_empty() && rest.chunks(2).all(is_target),
         _ => false,
     };
     let mut lines: Vec<&str> = error.lines().collect();

@@ -11,6 +11,7 @@ use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::HostedShape;
 use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::shape::MirrorShape;
 use windlass_sim::store::ResourceType;
 use windlass_sim::store::policies::WEBHOOKS;
 use windlass_sim::store::resources::{DEPLOYMENTS, HOSTEDCLUSTERS, NETWORKS_CONFIG, PDBS};
@@ -42,7 +43,13 @@ fn scene(workflow: &str) -> (ClusterShape, Value) {
     let update = |mut input: Value| {
         input["pause_days"] = json!(14);
         input["terms"] = json!({"enforce_pause": true});
-        (management("shop"), input)
+        let mut shape = management("shop");
+        shape.mirrors.push(MirrorShape {
+            source: "quay.io/openshift-release-dev".to_owned(),
+            mirrors: vec!["mirror.example.com/ocp".to_owned()],
+            policy: false,
+        });
+        (shape, input)
     };
     let migration = |proof: windlass_tests::Proof| (proof.shape, proof.input);
     match workflow {

@@ -21,6 +21,7 @@ mod connect;
 mod continued;
 mod coverage;
 mod damage;
+mod disconnected;
 mod dry_runs;
 mod egress;
 mod enforce_pause;

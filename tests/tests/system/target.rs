@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{TimeZone, Utc};
+use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo,
 };
@@ -16,7 +17,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp,
     TokioClock,
 };
-use windlass_sim::shape::{CredentialsMode as Mode, CredentialsShape, MirrorShape};
+use windlass_sim::shape::{CredentialsMode as Mode, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 struct Harness {
@@ -78,6 +79,7 @@ impl Harness {
             accept_risks,
             upstream: None,
             graphs: Vec::new(),
+            registry: RegistryAccess::default(),
         })
         .await
     }
@@ -220,35 +222,24 @@ fn update_server_override_is_reverted_unless_changed_externally() {
 }
 
 #[test]
-fn disconnected_update_lists_the_objects_to_create() {
+fn the_check_of_earlier_builds_names_what_is_missing() {
     paused(async {
-        let mirror = |source: &str| MirrorShape {
-            source: source.into(),
-            mirrors: vec!["mirror.example.com/ocp".into()],
-            policy: false,
+        let harness = Harness::new(ClusterShape {
+            disconnected: true,
+            ..ClusterShape::default()
+        })
+        .await;
+        let repository = "quay.io/openshift-release-dev/ocp-release";
+        let release = Release::unnamed(format!("{repository}@sha256:{}", "ab".repeat(32)));
+        let found = harness.run(CheckDisconnected { release }).await.unwrap();
+        let [rule, signature] = &found.findings[..] else {
+            panic!("{found:?}");
         };
-        let check = async |mirrors: Vec<MirrorShape>, findings: usize| {
-            let harness = Harness::new(ClusterShape {
-                disconnected: true,
-                mirrors,
-                ..ClusterShape::default()
-            })
-            .await;
-            let image = format!(
-                "quay.io/openshift-release-dev/ocp-release@sha256:{}",
-                "ab".repeat(32)
-            );
-            let found = harness
-                .run(CheckDisconnected {
-                    release: Release::unnamed(image),
-                })
-                .await
-                .unwrap();
-            assert_eq!(found.findings.len(), findings, "{:?}", found.findings);
-        };
-        check(vec![mirror("quay.io/openshift-release-dev")], 1).await;
-        check(vec![mirror("quay.io/openshift-release-dev/ocp-release")], 2).await;
-        check(Vec::new(), 3).await;
+        assert!(
+            rule.what
+                .contains(&format!("no mirror rule covers {repository}"))
+        );
+        assert!(signature.what.contains("no ConfigMap in"));
     });
 }
 

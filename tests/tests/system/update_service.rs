@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
+use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{
@@ -105,6 +106,8 @@ impl Harness {
             accept_risks: Vec::new(),
             upstream: None,
             graphs: Vec::new(),
+            images: Vec::new(),
+            registry: RegistryAccess::default(),
         }
         .run(cx)
         .await

@@ -17,6 +17,7 @@ use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::backup::LastBackup;
 use super::health_checks::{self, Reboots, pause_health_checks, resume_health_checks};
+use super::mirror::with_evidence;
 use super::update::Update;
 use crate::credentials;
 use crate::run::{Disruption, Rank, Reverted, Run};
@@ -79,8 +80,11 @@ impl Update<'_> {
             first.credentials = self.confirm_credentials(name, &release).await?;
             first.acknowledged = self.confirm_acknowledgements(name, &release).await?;
             // The cluster accepts a new minor release only once it has the acknowledgements.
-            let hop = (self.hop(name, &release, PREPARATION))
-                .checking(move |_| self.check_health(name, false));
+            let next = &release;
+            let hop = (self.hop(name, next, PREPARATION)).checking(move |_| async move {
+                self.check_mirror_again(name, Some(next)).await?;
+                self.check_health(name, false).await
+            });
             let latest_start = self.pull_until_ready(&hop, &release).await?;
             first.latest_start = latest_start.map(|latest| latest.plus(PREPARATION));
         }
@@ -111,6 +115,7 @@ impl Update<'_> {
         };
         let last_backup = &LastBackup::default();
         let check = move |again| async move {
+            self.check_mirror_again(name, Some(release)).await?;
             self.back_up_before(name, last_backup).await?;
             self.check_health(name, self.leaves_minor(release)).await?;
             if again {
@@ -285,12 +290,13 @@ impl Update<'_> {
             return Ok(Vec::new());
         }
         let wanted = self.run.step(ReadGates {}).await?;
-        confirm_gates(self.run, name, release, &wanted.missing).await?;
+        let shown = with_evidence(&wanted.missing, self.mirror.as_ref());
+        confirm_gates(self.run, name, release, &shown).await?;
         Ok(wanted.missing)
     }
 
     async fn check_risks(&self, name: &str, release: &Release) -> WorkflowResult<()> {
-        if !self.terms.accepted_risks.is_empty() {
+        if !self.terms.accepted_risks.is_empty() && !self.by_digest {
             let check = CheckRisks {
                 release: release.clone(),
                 accepted: self.terms.accepted_risks.clone(),

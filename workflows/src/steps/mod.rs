@@ -6,6 +6,7 @@ mod deadlines;
 mod enforce_pause;
 pub(crate) mod forecast;
 pub(crate) mod health_checks;
+pub(crate) mod mirror;
 pub(crate) mod nodes;
 pub(crate) mod operators;
 pub(crate) mod pools;

@@ -123,6 +123,7 @@ impl<'a> Rollout<'a> {
                 let gate = checked.clone();
                 let name = name.clone();
                 async move {
+                    update.check_mirror_again(&name, None).await?;
                     gate.ask_again_if_drains_hang().await?;
                     gate.compare_wave().await?;
                     update.check_health(&name, false).await

@@ -8,6 +8,7 @@ use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::deadline::PausedPool;
 use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::mirrored::MirrorFindings;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;
@@ -53,7 +54,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     }),
     Activities::Optional(
         Purpose::Disconnected,
-        cards! { update::target::{CheckDisconnected} },
+        cards! { update::mirrored::{FindMirrored, FindPruned}, update::target::{CheckDisconnected} },
     ),
     Activities::Optional(
         Purpose::EnforcePause,
@@ -88,21 +89,38 @@ pub(crate) struct Update<'a> {
     pub(crate) channel: Option<&'a Channel>,
     /// The evidence of the preflight, which the plan showed too.
     pub(crate) shown: String,
+    /// What the mirror had at the start, if it was asked.
+    pub(crate) mirror: Option<MirrorFindings>,
+    /// Whether the releases come from no update service.
+    pub(crate) by_digest: bool,
     pub(crate) operators: Operators<'a>,
     /// Whether each hop pauses the health checks for itself. Known once the pools are.
     pub(crate) hops_pause_checks: OnceLock<bool>,
     pub(crate) rhel: RhelNodes,
 }
 
-/// Checks for anything that would stop the update midway. Returns the evidence.
-pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<String> {
+pub(crate) struct PreflightOutcome {
+    /// The evidence, which the plan showed too.
+    pub(crate) shown: String,
+    pub(crate) mirror: Option<MirrorFindings>,
+    /// Never in a run of an earlier build.
+    pub(super) asks_mirror: bool,
+}
+
+/// Checks for anything that would stop the update midway.
+pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<PreflightOutcome> {
+    let by_digest = checks.by_digest;
     run.status("checking the cluster before anything is changed");
     let report = run.step(checks).await?;
     report
         .refuse_blocked()
         .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
     let evidence = report.checks.into_iter().flat_map(|check| check.evidence);
-    Ok(evidence.collect::<Vec<_>>().join("\n"))
+    Ok(PreflightOutcome {
+        shown: evidence.collect::<Vec<_>>().join("\n"),
+        mirror: None,
+        asks_mirror: by_digest || report.has_mirror_rules,
+    })
 }
 
 /// Names the command that continues the update, should the run end with pools still paused.

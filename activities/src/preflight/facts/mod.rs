@@ -92,8 +92,7 @@ pub struct Facts {
     pub replicas: OptionalRead<Vec<ComponentReplicas>>,
     /// The permissions that the run needs and the login lacks.
     pub denied: OptionalRead<Vec<Permission>>,
-    /// Signatures and mirrors of the pinned releases.
-    pub signed: OptionalRead<Vec<SignatureStatus>>,
+    pub has_mirror_rules: OptionalRead<bool>,
     /// How operators get their cloud credentials.
     pub credentials: OptionalRead<CredentialsState>,
     /// The Prometheus result; absent if none is configured.
@@ -117,14 +116,6 @@ pub struct OwnImage {
     pub image: String,
     /// The MachineConfig that names it.
     pub config: Option<String>,
-}
-
-/// A release's missing prerequisites on a disconnected cluster.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SignatureStatus {
-    pub release: String,
-    /// Each missing item, with its remedy.
-    pub lacking: Vec<String>,
 }
 
 /// Signers whose expiry breaks traffic between nodes and the API server.

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::views::{
-    ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator, MachineConfig,
-    Node, RenderedConfig, StatefulSet, View,
+    ConfigMap, Deployment, InstalledOperator, MachineConfig, Node, RenderedConfig, StatefulSet,
+    View,
 };
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
-use super::{ComponentReplicas, Facts, OptionalRead, OwnImage, SignatureStatus, patiently};
+use super::{ComponentReplicas, Facts, OptionalRead, OwnImage, patiently};
 use crate::card::ClusterActivity as _;
 use crate::preflight::input::Preflight;
 use crate::rbac::{self, Permission};
+use crate::registry::MirrorRules;
 use crate::update::credentials::{CredentialsState, ReadCredentials};
 use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};
 use crate::update::machine_health::health_checks;
 use crate::update::node_health::PauseNodeHealthCheck;
-use crate::update::target::CheckDisconnected;
 
 /// Only a handful of rendered configs are in use; each is fetched by name, never listed.
 const RENDERED_LIMIT: usize = 100;
@@ -121,7 +121,8 @@ impl Facts {
             required.extend(PauseNodeHealthCheck::permissions());
         }
         self.denied = OptionalRead::of(patiently!(cx, rbac::lacking(cluster, &required)))?;
-        self.signed = signed(cx, plan).await?;
+        let rules = patiently!(cx, MirrorRules::read(cluster));
+        self.has_mirror_rules = OptionalRead::of(rules.map(|it| it.all().next().is_some()))?;
         self.credentials = credentials(cx).await?;
         self.alerts = alerts(cx, plan.prometheus.as_ref()).await?;
         if let Some(terms) = &plan.alerts {
@@ -252,58 +253,6 @@ async fn replicas(
         }));
     }
     Ok(found)
-}
-
-/// Checks the signature and mirrors of every pinned release.
-async fn signed(
-    cx: &ActivityContext<Cluster>,
-    plan: &Preflight,
-) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
-    let cluster = cx.world();
-    let all = Query::default();
-    let mirrored = || async {
-        Ok::<bool, CallError>(
-            !cluster
-                .list_if_served::<DigestMirrorSet>(&all)
-                .await?
-                .is_empty()
-                || !cluster
-                    .list_if_served::<ContentSourcePolicy>(&all)
-                    .await?
-                    .is_empty(),
-        )
-    };
-    let mirrored = OptionalRead::of(patiently!(cx, mirrored()))?;
-    match mirrored {
-        OptionalRead::Seen(true) => {}
-        // Without mirrors, images and signatures come directly from the vendor.
-        OptionalRead::Seen(false) | OptionalRead::Absent => return Ok(OptionalRead::Absent),
-        OptionalRead::Unreadable(why) => return Ok(OptionalRead::Unreadable(why)),
-    }
-    let mut found = Vec::new();
-    for release in &plan.releases {
-        match patiently!(
-            cx,
-            CheckDisconnected {
-                release: release.clone()
-            }
-            .run(cx.clone())
-        ) {
-            Ok(seen) => found.push(SignatureStatus {
-                release: release.version.to_string(),
-                lacking: seen
-                    .findings
-                    .into_iter()
-                    .map(|finding| format!("{}: {}", finding.what, finding.remedy))
-                    .collect(),
-            }),
-            Err(error) if error.kind == FailureKind::Permanent => {
-                return Ok(OptionalRead::Unreadable(error.message));
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(OptionalRead::Seen(found))
 }
 
 async fn credentials(

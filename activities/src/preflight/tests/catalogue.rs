@@ -92,7 +92,7 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         facts.alerts = OptionalRead::Unreadable(why);
     });
     check("images", "signatures and mirrors", |facts, why| {
-        facts.signed = OptionalRead::Unreadable(why);
+        facts.has_mirror_rules = OptionalRead::Unreadable(why);
     });
     check("out-of-band", "bare-metal hosts", |facts, why| {
         facts.hosts = OptionalRead::Unreadable(why);

@@ -31,25 +31,6 @@ fn p20_disk_space_and_signatures() {
         },
         "block: node master-0 has disk pressure: full",
     );
-    let lacking = |texts: &[&str]| {
-        let lacking = texts.iter().map(|&text| text.to_owned()).collect();
-        move |facts: &mut Facts, _: &mut Preflight| {
-            facts.signed = OptionalRead::Seen(vec![SignatureStatus {
-                release: "4.17.9".to_owned(),
-                lacking,
-            }]);
-        }
-    };
-    look(
-        "images",
-        lacking(&["no signature: create it"]),
-        "warn: 4.17.9: no signature: create it",
-    );
-    look(
-        "images",
-        lacking(&[]),
-        "pass: all nodes have enough disk space; releases with signature and mirrors: 1",
-    );
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! Sources: the ClusterVersion API (`availableUpdates`, `conditionalUpdates`, `desiredUpdate`), the
 //! update graph format, and the vendor's procedures for conditional and disconnected updates.
 
+mod by_digest;
 mod choose;
 mod disconnected;
 mod offers;

@@ -147,7 +147,7 @@ fn as_risk(risk: &ConditionalRisk, state: Status) -> Risk {
 }
 
 /// The graph's offers. Risks that the cluster has not evaluated are unknown.
-fn of_graph(
+pub(super) fn of_graph(
     graph: &UpdateGraph,
     version: &ClusterVersion,
     from: &Release,

@@ -5,14 +5,16 @@ use std::str::FromStr;
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Status};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::by_digest::{PAYLOADS, RISKS_UNKNOWN, offer, read_payload};
 use super::choose::choose;
-use super::offers;
+use super::offers::{self, AvailableUpdates};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH};
+use crate::registry::RegistryAccess;
 use crate::update::channel::refuse_unoffered;
 use crate::update::machine_health::is_any_left_paused;
 use crate::update::path::OWN_LIST;
@@ -96,6 +98,9 @@ pub struct ResolveTarget {
     /// Saved graph files to use instead of the server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
+    /// For reading releases that are given by digest.
+    #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
 }
 
 /// The resolved target.
@@ -116,6 +121,9 @@ pub struct UpdateTarget {
     pub notes: Vec<String>,
     /// Whether no list of updates could be read at all.
     pub disconnected: bool,
+    /// Whether it is given by digest, and the cluster will not be offered it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlisted: bool,
 }
 
 /// A known problem of an update.
@@ -182,11 +190,11 @@ impl Activity for ResolveTarget {
         let own = Some(version.spec.channel.as_str())
             .filter(|name| !name.is_empty())
             .map(Channel::from);
-        let channel = self.channel.or(own);
+        let channel = self.channel.clone().or(own);
         if let Some(channel) = &channel {
             refuse_unoffered(&version, channel)?;
         }
-        let market = offers::read(
+        let mut market = offers::read(
             cx.world(),
             &version,
             &from,
@@ -195,6 +203,8 @@ impl Activity for ResolveTarget {
             &self.graphs,
         )
         .await?;
+        let is_unlisted = self.is_unlisted(&version, &market);
+        let note = Box::pin(self.add_payload(cx.world(), &version, &from, &mut market)).await?;
         let mut choice = match choose(&from, &self.wanted, &market, &self.accept_risks) {
             Err(error)
                 if NOTHING_NEW.contains(&error.code.as_str())
@@ -204,16 +214,58 @@ impl Activity for ResolveTarget {
             }
             choice => choice?,
         };
-        choice.notes.extend(under_way(&version));
+        choice
+            .notes
+            .extend(note.into_iter().chain(under_way(&version)));
         Ok(UpdateTarget {
             from,
             release: choice.release,
             channel,
             risks: choice.risks,
             disconnected: market.unread.is_some(),
+            is_unlisted,
             source: market.source,
             notes: choice.notes,
         })
+    }
+}
+
+impl ResolveTarget {
+    fn is_unlisted(&self, version: &ClusterVersion, market: &AvailableUpdates) -> bool {
+        let Wanted::Digest(image) = &self.wanted else {
+            return false;
+        };
+        let has_no_service = !self.graphs.is_empty()
+            && self.upstream.is_none()
+            && version.says("RetrievedUpdates") == Status::False;
+        has_no_service || !market.knows(image)
+    }
+
+    /// Offers a digest that no list has, if its payload can be read. Returns a note for the user.
+    async fn add_payload(
+        &self,
+        cluster: &Cluster,
+        version: &ClusterVersion,
+        from: &Release,
+        market: &mut AvailableUpdates,
+    ) -> Result<Option<String>, ActivityError> {
+        let is_new = |image: &str| !market.knows(image) && !image.ends_with(from.digest());
+        let image = match &self.wanted {
+            Wanted::Digest(image) if is_new(image) => image,
+            Wanted::Digest(_) | Wanted::Newest | Wanted::Version(_) => return Ok(None),
+        };
+        let note = match read_payload(cluster, version, &self.registry, image).await? {
+            Ok(payload) => {
+                offer(market, from, image, &payload);
+                PAYLOADS.clone_into(&mut market.source);
+                RISKS_UNKNOWN.to_owned()
+            }
+            Err(why) => format!(
+                "the release image can't be read, so the checks of a minor update are left out: \
+                 {why}"
+            ),
+        };
+        Ok(Some(note))
     }
 }
 
@@ -255,6 +307,7 @@ fn only_pools(from: Release) -> UpdateTarget {
         source: OWN_LIST.to_owned(),
         notes: vec![note],
         disconnected: false,
+        is_unlisted: false,
     }
 }
 

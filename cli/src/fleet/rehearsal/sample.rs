@@ -78,7 +78,7 @@ impl SampleSetup {
         planned.shape.seed = seed;
         let [procedure, windowed] = [&self.procedure, &self.windowed].map(|procedure| {
             let mut procedure = procedure.clone();
-            procedure.for_cluster_at(&planned.shape.version);
+            procedure.for_cluster_at(&planned.shape);
             procedure
         });
         let clock = SimClock::new(planned.epoch, 1.0);

@@ -1,0 +1,252 @@
+//! Whether a cluster that pulls from a mirror can verify and fetch the releases of an update.
+
+mod puller;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::ClusterVersion;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::path::Hop;
+use super::release::{Release, present};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::preflight::{AcceptedCheck, Check, CheckFindings, OptionalRead, PlanFindings};
+use crate::rbac::{Permission, READ_VERSION};
+use crate::registry::{
+    Image, MirrorRules, READ_RULES, READ_SIGNATURES, RegistryAccess, SIGNATURE_NAMESPACE,
+    find_signature,
+};
+use puller::reaches_vendor;
+pub(crate) use puller::{ImagePuller, MirrorSurvey};
+
+/// Asks the mirrors for every image, blob and sigstore signature, and the cluster for the GPG
+/// signatures.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindMirrored {
+    /// None stands for the cluster's current release.
+    pub releases: Vec<Release>,
+    #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MirrorFindings {
+    pub findings: PlanFindings,
+    /// Whether a mirror has a part in the releases.
+    pub is_mirrored: bool,
+    /// Why the mirrors could not be read from this machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread: Option<String>,
+    /// For each release that is whole, where its sigstore signatures are.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sigstore: Vec<String>,
+}
+
+impl FindMirrored {
+    /// For the hops that are pinned.
+    pub fn of(hops: &[Hop], registry: &RegistryAccess) -> Self {
+        Self {
+            releases: hops.iter().filter_map(|hop| hop.release.clone()).collect(),
+            registry: registry.clone(),
+        }
+    }
+
+    /// The check of a preflight that could not pin the releases.
+    pub fn unpinned(why: &str) -> Check {
+        let mut found = CheckFindings::default();
+        let what = format!("the releases are not known: {why}");
+        found.unknown(what, "name the release of each hop with --to-image");
+        mirror_check(found)
+    }
+
+    async fn find(&self, cluster: &Cluster) -> Result<MirrorFindings, ActivityError> {
+        let version: ClusterVersion = cluster.must_get(None, "version").await?;
+        let current = present(&version)?;
+        let rules = OptionalRead::of(MirrorRules::read(cluster).await)?;
+        let Some(rules) = rules.seen().cloned() else {
+            // The preflight says that they can't be read.
+            return Ok(MirrorFindings::default());
+        };
+        let puller = ImagePuller::new(rules, &version, &current.image);
+        let mut releases: Vec<&Release> = self.releases.iter().collect();
+        releases.extend(self.releases.is_empty().then_some(&current));
+        releases.retain(|release| puller.is_concerned(release));
+        let mut survey = MirrorSurvey::new(cluster, &self.registry);
+        for release in &releases {
+            survey.ask(&puller, release, &release.title()).await;
+        }
+        let mut found = MirrorFindings::default();
+        if !releases.is_empty() {
+            found = MirrorFindings {
+                is_mirrored: true,
+                unread: survey.unread(),
+                sigstore: std::mem::take(&mut survey.sigstore),
+                findings: PlanFindings::of(vec![mirror_check(survey.into_findings())]),
+            };
+        }
+        let mut new: Vec<&Release> = self.releases.iter().collect();
+        new.retain(|release| release.digest() != current.digest());
+        if reaches_vendor(&version) == Some(true) {
+            let mut fine = CheckFindings::default();
+            fine.fine("the cluster reaches the vendor, and gets the signatures from there");
+            (found.findings.checks).extend(found.is_mirrored.then(|| signature_check(fine)));
+        } else if !new.is_empty() {
+            let check = signatures(cluster, &new, puller.reaches_source).await?;
+            found.findings.checks.push(check);
+        }
+        Ok(found)
+    }
+}
+
+async fn signatures(
+    cluster: &Cluster,
+    releases: &[&Release],
+    reaches_store: bool,
+) -> Result<Check, ActivityError> {
+    let mut found = CheckFindings::default();
+    for release in releases {
+        let Ok(image) = release.image.parse::<Image>() else {
+            continue;
+        };
+        let title = release.title();
+        let holder = OptionalRead::of(find_signature(cluster, &image.digest).await)?;
+        found.unread(&format!("the signature of {title}"), &holder);
+        let lacks = format!("{title}: no ConfigMap in {SIGNATURE_NAMESPACE} has its signature");
+        match holder.seen() {
+            Some(Some(name)) => found.fine(format!("{title}: its signature is in {name}")),
+            Some(None) if reaches_store => {
+                found.warn([format!(
+                    "{lacks}, so the cluster must reach a signature store"
+                )]);
+            }
+            Some(None) => found.block([lacks]),
+            None => {}
+        }
+    }
+    Ok(signature_check(found))
+}
+
+fn mirror_check(found: CheckFindings) -> Check {
+    let remedy = "mirror the releases with `windlass start release-mirror` or oc-mirror, before \
+         any pool is paused";
+    (found.judge(
+        "mirror",
+        "the mirror has every image of the releases",
+        remedy,
+    ))
+    .numbered("P20")
+}
+
+fn signature_check(found: CheckFindings) -> Check {
+    let remedy = "run `windlass start release-mirror`, or `oc apply` oc-mirror's \
+         signature-configmap.json; if the cluster does reach a signature store, add \
+         --accept-check release-signature";
+    (found.judge(
+        "release-signature",
+        "the cluster can verify the releases",
+        remedy,
+    ))
+    .numbered("P20")
+}
+
+/// Its checks, as they judge nothing.
+pub(crate) fn catalogue() -> [Check; 2] {
+    [mirror_check, signature_check].map(|check| check(CheckFindings::default()))
+}
+
+/// A release has some two hundred images, and five times as many blobs.
+pub(crate) fn limits() -> ActivityOptions {
+    slow(minutes(20))
+}
+
+impl Activity for FindMirrored {
+    const NAME: ActivityName = ActivityName::new("find-mirrored");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = MirrorFindings;
+
+    fn summary(&self) -> String {
+        "check that the mirror has the releases, and the cluster their signatures".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MirrorFindings, ActivityError> {
+        Box::pin(self.find(cx.world())).await
+    }
+}
+
+impl ClusterActivity for FindMirrored {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|found: &mut MirrorFindings| &mut found.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [&[READ_VERSION], READ_RULES, READ_SIGNATURES].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits()
+    }
+}
+
+/// The same before a disruptive step, since a mirror can be pruned while a run waits. It fails if
+/// anything is missing, and otherwise returns why the mirror could not be read, if so.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindPruned {
+    pub find: FindMirrored,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<AcceptedCheck>,
+}
+
+impl Activity for FindPruned {
+    const NAME: ActivityName = ActivityName::new("find-pruned");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        "check that the mirror still has the releases".to_owned()
+    }
+
+    fn assumed(&self) -> Option<Option<String>> {
+        Some(None)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
+        let found = Box::pin(self.find.find(cx.world())).await?;
+        found.refuse_pruned(&self.accepted)
+    }
+}
+
+impl ClusterActivity for FindPruned {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        FindMirrored::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits()
+    }
+}
+
+impl MirrorFindings {
+    pub(crate) fn refuse_pruned(
+        self,
+        accepted: &[AcceptedCheck],
+    ) -> Result<Option<String>, ActivityError> {
+        let mut report = self.findings.report(accepted);
+        // A person decides whether the run goes on without an answer.
+        let is_unread = |line: &String| self.unread.as_ref().is_some_and(|it| line.ends_with(it));
+        (report.checks).retain(|check| !check.evidence.first().is_some_and(is_unread));
+        let missing: Vec<String> = report.blockers().map(Check::line).collect();
+        if missing.is_empty() {
+            return Ok(self.unread);
+        }
+        Err(ActivityError::permanent(
+            "not-mirrored",
+            missing.join(" | "),
+        ))
+    }
+}

@@ -1,0 +1,92 @@
+//! What an update asks of a mirror registry: before its first change, and before each disruption.
+
+use windlass_activities::card::ClusterActivity;
+use windlass_activities::update::admin_ack::AdminGate;
+use windlass_activities::update::mirrored::{FindMirrored, FindPruned, MirrorFindings};
+use windlass_activities::update::path::Hop;
+use windlass_activities::update::release::Release;
+use windlass_engine::{WorkflowError, WorkflowResult};
+
+use super::update::{PreflightOutcome, Update};
+use crate::run::Run;
+use crate::terms::Terms;
+
+impl PreflightOutcome {
+    /// Fails if the cluster could not verify or fetch one of the pinned releases.
+    pub(crate) async fn check_mirror(
+        &mut self,
+        run: &Run,
+        terms: &Terms,
+        hops: &[Hop],
+    ) -> WorkflowResult<()> {
+        if !self.asks_mirror {
+            return Ok(());
+        }
+        let found = run.step(FindMirrored::of(hops, &terms.registry)).await?;
+        let report = found.findings.report(&terms.accepted_checks);
+        (report.refuse_blocked())
+            .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+        self.mirror = Some(found);
+        Ok(())
+    }
+}
+
+impl Update<'_> {
+    /// Before the step `name`: a hop to this release, with those that follow it, or else a pool.
+    pub(super) async fn check_mirror_again(
+        &self,
+        name: &str,
+        next: Option<&Release>,
+    ) -> WorkflowResult<()> {
+        let Some(first) = self.mirror.as_ref().filter(|it| it.is_mirrored) else {
+            return Ok(());
+        };
+        let mut find = FindMirrored::of(self.hops, &self.terms.registry);
+        (find.releases).retain(|later| next.is_some_and(|it| later.version > it.version));
+        find.releases.splice(..0, next.cloned());
+        let again = FindPruned {
+            find,
+            accepted: self.terms.accepted_checks.clone(),
+        };
+        check_again(self.run, name, again, first).await
+    }
+}
+
+/// Asks to retry while anything is missing. A mirror that was read at `first` and can't be now may
+/// be down for the nodes too, so that asks as well.
+pub(crate) async fn check_again<A: ClusterActivity<Output = Option<String>>>(
+    run: &Run,
+    name: &str,
+    find: A,
+    first: &MirrorFindings,
+) -> WorkflowResult<()> {
+    let retry = format!("mirror-before-{name}");
+    let unread = run.step(find.clone()).or_ask(&retry).await?;
+    let Some(why) = unread.filter(|_| first.unread.is_none()) else {
+        return Ok(());
+    };
+    let question = format!(
+        "Go on with {name} although the mirror can't be read any more?\n{why}\nIf it is down for \
+         the nodes too, they can't pull the release. Approving checks once more, and goes on even \
+         without an answer. Rejecting ends the run."
+    );
+    run.ask(format!("mirror-unread-{name}"), question).await?;
+    run.step(find).or_ask(retry).await.map(drop)
+}
+
+/// The acknowledgements as they are shown, with what is known of the one about sigstore.
+/// upstream: sigstore-gate
+pub(super) fn with_evidence(gates: &[AdminGate], found: Option<&MirrorFindings>) -> Vec<AdminGate> {
+    let mut gates = gates.to_vec();
+    let Some(found) = found else { return gates };
+    let evidence = match &found.unread {
+        Some(why) => format!("windlass could not check this: {why}"),
+        None if !found.is_mirrored => "Checked: no mirror rule covers the releases".to_owned(),
+        None if found.sigstore.is_empty() => "The check `mirror` did not pass".to_owned(),
+        None => format!("Checked: {}", found.sigstore.join("; ")),
+    };
+    for gate in gates.iter_mut().filter(|it| it.key.contains("-sigstore-")) {
+        gate.text = format!("{}\n  {evidence}.", gate.text);
+    }
+    gates
+}

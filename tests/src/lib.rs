@@ -8,6 +8,7 @@ pub mod clusters;
 mod dying;
 pub mod etcd;
 pub mod migration;
+pub mod mirror;
 pub mod ovn_harness;
 mod proof;
 pub mod raft;

@@ -9,14 +9,14 @@ use super::request::ApiRequest;
 use crate::store::resources::{JOBS, PODS};
 use crate::store::{ApiError, Preconditions, Store};
 use crate::world::json::{label, name, put, text};
-use crate::world::script::{ContainerScript, JOB_UID, lists_images};
+use crate::world::script::{ContainerScript, JOB_UID, runs_once};
 
 /// Serves the log of a pod that runs to completion. Other pods have none.
 pub(super) fn log(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let name = request.target.name()?;
     let pod = store.get(&PODS, request.target.ns(), name);
     let pod = pod.ok_or_else(|| ApiError::not_found(&PODS, name))?;
-    if label(&pod, JOB_UID).is_none() && !lists_images(&pod) {
+    if label(&pod, JOB_UID).is_none() && !runs_once(&pod) {
         return Err(not_simulated("log"));
     }
     if pod["status"]["phase"] == "Pending" {

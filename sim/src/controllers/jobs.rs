@@ -15,7 +15,7 @@ use crate::store::{Preconditions, ResourceType};
 use crate::world::json::{
     ConditionValue, condition, condition_is, label, name, namespace, put, set_condition, text, time,
 };
-use crate::world::script::{ContainerScript, JOB_UID, lists_images};
+use crate::world::script::{ContainerScript, JOB_UID, runs_once};
 use crate::world::workloads::{mark_ready, pod_of};
 
 const DEFAULT_BACKOFF_LIMIT: u64 = 6;
@@ -123,7 +123,7 @@ impl JobController {
         };
         let is_of_job =
             label(pod, JOB_UID).is_some_and(|uid| self.jobs.values().any(|job| job.uid == uid));
-        if !(is_of_job || lists_images(pod)) || self.running.contains_key(key) {
+        if !(is_of_job || runs_once(pod)) || self.running.contains_key(key) {
             return;
         }
         let is_scripted = |hangs: bool| {

@@ -39,10 +39,6 @@ impl Registries {
         let state = self.state();
         for place in RegistriesConf::of_config(config).places(name.repository, name.is_tag()) {
             let host = ImageName::parse(&place).host();
-            // A real registry beside the simulator, whose contents it can't know.
-            if host.starts_with("127.0.0.1:") {
-                return Ok(());
-            }
             if host != MIRROR {
                 failures.push(format!("pinging container registry {host}: no such host"));
                 continue;

@@ -22,8 +22,12 @@ pub(crate) struct ContainerScript {
     pub(crate) code: u8,
 }
 
-/// Whether a pod prints the image list of a release.
-pub(crate) fn lists_images(pod: &Value) -> bool {
+/// Whether a pod without a Job ends by itself: it prints a release's images, or is only pulled.
+pub(crate) fn runs_once(pod: &Value) -> bool {
+    lists_images(pod) || pod["spec"]["containers"][0]["command"][0] == "true"
+}
+
+fn lists_images(pod: &Value) -> bool {
     let command = &pod["spec"]["containers"][0]["command"];
     command[0] == "cat" && command[1] == IMAGE_REFERENCES
 }

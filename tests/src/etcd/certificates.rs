@@ -9,7 +9,7 @@ use rcgen::{
 };
 
 /// Writes `ca.crt`, `server.crt`, `server.key`, `client.crt` and `client.key`.
-pub(super) fn write(dir: &Path, host: Ipv4Addr) -> anyhow::Result<()> {
+pub(crate) fn write(dir: &Path, host: Ipv4Addr) -> anyhow::Result<()> {
     let authority_key = KeyPair::generate()?;
     let mut authority = CertificateParams::new([])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -2,10 +2,10 @@
 #![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod admin;
-mod certificates;
+pub(crate) mod certificates;
 mod members;
 mod namespaces;
-mod programs;
+pub(crate) mod programs;
 mod proxy;
 
 pub use members::{EtcdMembers, EtcdSetup, journal_at};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// The absolute path of a program: from `WINDLASS_ETCD_DIR`, `PATH`, or where `ip` usually is.
-pub(super) fn program(name: &str) -> PathBuf {
+pub(crate) fn program(name: &str) -> PathBuf {
     let chosen = std::env::var_os("WINDLASS_ETCD_DIR").map(PathBuf::from);
     let path = std::env::var_os("PATH").unwrap_or_default();
     let dirs = chosen.into_iter().chain(std::env::split_paths(&path));

@@ -65,6 +65,7 @@ mod probes;
 mod raft_backend;
 mod raft_model;
 mod rbac;
+mod real_mirror;
 mod reboot_openstack;
 mod reboot_ssh;
 mod rhel;

@@ -1,0 +1,182 @@
+//! The real command, `oc` and `gpgv` between two real registries, beside a simulated cluster.
+
+mod agreement;
+mod fixture;
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use windlass_sim::store::resources::{CONFIGMAPS, IMAGEDIGESTMIRRORSETS};
+use windlass_tests::mirror::{PASSWORD, SignedRelease};
+
+use fixture::{MirrorSite, start_line};
+
+const RELEASES: &str = "openshift/release-images";
+const COMPONENTS: &str = "openshift/release";
+const ACCEPT: &str = "-H Accept:application/vnd.docker.distribution.manifest.v2+json";
+
+fn files_in(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).expect("it is a folder");
+    let paths = entries.map(|entry| entry.expect("it can be read").path());
+    let below = |path: PathBuf| {
+        if path.is_dir() {
+            files_in(&path)
+        } else {
+            vec![path]
+        }
+    };
+    paths.flat_map(below).collect()
+}
+
+fn on_disk(site: &MirrorSite, digest: &str) -> PathBuf {
+    site.path(&format!("disk/blobs/{}", digest.replace(':', "/")))
+}
+
+/// The digest of the layer in a manifest.
+fn layer_of(manifest: &[u8]) -> String {
+    let manifest: Value = serde_json::from_slice(manifest).expect("it is JSON");
+    let digest = manifest["layers"][0]["digest"].as_str();
+    digest.expect("it has a layer").to_owned()
+}
+
+/// Asks the registry, not windlass. `oc` reads the release as a user would.
+async fn assert_mirrored(site: &MirrorSite, digest: &str, component: &str) {
+    let tagged = format!(
+        "{}/{RELEASES}:{}-x86_64",
+        site.mirror.host,
+        SignedRelease::VERSION
+    );
+    let info = site
+        .run(&format!("oc adm release info -o json {tagged}"))
+        .await;
+    assert_eq!(
+        serde_json::from_str::<Value>(&info).expect("it is JSON")["digest"],
+        digest
+    );
+    for name in [
+        component.to_owned(),
+        format!("{}.sig", component.replace(':', "-")),
+    ] {
+        let path = format!("{COMPONENTS}/manifests/{name}");
+        let manifest = site.mirror.send(site, ACCEPT, &path).await;
+        assert_eq!(manifest.status, 200, "{name}");
+        let path = format!("{COMPONENTS}/blobs/{}", layer_of(&manifest.body));
+        assert_eq!(
+            site.mirror.send(site, "", &path).await.status,
+            200,
+            "{name}"
+        );
+    }
+}
+
+/// upstream: oc-image-mirror
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
+    let Some((site, source, release)) = MirrorSite::start().await else {
+        return;
+    };
+    let (digest, component) = (release.digest.clone(), release.component.clone());
+    let outside = start_line(&format!("--to-image {} --to-disk disk", release.image));
+    site.kill_at("/dev/art@", "outer", &outside).await;
+    site.kill_at("/dev/release@", "outer", "resume --yes").await;
+    // The components are on the disk by now.
+    let layer = on_disk(
+        &site,
+        &layer_of(&std::fs::read(on_disk(&site, &component)).unwrap()),
+    );
+    let whole = std::fs::read(&layer).unwrap();
+    std::fs::write(&layer, &whole[..whole.len() / 2]).unwrap();
+    assert!(!site.path("disk/index.json").exists());
+    let said = site.succeed("outer", "resume --yes").await;
+    assert!(said.contains("was damaged"), "{said}");
+    assert_eq!(std::fs::read(&layer).unwrap(), whole);
+
+    let signature = STANDARD.encode(&release.signature);
+    drop((source, release));
+    let inside = start_line(&format!("--from-disk disk --registry {}", site.mirror.host));
+    std::fs::write(&layer, &whole[1..]).unwrap();
+    let said = site.fail("inner", &inside).await;
+    assert!(said.contains("missing or damaged"), "{said}");
+    std::fs::write(&layer, &whole).unwrap();
+    site.kill_at("/openshift/release:", "inner", &inside).await;
+    site.kill_at("release-images:", "inner", "resume --yes")
+        .await;
+    site.succeed("inner", "resume --yes").await;
+
+    assert_mirrored(&site, &digest, &component).await;
+    let name = digest.replace(':', "-");
+    let store = site.sim.store();
+    let map = store.get(&CONFIGMAPS, Some("openshift-config-managed"), &name);
+    assert_eq!(map.unwrap()["binaryData"][format!("{name}-1")], signature);
+    assert!(
+        store
+            .get(&IMAGEDIGESTMIRRORSETS, None, "windlass-releases")
+            .is_some()
+    );
+    assert_eq!(site.sim.disruptions(), []);
+    site.assert_no_login(PASSWORD, &["outer", "inner"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_real_mirror_has_lost_blocks_the_plan_and_is_copied_again() {
+    let Some((site, _source, release)) = MirrorSite::start().await else {
+        return;
+    };
+    let SignedRelease {
+        image,
+        digest,
+        component,
+        ..
+    } = &release;
+    let copy = start_line(&format!(
+        "--to-image {image} --registry {}",
+        site.mirror.host
+    ));
+    let plan = format!("plan cluster-update --to-image {image} {}", fixture::ACCESS);
+    site.succeed("inner", &copy).await;
+    let said = site.succeed("inner", &plan).await;
+    assert!(said.contains(SignedRelease::VERSION), "{said}");
+
+    let manifest = format!("{COMPONENTS}/manifests/{component}");
+    let layer = layer_of(&site.mirror.send(&site, ACCEPT, &manifest).await.body);
+    for lost in [format!("{COMPONENTS}/blobs/{layer}"), manifest] {
+        assert_eq!(
+            site.mirror.send(&site, "-X DELETE", &lost).await.status,
+            202
+        );
+        let said = site.fail("inner", &plan).await;
+        assert!(
+            said.contains("pod") && said.contains(&site.mirror.host),
+            "{said}"
+        );
+        site.succeed("inner", &copy).await;
+        assert_mirrored(&site, digest, component).await;
+    }
+    site.assert_no_login(PASSWORD, &["inner"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_login_or_signature_copies_nothing_and_is_not_repeated() {
+    let Some((site, source, release)) = MirrorSite::start().await else {
+        return;
+    };
+    let image = &release.image;
+    let copy = start_line(&format!("--to-image {image} --to-disk disk"));
+    let wrong = "slack-water-2205";
+    site.log_in("auth.json", &[&source], wrong);
+    let said = site.fail("outer", &copy).await;
+    assert!(said.contains("refuses this machine's login"), "{said}");
+    site.assert_no_login(wrong, &[]).await;
+
+    // The same claim, signed by a key that the release does not name.
+    site.log_in("auth.json", &[&source], PASSWORD);
+    site.write(
+        "signature",
+        windlass_sim::registry::signature(&release.digest),
+    );
+    let said = site.fail("outer", &copy).await;
+    assert!(said.contains("has no good signature"), "{said}");
+    assert!(!site.path("disk").exists());
+}

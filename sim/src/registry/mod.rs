@@ -238,7 +238,7 @@ impl Registries {
                     repository.blobs.retain(|digest, _| is_kept(digest));
                 }
                 Pruned::Sigstore | Pruned::ComponentSigstore | Pruned::Signature => {
-                    repository.remove(sigstore(image.digest()).digest());
+                    repository.remove(sigstore(image.native().digest()).digest());
                 }
             }
         }

@@ -52,12 +52,9 @@ impl Registries {
                 ));
                 continue;
             };
-            let is_signed = |digest: &str| {
-                let signature = repository.find(&signature_tag(digest));
-                signature.is_some_and(|it| repository.lacks(it).is_none())
-            };
-            if needs_signature && !(is_signed(found.digest()) && is_signed(found.native().digest()))
-            {
+            // Of a list, only the entry that is pulled needs one.
+            let signature = repository.find(&signature_tag(found.native().digest()));
+            if needs_signature && signature.is_none_or(|it| repository.lacks(it).is_some()) {
                 return Err(
                     "SignatureValidationFailed: Source image rejected: A signature was \
                      required, but no signature exists"

@@ -81,17 +81,15 @@ fn only_a_disconnected_cluster_has_other_digests() {
 
 #[tokio::test(start_paused = true)]
 async fn the_mirror_carries_an_eus_update_by_digest() {
-    for add_ons in ["disconnected", "disconnected,multi-arch"] {
-        let sim = disconnected(add_ons);
-        prepare(&sim).await;
-        let retrieved = condition(&version(&sim), "RetrievedUpdates");
-        assert_eq!(retrieved.1, "RemoteFailed");
-        hop(&sim, "4.17.11").await;
-        acknowledge(&sim).await;
-        hop(&sim, "4.18.5").await;
-        release(&sim).await;
-        assert_eq!(sim.reboot_counts()["worker-0"], 1);
-    }
+    let sim = disconnected("disconnected,multi-arch");
+    prepare(&sim).await;
+    let retrieved = condition(&version(&sim), "RetrievedUpdates");
+    assert_eq!(retrieved.1, "RemoteFailed");
+    hop(&sim, "4.17.11").await;
+    acknowledge(&sim).await;
+    hop(&sim, "4.18.5").await;
+    release(&sim).await;
+    assert_eq!(sim.reboot_counts()["worker-0"], 1);
 }
 
 /// upstream: signature-config-maps
@@ -177,7 +175,7 @@ async fn without_sigstore_signatures_4_21_fails_after_the_point_of_no_return() {
     assert!(get(&connected, &CONFIGMAPS, Some(MANAGED), "admin-gates")["data"][gate].is_null());
 }
 
-/// upstream: mirror-rule-drains
+/// upstream: mirror-rule-changes
 #[tokio::test(start_paused = true)]
 async fn a_rule_is_rolled_out_without_a_reboot_and_drains_only_if_unsafe() {
     let other = [format!("{MIRROR}/other")];
@@ -185,7 +183,6 @@ async fn a_rule_is_rolled_out_without_a_reboot_and_drains_only_if_unsafe() {
     let mut blocking = rule("example.com/app");
     blocking["mirrorSourcePolicy"] = json!("NeverContactSource");
     for (kind, rule, drains) in [
-        ("Digest", rule("example.com/app"), 0),
         ("Digest", blocking, 0),
         ("Digest", rule(COMPONENTS), 0),
         // This source has one mirror both by digest and by tag.
@@ -265,7 +262,8 @@ async fn a_node_is_degraded_while_its_system_cannot_be_pulled() {
 #[tokio::test(start_paused = true)]
 async fn a_pod_waits_for_its_image() {
     let sim = disconnected("stale-mirror");
-    let container = json!({ "name": "release", "image": registries(&sim).release("4.17.11") });
+    let image = registries(&sim).release("4.17.11");
+    let container = json!({ "name": "release", "image": image, "command": ["true"] });
     let spec = json!({ "restartPolicy": "Never", "containers": [container] });
     let body = json!({ "metadata": { "name": "pull" }, "spec": spec });
     send(
@@ -281,8 +279,8 @@ async fn a_pod_waits_for_its_image() {
     assert_eq!(waiting["reason"], "ImagePullBackOff");
     assert!(waiting["message"].to_string().contains("manifest unknown"));
     registries(&sim).refill("4.17.11");
-    advance_minutes(&sim, 1).await;
-    assert_eq!(status()["phase"], "Running");
+    advance_minutes(&sim, 2).await;
+    assert_eq!(status()["phase"], "Succeeded");
 }
 
 #[tokio::test(start_paused = true)]

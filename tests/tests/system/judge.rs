@@ -184,6 +184,24 @@ fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
 }
 
 #[test]
+fn a_drain_for_a_mirror_rule_needs_its_own_gate_even_on_the_control_plane() {
+    let drain = |case: Case, at: u64| {
+        case.happens(
+            at,
+            Kind::Drain,
+            "master",
+            Cause::MirrorRule("new".to_owned()),
+        )
+    };
+    let mirror = || Case::new("release-mirror", &json!({"terms": {"windows": nights()}}));
+    let lacks = "lacks the approval of mirror-rules";
+    drain(mirror().pass(2, "mirror-rules"), 3).passes(0);
+    drain(mirror().pass(2, "mirror-rules"), 7).breaks("outside the windows");
+    drain(mirror(), 3).breaks(lacks);
+    drain(update().update(2, "4.17.11"), 3).breaks(lacks);
+}
+
+#[test]
 fn each_edge_of_an_operator_needs_a_window_and_the_gate_of_its_slot() {
     let edge = |case: Case, at: u64, cause: Cause| {
         case.happens(at, Kind::OperatorUpdate("a.v2".to_owned()), "", cause)

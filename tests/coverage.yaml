@@ -106,6 +106,36 @@ reasons:
   not_in: [updates, migrations, central]
   because: They judge one hosted cluster, and these workflows change none.
 
+# Virtual hardware.
+- checks: [vsphere]
+  not_in: [updates, migrations, central, hosted]
+  because: They change no virtual machine. An update runs it with --vsphere-hardware.
+- checks: [acknowledgements, certificates, credentials, enforce-pause, freeze, images,
+    installed-operators, kernel-modules, leftovers, mirror, os-images, path, platform,
+    release-signature, removed-apis, risks, upgradeable]
+  not_in: [vsphere-hardware]
+  because: It requests no release and pauses no pool.
+- checks: [alerts, backup, lock, window]
+  not_in: [vsphere-hardware]
+  because: As for a migration. The gate upgrade-control-plane asks for a backup.
+- checks: [cordons, nodes, operators, pools]
+  not_in: [vsphere-hardware]
+  because: The check vsphere blocks on each node that is down, cordoned or updating, and each node's
+    turn waits until all operators and pools are healthy.
+- checks: [hosted-clusters]
+  not_in: [vsphere-hardware]
+  because: It appears only on a management cluster, and the cluster of this test is none.
+- checks: [reconcilers]
+  not_in: [vsphere-hardware]
+  because: It changes only cordons and health checks, and restores those if another actor undoes them.
+- checks: [agents-separate, backup-content, backup-tool, fixed-names, hosted-access,
+    hosted-certificates, hosted-copy, hosted-deletable, hosted-drains, hosted-etcd, hosted-health,
+    hosted-images, hosted-leftovers, hosted-path, hosted-proxy, hosted-remediation, hosted-replicas,
+    hosted-skew, hosted-supported, management-room, namespace-shared, network, operator, ovn-central,
+    pools-steady, source-fenced, spare-machines, target-cluster]
+  not_in: [vsphere-hardware]
+  because: It changes neither the network nor a hosted cluster.
+
 # Among the workflows for hosted clusters.
 - checks: [hosted-path, hosted-proxy, hosted-skew, hosted-supported]
   not_in: [hosted-without-drains, hosted-pool-replace]

@@ -30,6 +30,7 @@ mod testing;
 mod text;
 mod undone;
 pub mod update;
+pub mod vsphere;
 mod wait;
 pub mod windows;
 

@@ -32,6 +32,7 @@ pub static CATALOGUE: &[&Declaration] = &[
     &ovn_central::OVN_CENTRAL_REPLACE,
     &network_migration::OVN_TO_SDN,
     &network_migration::SDN_TO_OVN,
+    &crate::vsphere::VSPHERE_HARDWARE,
 ];
 
 /// No command starts these. They stay registered for recorded runs and tests.

@@ -23,6 +23,7 @@ use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
+use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -54,6 +55,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
         rhel::ACTIVITIES,
+        ride::ACTIVITIES,
         &[Activities::Always(
             cards! { update::target::{ResolveTarget} },
         )],
@@ -69,6 +71,7 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
     let mut findings = preflight(&run, checks(&run, &input, &target)).await?;
     backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
     check_in_earlier_builds(&run, &target).await?;
+    ride::check_ride(&run, &input.terms).await?;
     let hop = (target.release != target.from).then(|| hop_to(&target));
     (findings.check_mirror(&run, &input.terms, hop.as_slice())).await?;
     let forecast = forecast_update(&run, &input.terms, &target.from, hop.as_slice()).await?;

@@ -24,6 +24,7 @@ use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
 use crate::terms::Terms;
+use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -81,6 +82,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         backup::ACTIVITIES,
         prepull::ACTIVITIES,
         rhel::ACTIVITIES,
+        ride::ACTIVITIES,
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
@@ -92,6 +94,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
     let mut findings = preflight(&run, checks(&run, &input)).await?;
     backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
+    ride::check_ride(&run, &input.terms).await?;
     let path = pin_releases(&run, &input).await?;
     (findings.check_mirror(&run, &input.terms, &path.hops)).await?;
     let forecast = forecast_update(&run, &input.terms, &path.from, &path.hops).await?;

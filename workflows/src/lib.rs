@@ -23,6 +23,7 @@ pub mod roles;
 mod run;
 mod steps;
 mod terms;
+pub mod vsphere;
 
 pub use catalogue::{CATALOGUE, register};
 pub use declaration::Declaration;
@@ -52,3 +53,4 @@ pub const OVN_CENTRAL_REMOVE: &str = ovn_central::OVN_CENTRAL_REMOVE.name;
 pub const OVN_CENTRAL_REPLACE: &str = ovn_central::OVN_CENTRAL_REPLACE.name;
 pub const OVN_TO_SDN: &str = network_migration::OVN_TO_SDN.name;
 pub const SDN_TO_OVN: &str = network_migration::SDN_TO_OVN.name;
+pub const VSPHERE_HARDWARE: &str = vsphere::VSPHERE_HARDWARE.name;

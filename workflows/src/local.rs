@@ -3,6 +3,7 @@
 use windlass_activities::hooks::Hooks;
 use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::health::HealthProbes;
+use windlass_activities::vsphere::HardwareGoal;
 use windlass_cluster::PlainHttp;
 use windlass_cluster::shell::quote;
 use windlass_engine::Json;
@@ -89,6 +90,11 @@ impl LocalUse {
         ));
     }
 
+    pub(crate) fn vcenters(&mut self, goal: &HardwareGoal) {
+        let line = |name| format!("log in to vCenter {name} with your GOVC_PASSWORD");
+        self.others.extend(goal.vcenters.iter().map(line));
+    }
+
     pub(crate) fn cloud(&mut self, cloud: &str) {
         let cloud = quote(cloud);
         self.add(format!("log in to cloud {cloud} of your clouds.yaml"));
@@ -117,6 +123,7 @@ mod tests {
                 "ccoctl_arguments": ["Xb"],
             },
             "upstream": "Xc",
+            "vsphere_hardware": {"version": 19, "vcenters": ["vcenter.example.com"]},
             "graphs": ["Xd"],
             "rhel": {"inventory": "Xr", "playbooks": "Xs"},
             "registry": {"auth_file": "Xx", "ca_file": "Xy"},
@@ -143,12 +150,15 @@ mod tests {
                 crate::OVN_CENTRAL_REPLACE => {
                     json!({"node": "a", "with": "b", "terms": {"access": ssh}})
                 }
+                crate::VSPHERE_HARDWARE => json!({"goal": terms["vsphere_hardware"]}),
                 hosted if hosted.starts_with("hosted-") => on_hosted_cluster(hosted, &terms),
                 _ => json!({"node": "a", "terms": {"access": ssh}}),
             };
             let input = Json::of(&input).unwrap();
             let listed = LocalUse::of(workflow, &input).lines().join("\n");
             assert!(!listed.contains("can't read"), "{listed}");
+            let has_vcenter = |text: &str| text.contains("vcenter.example.com");
+            assert_eq!(has_vcenter(&listed), has_vcenter(input.as_str()));
             for value in input
                 .as_str()
                 .split('"')

@@ -109,6 +109,9 @@ impl From<Terms> for Options {
         }
         local.graphs(&terms.graphs);
         local.registries(&terms.registry);
+        if let Some(goal) = &terms.vsphere_hardware {
+            local.vcenters(goal);
+        }
         if let Some(CredentialsSpec {
             manifests_dir: Some(dir),
             use_commands,

@@ -17,6 +17,7 @@ use windlass_activities::update::prepull::UNPIN_TIME;
 use windlass_activities::update::release::Minor;
 use windlass_activities::update::rhel::{RhelTerms, playbook_time};
 use windlass_activities::update::round::open_limit;
+use windlass_activities::vsphere::HardwareGoal;
 use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
@@ -95,6 +96,9 @@ pub struct Terms {
     /// Where etcd is saved before each hop and at the end; nowhere if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub etcd_backup: Option<BackupTerms>,
+    /// The virtual hardware that the nodes get with their reboots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vsphere_hardware: Option<HardwareGoal>,
     /// Whether the nodes pull the images of each release ahead of its window.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub prepull: bool,

@@ -50,7 +50,7 @@ pub const THROUGH_OUTAGE: RetryPolicy = RetryPolicy {
     attempts: 120,
 };
 
-fn through_outage(timeout: Duration) -> ActivityOptions {
+pub(crate) fn through_outage(timeout: Duration) -> ActivityOptions {
     ActivityOptions {
         retry: THROUGH_OUTAGE,
         ..slow(timeout)

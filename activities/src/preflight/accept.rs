@@ -9,6 +9,7 @@ use crate::hosted::checks::HostedCheck;
 use crate::network::check::NETWORK_CHECKS;
 use crate::ovn::check::CENTRAL_CHECKS;
 use crate::text::spelling::close_to;
+use crate::vsphere::VSPHERE_CHECKS;
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
 const FIRM: [(&str, &str); 7] = [
@@ -35,7 +36,8 @@ pub fn why_firm(id: &str) -> Option<&'static str> {
     if let Err(NotAcceptable::Firm { why, .. }) = HostedCheck::acceptable(id) {
         return Some(why);
     }
-    let families = [NETWORK_CHECKS, CENTRAL_CHECKS].map(|family| (family.id, family.why_firm));
+    let families =
+        [NETWORK_CHECKS, CENTRAL_CHECKS, VSPHERE_CHECKS].map(|family| (family.id, family.why_firm));
     let mut all = FIRM.into_iter().chain(families);
     all.find(|(firm, _)| *firm == id).map(|(_, why)| why)
 }

@@ -1,9 +1,14 @@
 //! Runs checks of the updates for other workflows that meet the same hazards.
 
 use windlass_cluster::Cluster;
+use windlass_cluster::views::Node;
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::{CHECKS, Check, CheckVerdict, Facts, HOSTED_CHECK, Preflight, tenants, webhooks};
+use super::{
+    CHECKS, Check, CheckVerdict, Facts, HOSTED_CHECK, OptionalRead, Preflight, quorum, tenants,
+    webhooks,
+};
+use crate::rbac::{OPERATOR_GROUP, Permission, on, within};
 use crate::update::release::Minor;
 
 /// For any cluster whose nodes are drained.
@@ -54,6 +59,28 @@ pub(crate) async fn before_reboots(
         check.verdict = check.verdict.min(CheckVerdict::Warn);
     }
     Ok(checks)
+}
+
+pub(crate) const READ_ETCD: [Permission; 2] = [
+    on("get", OPERATOR_GROUP, "etcds").named("cluster"),
+    within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
+];
+
+/// Why etcd can't lose a member now. Unlike the check, it fails if it can't tell.
+pub(crate) async fn etcd_troubles(
+    cluster: &Cluster,
+    nodes: Vec<Node>,
+) -> Result<Vec<String>, ActivityError> {
+    let endpoints = cluster.must_get(Some("openshift-etcd"), "etcd-endpoints");
+    let facts = Facts {
+        nodes,
+        etcd_endpoints: OptionalRead::Seen(endpoints.await?),
+        etcd: OptionalRead::Seen(cluster.must_get(None, "cluster").await?),
+        ..Facts::default()
+    };
+    let mut check = quorum::etcd(&facts, &Preflight::new(Minor::new(4, 0), 0));
+    (check.evidence).retain(|_| check.verdict == CheckVerdict::Block);
+    Ok(check.evidence)
 }
 
 /// For a run that drains hosted nodes, or takes a hosted control plane through `hops`.

@@ -157,7 +157,7 @@ const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Each workflow's required arguments, for the examples.
-const NEEDED: [(&str, &str); 13] = [
+const NEEDED: [(&str, &str); 14] = [
     ("eus-update", " --to 4.18"),
     ("cluster-update", " --to latest"),
     ("hosted-update", " --cluster clusters/shop --to 4.18"),
@@ -177,6 +177,7 @@ const NEEDED: [(&str, &str); 13] = [
         "hosted-move",
         " --cluster clusters/shop --to-context target",
     ),
+    ("vsphere-hardware", " --to 19 --vcenter vcenter.example.com"),
     ("ovn-central-remove", " --node control-plane-2"),
     ("ovn-central-add", " --node worker-0"),
     (

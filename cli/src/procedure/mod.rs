@@ -13,6 +13,7 @@ mod plain;
 mod registry;
 mod rhel;
 mod terms;
+mod vsphere;
 mod words;
 
 use central::{CentralArgs, CentralReplaceArgs};
@@ -245,7 +246,8 @@ impl Procedure {
                 shape.hosted.get_or_insert_default();
                 hosted.args().suit(shape);
             }
-            Self::EusUpdate(_) | Self::ClusterUpdate(_) => {}
+            Self::EusUpdate(args) => args.terms.ride.suit(shape),
+            Self::ClusterUpdate(args) => args.terms.ride.suit(shape),
         }
     }
 }

@@ -21,6 +21,7 @@ use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
 use super::registry::RegistryArgs;
 use super::rhel::RhelArgs;
+use super::vsphere::RideArgs;
 use super::words::{listed, whole};
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
@@ -92,6 +93,8 @@ pub(crate) struct TermsArgs {
     prepull: bool,
     #[command(flatten, next_help_heading = TERMS)]
     rhel: RhelArgs,
+    #[command(flatten, next_help_heading = TERMS)]
+    pub(super) ride: RideArgs,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
     #[arg(skip)]
     pub(super) simulated: bool,
@@ -165,6 +168,7 @@ impl TermsArgs {
             etcd_backup: self.backup.terms()?,
             prepull: self.prepull,
             rhel: self.rhel.terms(self.simulated),
+            vsphere_hardware: self.ride.goal(self.simulated)?,
             max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
     }

@@ -12,11 +12,12 @@ use windlass_judge::Verdict;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_sim::Sim;
 use windlass_sim::check::{
-    CloudBaseline, ClusterBaseline, HostedBaseline, Violation, requested_targets,
+    CloudBaseline, ClusterBaseline, HostedBaseline, Violation, budgets_kept, rebooted,
+    requested_targets,
 };
 use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
-use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
+use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN, VSPHERE_HARDWARE};
 
 use crate::render::comparison::Comparison;
 use crate::render::hosted_rehearsal::{self, HostedRehearsal};
@@ -57,12 +58,15 @@ enum RehearsalKind {
     Migration,
     Membership,
     Hosted,
+    Hardware,
 }
 
 impl RehearsalKind {
     fn of(view: &RunView, sim: &Sim) -> Self {
         if sim.kube_ovn().is_some() {
             Self::Membership
+        } else if view.state.workflow == VSPHERE_HARDWARE {
+            Self::Hardware
         } else if destination(&view.state.workflow).is_some() {
             Self::Migration
         } else if HostedRehearsal::of(view, sim).is_some() {
@@ -87,6 +91,10 @@ impl RehearsalKind {
                  twice, every client updated\n"
             }
             Self::Hosted => hosted_rehearsal::VERIFIED,
+            Self::Hardware => {
+                "Verified: no node restarted twice, no PDB violated, every VM on, templates \
+                 restored, everything unpaused\n"
+            }
         }
     }
 }
@@ -128,6 +136,9 @@ impl RehearsalBaseline {
                 let mut found = describe(&self.cluster.check_migration(sim, to));
                 found.extend(self.of_cloud(sim));
                 found
+            }
+            (None, None) if is_done && view.state.workflow == VSPHERE_HARDWARE => {
+                of_hardware(sim, &self.cluster)
             }
             (None, None) => of_update(view, state, sim, &self.cluster),
             (Some(_), _) | (None, Some(_)) => Vec::new(),
@@ -401,6 +412,20 @@ fn of_update(
         | RunStatus::Parked => Vec::new(),
     };
     describe(&violations)
+}
+
+fn of_hardware(sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
+    let ledger = sim.ledger();
+    let counts = sim.reboot_counts();
+    let restarts = rebooted(&ledger.reboots, &counts.keys().collect(), 0..=1);
+    describe(
+        &[
+            restarts,
+            budgets_kept(&ledger),
+            baseline.check_reverted(sim),
+        ]
+        .concat(),
+    )
 }
 
 fn describe(violations: &[Violation]) -> Vec<String> {

@@ -5,11 +5,14 @@ use windlass_activities::network::NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubern
 use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::update::goal::FindReached;
 use windlass_activities::update::target::Wanted;
+use windlass_activities::vsphere::CheckHardware;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
+use windlass_workflows::vsphere::VsphereHardware;
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
+    VSPHERE_HARDWARE,
 };
 
 use super::input::WorkflowInput;
@@ -63,6 +66,10 @@ impl Planner {
                     return survey.read(FindReached::Release(target)).await;
                 }
                 WorkflowInput::Hosted(HOSTED_UPDATE, _) => return self.hosted_reached(input).await,
+                WorkflowInput::Plain(VSPHERE_HARDWARE, _) => {
+                    cluster.check_openshift()?;
+                    return hardware_reached(&survey, input).await;
+                }
                 WorkflowInput::ToOvn(migration) => (migration, OpenShiftSdn, OvnKubernetes),
                 WorkflowInput::ToSdn(migration) => (migration, OvnKubernetes, OpenShiftSdn),
                 WorkflowInput::FromKuryr(kuryr) => (&mut kuryr.migration, Kuryr, OvnKubernetes),
@@ -116,6 +123,22 @@ impl Planner {
     }
 }
 
+async fn hardware_reached(
+    survey: &Survey<'_>,
+    input: &WorkflowInput,
+) -> Result<Option<String>, Failure> {
+    // The plan reports an unreadable input.
+    let Ok(VsphereHardware { terms, goal }) = input.json()?.to() else {
+        return Ok(None);
+    };
+    let version = goal.version;
+    let found = Box::pin(survey.read(CheckHardware(goal))).await?;
+    let is_done = found.nodes.is_empty()
+        && found.templates.is_empty()
+        && found.findings.blockers(&terms.accepted_checks).is_empty();
+    Ok(is_done.then(|| format!("no VM is below hardware version {version}")))
+}
+
 /// Whether a cluster shows that the workflow has nothing left to do; see [`Planner::standing`].
 pub fn has_goal(workflow: &str) -> bool {
     [
@@ -125,6 +148,7 @@ pub fn has_goal(workflow: &str) -> bool {
         KURYR_TO_OVN,
         OVN_TO_SDN,
         SDN_TO_OVN,
+        VSPHERE_HARDWARE,
     ]
     .contains(&workflow)
 }

@@ -9,7 +9,7 @@ use windlass_workflows::fleet::{FLEET, FleetReport};
 /// show.
 pub fn result(output: &Json) -> Option<String> {
     let report = output.to_value();
-    if let Value::String(text) = &report {
+    if let Value::String(text) = report.get("summary").unwrap_or(&report) {
         return Some(text.clone());
     }
     if let Ok(FleetReport { done, skipped, .. }) = output.to() {

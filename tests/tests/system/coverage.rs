@@ -73,6 +73,11 @@ fn scene(workflow: &str) -> (ClusterShape, Value) {
         "ovn-central-replace" => central(json!({"node": "control-plane-2", "with": "worker-0"})),
         "ovn-to-sdn" => migration(to_sdn()),
         "sdn-to-ovn" => migration(to_ovn()),
+        "vsphere-hardware" => {
+            let goal = json!({"version": 19, "vcenters": [windlass_sim::vsphere::SERVER]});
+            let input = json!({"terms": {}, "goal": goal});
+            (ClusterShape::default().with_vsphere(), input)
+        }
         other => panic!("give {other} a scene"),
     }
 }

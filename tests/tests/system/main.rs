@@ -78,6 +78,7 @@ mod texts;
 mod update_service;
 mod upstream;
 mod vendor_text;
+mod vsphere;
 mod weekends;
 mod whole_update;
 

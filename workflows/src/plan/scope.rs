@@ -15,6 +15,7 @@ use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::pool::ListPools;
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::ResolveTarget;
+use windlass_activities::vsphere::CheckHardware;
 use windlass_engine::{Effect, Json};
 
 use super::sources::{PlanSources, results};
@@ -56,6 +57,7 @@ pub fn has_goal(workflow: &str) -> bool {
         KURYR_TO_OVN,
         OVN_TO_SDN,
         SDN_TO_OVN,
+        crate::VSPHERE_HARDWARE,
     ]
     .contains(&workflow)
 }
@@ -264,6 +266,8 @@ fn node_names(sources: &PlanSources<'_>) -> BTreeSet<String> {
     }
     let rhel = super::rhel::nodes(sources);
     names.extend(rhel.iter().map(|node| node.name.to_string()));
+    let vms = results::<CheckHardware>(&draft.dry_run).flat_map(|found| found.nodes);
+    names.extend(vms.map(|vm| vm.boot.node.to_string()));
     let machines = results::<ListPoolMachines>(&draft.dry_run).flatten();
     names.extend(machines.map(|machine| machine.name));
     names

@@ -138,6 +138,7 @@ impl Update<'_> {
             };
             self.check_risks(name, release).await?;
             start.enter().await?;
+            Box::pin(self.schedule_hardware(name, "master")).await?;
         }
         if is_guarded {
             pause_checks().await?;
@@ -154,6 +155,7 @@ impl Update<'_> {
             resume_health_checks(run).await?;
         }
         self.enforce_pause(&release).await?;
+        self.reset_hardware().await?;
         run.finish_disruption().await?;
         Box::pin(self.update_operators_after(number)).await?;
         self.await_layered_products(number, &release).await?;

@@ -178,11 +178,13 @@ impl<'a> Rollout<'a> {
             };
             run.step(resize).or_ask(format!("rollout-{pool}")).await?;
         }
+        Box::pin(update.schedule_hardware(self.disruption.name(), pool.as_str())).await?;
         match self.approved.take() {
             Some(approved) => rounds::roll(self, approved).await?,
             None => self.roll_at_once().await?,
         }
         Box::pin(update.run_playbooks(pool, false)).await?;
+        update.reset_hardware().await?;
         run.revert_one(&size_key(pool)).await?;
         run.finish_disruption().await
     }
@@ -295,12 +297,17 @@ impl PoolGate<'_> {
             Some(_) => " in the next maintenance window that is long enough",
             None => "",
         };
+        let hardware = terms.vsphere_hardware.as_ref().map(|goal| {
+            let version = goal.version;
+            format!("Older VMs get hardware version {version}, which can't be undone.\n")
+        });
         let about = terms.estimates().pool(*nodes, max_unavailable).p50_seconds;
         let rhel = self.update.rhel_lines(name);
         let question = format!(
-            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{hang}Approve to \
+            "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \
              start{when}. Rejecting ends the run; the pool stays paused.",
-            format_duration(Duration::from_secs(about))
+            format_duration(Duration::from_secs(about)),
+            hardware.unwrap_or_default()
         );
         let gate = format!("release-pool-{name}");
         let approval = run.ask_with_news(&gate, question, news).await?;

@@ -274,6 +274,7 @@ impl Update<'_> {
         let mut follow_up: Vec<String> = waves.iter().map(Wave::unused_configs).collect();
         follow_up.retain(|_| self.run.patched("unused-configs-named"));
         follow_up.extend(self.operators.follow_up());
+        follow_up.extend(Box::pin(self.verify_hardware()).await?);
         let mut pools: Vec<PoolName> = pools.iter().map(|pool| pool.name.clone()).collect();
         pools.retain(|name| waves.iter().all(|wave| wave.pool != *name));
         Ok(UpdateReport {

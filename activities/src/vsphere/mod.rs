@@ -1,0 +1,22 @@
+//! The virtual hardware of a cluster on vSphere: a thin SOAP client, and the steps that use it.
+
+mod check;
+mod client;
+mod find;
+mod hosts;
+mod login;
+mod node;
+mod power;
+mod schedule;
+mod templates;
+mod vm;
+mod xml;
+
+pub use check::{CheckHardware, CheckRide, HardwareReport, VSPHERE_CHECKS};
+pub use find::{FindNodeVm, FindOldVms, HardwareGoal, NodeVm, OldVm};
+pub use login::VcenterName;
+pub use node::{AwaitNodeBack, AwaitQuorum};
+pub use power::{AwaitVmStop, PowerOnVm, Stop, UpgradeVm, VmUpgrade};
+pub use schedule::{ResetSchedules, ScheduleUpgrades};
+pub use templates::{RestoreTemplate, Template, UpgradeTemplate};
+pub use vm::VmRef;

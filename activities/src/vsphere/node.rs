@@ -1,0 +1,188 @@
+//! The cluster's side of a machine's downtime: the guard of etcd, and the node's return.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::{Cluster, NodeName, Query, Snapshot};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
+};
+use crate::condition::{Reason, Verdict, configuring, not_ready};
+use crate::network::reboot::Boot;
+use crate::preflight::shared::{READ_ETCD, etcd_troubles};
+use crate::rbac::{Permission, WAIT, on};
+use crate::text::requests::ASSUMED;
+use crate::wait::{WaitOptions, wait_for};
+
+const POLL: Duration = Duration::from_secs(20);
+
+/// Whether it has a member of etcd.
+pub(super) fn has_vote(node: &Node) -> bool {
+    node.is_control_plane() || node.has_label("node-role.kubernetes.io/arbiter")
+}
+
+/// Why a node is down, or may be about to go down.
+pub(super) fn why_away(node: &Node) -> Option<String> {
+    let reason = not_ready(node).or_else(|| configuring(node));
+    let cordoned = || format!("node {} is cordoned", node.name());
+    (reason.map(|it| it.to_string())).or_else(|| node.spec.unschedulable.then(cordoned))
+}
+
+pub(super) fn guard_permissions() -> Vec<Permission> {
+    [&READ_ETCD[..], &[on("list", "", "nodes")]].concat()
+}
+
+/// Why the control plane can't spare a node now. The `leaving` one is cordoned, and may be on its
+/// way down.
+pub(super) async fn quorum_troubles(
+    cluster: &Cluster,
+    leaving: Option<&NodeName>,
+) -> Result<Vec<String>, ActivityError> {
+    let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+    let is_leaving = |node: &Node| leaving.is_some_and(|it| it.as_str() == node.name());
+    let others = nodes.iter().filter(|it| has_vote(it) && !is_leaving(it));
+    let mut troubles: Vec<String> = others.filter_map(why_away).collect();
+    let mut of_etcd = etcd_troubles(cluster, nodes).await?;
+    of_etcd.retain(|trouble| !leaving.is_some_and(|it| blames_only(trouble, it)));
+    troubles.append(&mut of_etcd);
+    Ok(troubles)
+}
+
+/// Whether it ends as in `2 of 3 members are available, NODE is unhealthy`, with this node alone.
+fn blames_only(trouble: &str, node: &NodeName) -> bool {
+    let blamed = trouble.split_once(" members are available, ");
+    trouble.contains("EtcdMembersDegraded=")
+        && blamed.is_some_and(|(_, blamed)| blamed == format!("{node} is unhealthy"))
+}
+
+/// Waits until etcd has all its members, and each control-plane node is up.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitQuorum {}
+
+impl Activity for AwaitQuorum {
+    const NAME: ActivityName = ActivityName::new("await-quorum");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        "wait until etcd has all its members".to_owned()
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        loop {
+            let troubles = quorum_troubles(cx.world(), None).await?;
+            if troubles.is_empty() {
+                return Ok("all members of etcd are healthy".to_owned());
+            }
+            cx.progress(troubles.join("; "));
+            cx.sleep(POLL).await;
+        }
+    }
+}
+
+impl ClusterActivity for AwaitQuorum {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        guard_permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
+    }
+}
+
+/// Waits until a node is ready with another boot ID than this one. `Ready` alone may be stale.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitNodeBack(pub Boot);
+
+impl Activity for AwaitNodeBack {
+    const NAME: ActivityName = ActivityName::new("await-node-back");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("wait until node {} has booted and is ready", self.0.node)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        // Operators are expected to miss their pods on this node.
+        let wait = WaitOptions {
+            alone: true,
+            ..WaitOptions::default()
+        };
+        let seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)).await?;
+        Ok(seen.evidence)
+    }
+}
+
+impl AwaitNodeBack {
+    fn judge(&self, snapshot: &Snapshot) -> Verdict {
+        let subject = format!("node {}", self.0.node);
+        let Some(node) = snapshot.nodes.get(self.0.node.as_str()) else {
+            // An autoscaler removes a node that is empty, and no wait brings it back.
+            let evidence = format!("{subject} has left the cluster");
+            return Verdict::Met { evidence };
+        };
+        let boot_id = &node.status.node_info.boot_id;
+        if boot_id.is_empty() || *boot_id == self.0.boot_id {
+            return Verdict::not_yet(Reason::waiting(subject, "has not booted yet"));
+        }
+        Verdict::from_reasons(not_ready(node).into_iter().collect(), || {
+            format!("{subject} is ready, with boot ID {boot_id}")
+        })
+    }
+}
+
+impl ClusterActivity for AwaitNodeBack {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::minutes(3, 10)
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits(minutes(15))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Catches: a node that hangs is powered off while another member is down.
+    #[test]
+    fn only_the_leaving_member_may_be_unhealthy() {
+        let is_excused = |kind: &str, blamed: &str| {
+            let trouble = format!("etcd reports {kind}: 2 of 3 members are available, {blamed}");
+            blames_only(&trouble, &NodeName::new("m-1"))
+        };
+        let degraded = "EtcdMembersDegraded=True";
+        assert!(is_excused(degraded, "m-1 is unhealthy"));
+        assert!(!is_excused(degraded, "m-10 is unhealthy"));
+        assert!(!is_excused(degraded, "m-1 is unhealthy, m-2 is unhealthy"));
+        assert!(!is_excused(
+            "EtcdMembersAvailable=False",
+            "m-1 is unhealthy"
+        ));
+    }
+}

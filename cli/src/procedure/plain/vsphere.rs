@@ -1,0 +1,48 @@
+//! Arguments of `vsphere-hardware`.
+
+use windlass_activities::vsphere::VSPHERE_CHECKS;
+use windlass_runner::{Failure, WorkflowInput};
+use windlass_sim::ClusterShape;
+use windlass_workflows::VSPHERE_HARDWARE;
+use windlass_workflows::vsphere::VsphereHardware;
+
+use super::terms::{PlainArgs, RunTermsArgs, workflow_input};
+use crate::procedure::vsphere::VcenterArgs;
+
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct VsphereHardwareArgs {
+    /// The hardware version, which every host must run: 19 needs ESXi 7.0 U2, 21 needs 8.0 U2
+    #[arg(long, value_name = "VERSION")]
+    to: Option<String>,
+    #[command(flatten)]
+    vcenters: VcenterArgs,
+    #[command(flatten)]
+    terms: RunTermsArgs,
+}
+
+impl PlainArgs for VsphereHardwareArgs {
+    fn name(&self) -> &'static str {
+        VSPHERE_HARDWARE
+    }
+
+    fn input(&self) -> Result<WorkflowInput, Failure> {
+        let version = self.to.as_deref().ok_or_else(|| {
+            let message = "vsphere-hardware needs a hardware version";
+            Failure::usage(message, "name it as in: --to 19")
+        })?;
+        let input = VsphereHardware {
+            goal: self.vcenters.goal(version)?,
+            terms: self.terms.terms(|name| VSPHERE_CHECKS.acceptable(name))?,
+        };
+        workflow_input(VSPHERE_HARDWARE, &input)
+    }
+
+    fn rehearsal_defaults(&mut self, _: &str) {
+        self.to.get_or_insert_with(|| "19".to_owned());
+        self.vcenters.rehearse();
+    }
+
+    fn suit(&self, shape: &mut ClusterShape) {
+        shape.suit_vsphere();
+    }
+}

@@ -1,0 +1,94 @@
+//! The real command against a vCenter on loopback, over real TLS.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use tokio::process::Command;
+use windlass_sim::vsphere::{PASSWORD, SECRET, TEMPLATE, USER};
+use windlass_sim::{Scenario, Sim, SimClock};
+use windlass_tests::{TIMEOUT, serve, windlass};
+
+fn contents(path: &Path) -> String {
+    let Ok(entries) = std::fs::read_dir(path) else {
+        // A socket has none.
+        return String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+    };
+    entries.flatten().map(|it| contents(&it.path())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
+    let scratch = tempfile::tempdir().unwrap();
+    let at = |name: &str| scratch.path().join(name);
+    let clock = SimClock::new(chrono::Utc::now(), 200.0);
+    let sim = Sim::start(super::shape(), Scenario::calm(), clock).unwrap();
+    let _api = serve(&sim, &at("sim")).await;
+    let vcenter = sim.vsphere().unwrap();
+    let served = vcenter.serve().await.unwrap();
+    for vm in vcenter.vms() {
+        let is_old = ["worker-0", TEMPLATE].contains(&vm.node.as_str());
+        vcenter.change_vm(&vm.node, |vm| vm.version = if is_old { 15 } else { 19 });
+    }
+    std::fs::write(at("ca.pem"), &served.authority).unwrap();
+    std::fs::write(at("password"), format!("{PASSWORD}\n")).unwrap();
+    let file = "workflow: vsphere-hardware\noptions:\n  to: 19\napprove: [upgrade-*]\n";
+    std::fs::write(at("hardware.yaml"), file).unwrap();
+
+    let mut shown = String::new();
+    let mut run = async |arguments: &str, variables: &[(&str, &str)]| {
+        let mut command = Command::new(windlass());
+        for name in ["GOVC_USERNAME", "GOVC_PASSWORD", "GOVC_TLS_CA_CERTS"] {
+            command.env_remove(name);
+        }
+        let output = command
+            .current_dir(scratch.path())
+            .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
+            .args(arguments.split(' '))
+            .env("WINDLASS_SIM_REAL_OUTSIDE", "1")
+            .env("NO_PROXY", "127.0.0.1")
+            .env("GOVC_URL", format!("{USER}:{PASSWORD}@{}", served.address))
+            .envs(variables.iter().copied())
+            .stdin(Stdio::null())
+            .kill_on_drop(true)
+            .output();
+        let output = tokio::time::timeout(TIMEOUT, output)
+            .await
+            .unwrap()
+            .unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        shown.push_str(&text);
+        let words: Vec<&str> = text.split_whitespace().collect();
+        (output.status.success(), words.join(" "))
+    };
+    let start = "start vsphere-hardware --to 19 --yes";
+    let trusted = ("GOVC_TLS_CA_CERTS", "ca.pem");
+
+    let (is_ok, text) = run(start, &[("GOVC_INSECURE", "1")]).await;
+    assert!(!is_ok && text.contains("is not trusted"), "{text}");
+    assert!(vcenter.calls().is_empty());
+
+    let wrong = format!("{SECRET}-typo");
+    let (is_ok, text) = run(start, &[trusted, ("GOVC_PASSWORD", &wrong)]).await;
+    assert!(!is_ok && text.contains("InvalidLogin"), "{text}");
+
+    let apply = "apply -f hardware.yaml --yes -vv";
+    let (is_ok, text) = run(apply, &[trusted]).await;
+    assert!(is_ok, "{text}");
+    assert!(vcenter.vms().iter().all(|vm| vm.version == 19), "{text}");
+
+    let password = at("password").display().to_string();
+    let (is_ok, text) = run(apply, &[trusted, ("GOVC_PASSWORD", &password)]).await;
+    assert!(is_ok && text.contains("no VM is below"), "{text}");
+
+    let journal = windlass_engine::journal::JournalReader::open(&at("journal")).unwrap();
+    let id = journal.records().next().unwrap().unwrap().run;
+    let (is_ok, export) = run(&format!("export {id} --no-redact"), &[]).await;
+    assert!(is_ok && export.contains("ShutdownGuest"), "{export}");
+
+    let kept = contents(&at("journal"));
+    assert!(kept.contains("upgrade-vm"));
+    for secret in [SECRET, USER, "vmware_soap_session"] {
+        assert!(!shown.contains(secret), "{secret} was shown");
+        assert!(!kept.contains(secret), "{secret} is in the journal");
+    }
+}

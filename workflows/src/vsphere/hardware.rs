@@ -1,0 +1,203 @@
+//! `vsphere-hardware`: gives each node's virtual machine a newer hardware version, one at a time
+//! and the control plane first, and then the templates.
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::vsphere::{
+    CheckHardware, FindOldVms, HardwareGoal, HardwareReport, NodeVm, RestoreTemplate, Template,
+    UpgradeTemplate, VSPHERE_CHECKS,
+};
+use windlass_engine::{Approval, WorkflowResult};
+
+use super::node::{NodeUpgrade, check_health};
+use super::ride::left_over;
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::options::Options;
+use crate::plain::RunTerms;
+use crate::run::{Change, Rank, Run};
+use crate::steps::health_checks;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct VsphereHardware {
+    #[serde(default)]
+    pub terms: RunTerms,
+    pub goal: HardwareGoal,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HardwareUpgraded {
+    pub summary: String,
+    /// One line for each node and template.
+    pub evidence: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
+}
+
+pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
+    name: "vsphere-hardware",
+    revision: 1,
+    summary: "upgrade the virtual hardware of the nodes and templates on vSphere",
+    activities: &[
+        health_checks::ACTIVITIES,
+        &[Activities::Always(cards! {
+            update::canary::{CordonNode, DrainNode, UncordonNode},
+            update::verify::{CheckHealth},
+            vsphere::{AwaitNodeBack, AwaitQuorum, AwaitVmStop, CheckHardware, FindNodeVm,
+                FindOldVms, PowerOnVm, RestoreTemplate, UpgradeTemplate, UpgradeVm},
+            windows::{FindWindow, MissedWindow},
+        })],
+    ],
+    scope: RoleScope::Plain,
+    options: |input| {
+        let VsphereHardware { terms, goal } = input.to()?;
+        let mut options = Options::from(terms);
+        options.local.vcenters(&goal);
+        Ok(options)
+    },
+    register: |declaration, registry| declaration.bind(registry, vsphere_hardware),
+};
+
+async fn vsphere_hardware(run: Run, input: VsphereHardware) -> WorkflowResult<HardwareUpgraded> {
+    let run = &run;
+    let input = &input;
+    let found = preflight(run, input).await?;
+    let (control_plane, workers): (Vec<_>, _) =
+        found.nodes.iter().partition(|it| it.boot.control_plane);
+
+    upgrade_nodes(run, input, "control-plane", control_plane).await?;
+    upgrade_nodes(run, input, "workers", workers).await?;
+    if !found.templates.is_empty() {
+        let approval = approve_templates(run, input, &found.templates).await?;
+        for template in &found.templates {
+            upgrade_template(run, input.goal.version, template, &approval).await?;
+        }
+    }
+    verify(run, input, &found).await
+}
+
+async fn preflight(run: &Run, input: &VsphereHardware) -> WorkflowResult<HardwareReport> {
+    run.status("checking the cluster and its VMs before anything is changed");
+    let found = run.step(CheckHardware(input.goal.clone())).await?;
+    let is_acceptable = |id: &str| VSPHERE_CHECKS.acceptable(id).is_ok();
+    input.terms.require(&found.findings, is_acceptable)?;
+    Ok(found)
+}
+
+async fn upgrade_nodes(
+    run: &Run,
+    input: &VsphereHardware,
+    group: &str,
+    nodes: Vec<&NodeVm>,
+) -> WorkflowResult<()> {
+    let Some(first) = nodes.first() else {
+        return Ok(());
+    };
+    let names: Vec<&str> = nodes.iter().map(|it| it.boot.node.as_str()).collect();
+    let etcd = (first.boot.control_plane)
+        .then_some(" None stops unless etcd has all its members. Have a recent backup of etcd.");
+    let when = (input.terms.windows.as_ref()).map(|_| " in the maintenance windows");
+    let question = format!(
+        "Upgrade these nodes to hardware version {}: {}?\nOne at a time, each is drained, shut \
+         down, upgraded and started. An upgrade can't be undone.{}\nApprove to start{}. Rejecting \
+         ends the run.",
+        input.goal.version,
+        names.join(", "),
+        etcd.unwrap_or_default(),
+        when.unwrap_or_default()
+    );
+    let approval = &run.ask(format!("upgrade-{group}"), question).await?;
+    for planned in nodes {
+        let upgrade = NodeUpgrade {
+            run,
+            input,
+            approval,
+            planned,
+        };
+        upgrade.run().await?;
+    }
+    Ok(())
+}
+
+async fn approve_templates(
+    run: &Run,
+    input: &VsphereHardware,
+    templates: &[Template],
+) -> WorkflowResult<Approval> {
+    let names: Vec<&str> = templates.iter().map(|it| it.name.as_str()).collect();
+    let question = format!(
+        "Upgrade these templates to hardware version {}: {}?\nEach is an ordinary VM for a moment, \
+         and is not started. This can't be undone, and also affects other clusters that use \
+         them. Only their own compute clusters were checked: a MachineSet on older hosts could no \
+         longer scale up.\nApprove to start now. Rejecting ends the run; new nodes then get the old hardware.",
+        input.goal.version,
+        names.join(", ")
+    );
+    run.ask("upgrade-templates", question).await
+}
+
+async fn upgrade_template(
+    run: &Run,
+    version: u8,
+    template: &Template,
+    approval: &Approval,
+) -> WorkflowResult<()> {
+    let Template { name, vm, .. } = template;
+    run.status(format!("template {name}"));
+    let key = &format!("vsphere-template/{}/{}/converted", vm.vcenter, vm.id);
+    let text = &format!(
+        "template {name} on vCenter {} may be an ordinary VM. Don't start it. To convert it by \
+         hand: govc vm.markastemplate VirtualMachine:{}",
+        vm.vcenter, vm.id
+    );
+    let attempt = |_| async move {
+        if template.is_marked {
+            let change = Change::new(key, text.clone(), Rank::Hardware);
+            run.change_undone_by(change, RestoreTemplate(template.clone()))?;
+        }
+        let template = template.clone();
+        let upgrade = run.step(UpgradeTemplate { template, version });
+        let exists = upgrade.approved(approval).fail_when_exhausted().await;
+        // Also after a failure, whose gate may stay open for days.
+        run.revert_one(key).await?;
+        exists
+    };
+    let exists = (run.retry_or_ask(&format!("template-{}", vm.id), attempt)).await?;
+    run.add_evidence(if exists {
+        format!("template {name} has hardware version {version}")
+    } else {
+        format!("template {name} no longer exists")
+    });
+    Ok(())
+}
+
+async fn verify(
+    run: &Run,
+    input: &VsphereHardware,
+    found: &HardwareReport,
+) -> WorkflowResult<HardwareUpgraded> {
+    let goal = &input.goal;
+    let mut old = Vec::new();
+    if !found.nodes.is_empty() {
+        check_health(run, input, "final-verification").await?;
+        // Nodes that have joined since the start came from the old templates.
+        let find = FindOldVms {
+            goal: goal.clone(),
+            pool: None,
+        };
+        old = run.step(find).or_ask("final-verification").await?;
+    }
+    let nodes = found.nodes.len();
+    let templates = found.templates.len();
+    let left_out = (!found.left_out.is_empty()).then(|| {
+        let names = found.left_out.join(", ");
+        format!("These templates were left out, so new nodes get the old hardware: {names}")
+    });
+    Ok(HardwareUpgraded {
+        summary: match (nodes, templates) {
+            (0, 0) if left_out.is_some() => "nothing was upgraded".to_owned(),
+            (0, 0) => format!("nothing is below hardware version {}", goal.version),
+            _ => format!("hardware version {}", goal.version),
+        },
+        evidence: run.evidence(),
+        follow_up: left_over(goal, &old).into_iter().chain(left_out).collect(),
+    })
+}

@@ -106,6 +106,31 @@ reasons:
   not_in: [updates, migrations, central]
   because: They judge one hosted cluster, and these workflows change none.
 
+# Mirroring.
+- checks: [release-mirror]
+  not_in: [updates, migrations, central, hosted, vsphere-hardware]
+  because: They copy no image.
+- checks: [acknowledgements, alerts, backup, certificates, cordons, credentials, enforce-pause, freeze,
+    images, installed-operators, kernel-modules, leftovers, lock, mirror, nodes, operators, os-images,
+    path, platform, pools, release-signature, removed-apis, risks, upgradeable, window]
+  not_in: [release-mirror]
+  because: It prepares an update, which runs them itself. The check release-mirror judges the
+    releases and the pools.
+- checks: [budgets, capacity, clock, etcd, evictable, health-checks, hosted-clusters, out-of-band,
+    rendered-configs, signing-requests, single-replicas, storage, version, webhooks]
+  not_in: [release-mirror]
+  because: They run only if a new mirror rule drains the nodes, and this test needs no rule.
+- checks: [reconcilers]
+  not_in: [release-mirror]
+  because: It changes only objects of its own.
+- checks: [agents-separate, backup-content, backup-tool, fixed-names, hosted-access,
+    hosted-certificates, hosted-copy, hosted-deletable, hosted-drains, hosted-etcd, hosted-health,
+    hosted-images, hosted-leftovers, hosted-path, hosted-proxy, hosted-remediation, hosted-replicas,
+    hosted-skew, hosted-supported, management-room, namespace-shared, network, operator, ovn-central,
+    pools-steady, source-fenced, spare-machines, target-cluster, vsphere]
+  not_in: [release-mirror]
+  because: It changes no network, hosted cluster or virtual machine.
+
 # Virtual hardware.
 - checks: [vsphere]
   not_in: [updates, migrations, central, hosted]

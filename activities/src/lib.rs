@@ -15,6 +15,7 @@ pub mod hooks;
 pub mod hosted;
 pub mod kuryr;
 mod local;
+pub mod mirror;
 pub mod network;
 pub mod operators;
 pub mod ovn;

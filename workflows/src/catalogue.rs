@@ -31,6 +31,7 @@ pub static CATALOGUE: &[&Declaration] = &[
     &ovn_central::OVN_CENTRAL_REMOVE,
     &ovn_central::OVN_CENTRAL_REPLACE,
     &network_migration::OVN_TO_SDN,
+    &crate::release_mirror::RELEASE_MIRROR,
     &network_migration::SDN_TO_OVN,
     &crate::vsphere::VSPHERE_HARDWARE,
 ];

@@ -150,6 +150,12 @@ mod tests {
                 crate::OVN_CENTRAL_REPLACE => {
                     json!({"node": "a", "with": "b", "terms": {"access": ssh}})
                 }
+                crate::RELEASE_MIRROR => json!({
+                    "terms": {},
+                    "releases": {"path": {"to": "latest", "upstream": "X1", "graphs": ["X2"]}},
+                    "to": {"disk": "X3"},
+                    "access": {"auth_file": "X4", "ca_file": "X5"},
+                }),
                 crate::VSPHERE_HARDWARE => json!({"goal": terms["vsphere_hardware"]}),
                 hosted if hosted.starts_with("hosted-") => on_hosted_cluster(hosted, &terms),
                 _ => json!({"node": "a", "terms": {"access": ssh}}),

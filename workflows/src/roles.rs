@@ -212,7 +212,8 @@ pub(crate) async fn check_writes(
     steps: &[Card],
 ) -> Option<Check> {
     let scope = CATALOGUE.iter().find(|known| known.name == workflow)?.scope;
-    if !matches!(scope, RoleScope::KubeOvn | RoleScope::Migration { .. }) {
+    let is_plain = matches!(scope, RoleScope::Plain) && !cluster.is_none();
+    if !is_plain && !matches!(scope, RoleScope::KubeOvn | RoleScope::Migration { .. }) {
         return None;
     }
     let main = of(workflow, kube_ovn, None)?.remove(&Purpose::Always)?;

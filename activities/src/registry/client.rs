@@ -1,4 +1,4 @@
-//! A read-only client of the registry API, version 2. upstream: registry-api
+//! A client of the registry API, version 2, that stores nothing. upstream: registry-api
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -178,6 +178,48 @@ impl<'a> Registries<'a> {
             ))),
             found => Ok(found),
         }
+    }
+
+    /// Starts an upload and cancels it, which shows whether the login may push.
+    pub(crate) async fn try_push(&self, repository: &Repository) -> Result<(), ActivityError> {
+        let (origin, path) = split(&url_of(repository, "blobs/uploads/"))?;
+        // A read finds the way to the server, and gets its challenge.
+        let first = self.send(&origin, &Method::GET, "/v2/", None).await?;
+        let mut authorization = None;
+        if first.status == StatusCode::UNAUTHORIZED {
+            authorization = Some(self.log_in(repository, &first, "pull,push").await?);
+        }
+        let service = self.known().services.get(&origin).cloned();
+        let service = service.ok_or_else(|| RegistryError::unreachable(&origin, "no answer"))?;
+        let write = async |method: Method, path: &str| {
+            let mut request = Request::builder().method(method).uri(path);
+            if let Some(authorization) = &authorization {
+                service.check_encrypted().map_err(RegistryError::denied)?;
+                request = request.header(header::AUTHORIZATION, authorization);
+            }
+            let request = request.header(header::CONTENT_LENGTH, 0).body(Vec::new());
+            let request =
+                request.map_err(|_| RegistryError::unreachable(&origin, "bad address"))?;
+            Ok::<_, ActivityError>(service.write(request, serde_json::Value::Null).await?)
+        };
+        let started = write(Method::POST, &path).await?;
+        if started.status.is_server_error() {
+            return Err(self.refusal(repository, started.status).into());
+        } else if started.status != StatusCode::ACCEPTED {
+            let message = format!(
+                "this machine may not push to {repository} ({}); create the repository, or name a \
+                 login that may write with --registry-auth FILE",
+                started.status
+            );
+            return Err(RegistryError::denied(message).into());
+        }
+        let upload = started.headers.get(header::LOCATION);
+        let upload = upload.and_then(|value| value.to_str().ok()?.parse::<http::Uri>().ok());
+        if let Some(upload) = upload.as_ref().and_then(http::Uri::path_and_query) {
+            // A registry that refuses this purges the empty upload by itself.
+            write(Method::DELETE, upload.as_str()).await?;
+        }
+        Ok(())
     }
 
     /// Never held across an await.

@@ -6,7 +6,7 @@ pub(crate) mod service;
 use std::collections::{BTreeMap, BTreeSet};
 
 use semver::Version;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use windlass_cluster::Channel;
 use windlass_cluster::views::ConditionalRisk;
 
@@ -16,7 +16,7 @@ use crate::update::release::{Minor, Release};
 pub const UNREAD: [&str; 4] = ["no-graph", "no-list", "no-payload", "saved-graph"];
 
 /// Releases and the edges between them.
-#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpdateGraph {
     nodes: Vec<GraphNode>,
@@ -24,20 +24,20 @@ pub struct UpdateGraph {
     conditional_edges: Vec<ConditionalEdges>,
 }
 
-#[derive(Clone, PartialEq, Debug, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct GraphNode {
     version: Version,
     payload: String,
 }
 
-#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct ConditionalEdges {
     edges: Vec<NamedEdge>,
     risks: Vec<ConditionalRisk>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct NamedEdge {
     from: String,
     to: String,

@@ -157,9 +157,13 @@ const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Each workflow's required arguments, for the examples.
-const NEEDED: [(&str, &str); 14] = [
+const NEEDED: [(&str, &str); 15] = [
     ("eus-update", " --to 4.18"),
     ("cluster-update", " --to latest"),
+    (
+        "release-mirror",
+        " --to 4.18 --registry mirror.example.com:8443",
+    ),
     ("hosted-update", " --cluster clusters/shop --to 4.18"),
     ("hosted-restart", " --cluster clusters/shop"),
     (

@@ -88,7 +88,9 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     // These workflows have an option of the same name, and clap hands the value to both.
     match workflow.name() {
         HOSTED_UPDATE => args.shape.pools = None,
-        HOSTED_ETCD_RESTORE | HOSTED_RESTORE => args.shape.from = None,
+        HOSTED_ETCD_RESTORE | HOSTED_RESTORE | windlass_workflows::RELEASE_MIRROR => {
+            args.shape.from = None
+        }
         _ => {}
     }
     if args.speed.is_none() {

@@ -17,7 +17,10 @@ use windlass_sim::check::{
 };
 use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
-use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN, VSPHERE_HARDWARE};
+use windlass_workflows::release_mirror::MirrorReport;
+use windlass_workflows::{
+    KURYR_TO_OVN, OVN_TO_SDN, Plan, RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
+};
 
 use crate::render::comparison::Comparison;
 use crate::render::hosted_rehearsal::{self, HostedRehearsal};
@@ -58,6 +61,7 @@ enum RehearsalKind {
     Migration,
     Membership,
     Hosted,
+    Mirror,
     Hardware,
 }
 
@@ -65,6 +69,8 @@ impl RehearsalKind {
     fn of(view: &RunView, sim: &Sim) -> Self {
         if sim.kube_ovn().is_some() {
             Self::Membership
+        } else if view.state.workflow == RELEASE_MIRROR {
+            Self::Mirror
         } else if view.state.workflow == VSPHERE_HARDWARE {
             Self::Hardware
         } else if destination(&view.state.workflow).is_some() {
@@ -90,6 +96,7 @@ impl RehearsalKind {
                 "Verified: both databases healthy, members match NODE_IPS, no server removed \
                  twice, every client updated\n"
             }
+            Self::Mirror => "Verified: the mirror has each release, and the cluster is at rest\n",
             Self::Hosted => hosted_rehearsal::VERIFIED,
             Self::Hardware => {
                 "Verified: no node restarted twice, no PDB violated, every VM on, templates \
@@ -129,6 +136,13 @@ impl RehearsalBaseline {
         let is_done = state == RunStatus::Completed;
         if let Some(hosted) = HostedRehearsal::of(view, sim) {
             return hosted.violations(view, &self.hosted);
+        }
+        if view.state.workflow == RELEASE_MIRROR {
+            return [
+                describe(&self.cluster.check_reverted(sim)),
+                unmirrored(view, sim),
+            ]
+            .concat();
         }
         match (sim.kube_ovn(), destination(&view.state.workflow)) {
             (Some(kube_ovn), _) if is_done => kube_ovn.violations().await,
@@ -426,6 +440,23 @@ fn of_hardware(sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
         ]
         .concat(),
     )
+}
+
+/// The releases of a completed run's report that the simulated mirror lacks.
+fn unmirrored(view: &RunView, sim: &Sim) -> Vec<String> {
+    let Some(RunEnd::Completed(output)) = &view.state.ended else {
+        return Vec::new();
+    };
+    let Ok(report) = output.to::<MirrorReport>() else {
+        return vec!["the run's report can't be read".to_owned()];
+    };
+    let images = report.releases.iter().map(|release| {
+        let mirror = &report.destination;
+        let digest = &release.image.digest;
+        format!("{mirror}/openshift/release-images@{digest}")
+    });
+    let lacking = images.filter(|image| !sim.registries().is_some_and(|it| it.has(image)));
+    lacking.map(|image| format!("{image} is missing")).collect()
 }
 
 fn describe(violations: &[Violation]) -> Vec<String> {

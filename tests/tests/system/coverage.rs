@@ -72,6 +72,10 @@ fn scene(workflow: &str) -> (ClusterShape, Value) {
         "ovn-central-remove" => central(json!({"node": "control-plane-2"})),
         "ovn-central-replace" => central(json!({"node": "control-plane-2", "with": "worker-0"})),
         "ovn-to-sdn" => migration(to_sdn()),
+        "release-mirror" => (
+            super::release_mirror::shape(""),
+            super::release_mirror::input(""),
+        ),
         "sdn-to-ovn" => migration(to_ovn()),
         "vsphere-hardware" => {
             let goal = json!({"version": 19, "vcenters": [windlass_sim::vsphere::SERVER]});

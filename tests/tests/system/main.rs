@@ -68,6 +68,7 @@ mod rbac;
 mod real_mirror;
 mod reboot_openstack;
 mod reboot_ssh;
+mod release_mirror;
 mod rhel;
 mod runner;
 mod shim;

@@ -20,7 +20,9 @@ use windlass_engine::{Effect, Json};
 
 use super::sources::{PlanSources, results};
 use super::{Plan, changed, short_digest};
-use crate::{CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN};
+use crate::{
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, RELEASE_MIRROR, SDN_TO_OVN,
+};
 
 const RELEASE: &str = "release ";
 const ACKNOWLEDGE: &str = "step: acknowledge ";
@@ -56,6 +58,7 @@ pub fn has_goal(workflow: &str) -> bool {
         HOSTED_UPDATE,
         KURYR_TO_OVN,
         OVN_TO_SDN,
+        RELEASE_MIRROR,
         SDN_TO_OVN,
         crate::VSPHERE_HARDWARE,
     ]

@@ -14,7 +14,7 @@ use windlass_cluster::views::{ConfigMap, Proxy};
 use super::{GraphQuery, UpdateGraph};
 
 /// The vendor's update service, used unless the cluster names another.
-const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
+pub(crate) const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
 
 /// The graph for multi-architecture payloads.
 const MULTI: &str = "multi";

@@ -33,7 +33,7 @@ pub(super) const READ_LISTS: &[Permission] = &[
     within(NAMESPACE, "get", "", "pods/log"),
     within(NAMESPACE, "delete", "", "pods"),
 ];
-pub(super) const DELETE_PODS: &[Permission] = &[
+pub(crate) const DELETE_PODS: &[Permission] = &[
     on("list", "", "pods"),
     within(NAMESPACE, "delete", "", "pods"),
 ];
@@ -185,7 +185,7 @@ fn parse(list: &[u8]) -> Option<Components> {
 }
 
 /// The cluster has not verified the image's signature yet, so the pod gets no right and no token.
-fn manifest(name: &str, image: &str) -> Value {
+pub(crate) fn manifest(name: &str, image: &str) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -218,7 +218,7 @@ fn manifest(name: &str, image: &str) -> Value {
     })
 }
 
-pub(super) async fn delete_pods(cluster: &Cluster) -> Result<(), CallError> {
+pub(crate) async fn delete_pods(cluster: &Cluster) -> Result<(), CallError> {
     let query = Query {
         namespace: Some(NAMESPACE.to_owned()),
         labels: Some(LABEL.to_owned()),

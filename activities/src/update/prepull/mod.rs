@@ -3,7 +3,7 @@
 //!
 //! upstream: pinned-images-no-reboot
 
-mod images;
+pub(crate) mod images;
 mod wait;
 
 use std::time::Duration;

@@ -1,5 +1,6 @@
 //! Arguments of the workflows whose input is a `PlainInput`.
 
+mod release_mirror;
 mod terms;
 mod vsphere;
 
@@ -7,6 +8,8 @@ use terms::PlainArgs;
 
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum PlainProcedure {
+    /// Copy the releases of an update into a mirror registry, directly or by disk
+    ReleaseMirror(release_mirror::ReleaseMirrorArgs),
     /// Upgrade the virtual hardware of the nodes and templates on vSphere, one node at a time
     VsphereHardware(vsphere::VsphereHardwareArgs),
 }
@@ -14,12 +17,14 @@ pub(crate) enum PlainProcedure {
 impl PlainProcedure {
     pub(super) fn args(&self) -> &dyn PlainArgs {
         match self {
+            Self::ReleaseMirror(args) => args,
             Self::VsphereHardware(args) => args,
         }
     }
 
     pub(super) fn args_mut(&mut self) -> &mut dyn PlainArgs {
         match self {
+            Self::ReleaseMirror(args) => args,
             Self::VsphereHardware(args) => args,
         }
     }

@@ -77,7 +77,8 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     let Some((site, source, release)) = MirrorSite::start().await else {
         return;
     };
-    let (digest, component) = (release.digest.clone(), release.component.clone());
+    let digest = release.digest.clone();
+    let component = release.component.clone();
     let outside = start_line(&format!("--to-image {} --to-disk disk", release.image));
     site.kill_at("/dev/art@", "outer", &outside).await;
     site.kill_at("/dev/release@", "outer", "resume --yes").await;
@@ -92,6 +93,16 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     let said = site.succeed("outer", "resume --yes").await;
     assert!(said.contains("was damaged"), "{said}");
     assert_eq!(std::fs::read(&layer).unwrap(), whole);
+
+    // By a path, the same disk needs no copy, and gets the graph. The last command decides.
+    let version = SignedRelease::VERSION;
+    let graph = serde_json::json!({"nodes": [{"version": version, "payload": release.image}]});
+    site.write("graph", graph.to_string());
+    let by_path = format!("--from {version} --to latest --graph graph --to-disk disk");
+    site.succeed("outer", &start_line(&by_path)).await;
+    let saved = std::fs::read_to_string(site.path("disk/graph.json")).unwrap();
+    assert!(saved.contains(&digest), "{saved}");
+    site.succeed("outer", &outside).await;
 
     let signature = STANDARD.encode(&release.signature);
     drop((source, release));

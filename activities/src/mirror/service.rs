@@ -1,0 +1,229 @@
+//! The cluster's own update service, which offers what it finds in the mirror.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{ApiResource, ClusterVersion, Node};
+use windlass_cluster::{Channel, Cluster, Patch, Query};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::MirroredRelease;
+use crate::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
+};
+use crate::rbac::{Permission, READ_GRAPH, READ_VERSION, on};
+use crate::registry::Image;
+use crate::update::graph::{GraphQuery, UpdateGraph, service};
+use crate::update::path::architecture;
+use crate::update::release::{Release, present};
+
+/// The service scans the mirror every five minutes.
+const LIMIT: Duration = minutes(20);
+
+const GROUP: &str = "updateservice.operator.openshift.io";
+const SERVICES: ApiResource<'_> = ApiResource {
+    api_version: "updateservice.operator.openshift.io/v1",
+    plural: "updateservices",
+};
+
+fn own_service(version: &ClusterVersion) -> Option<&str> {
+    let upstream = version.spec.upstream.as_deref();
+    upstream.filter(|url| !url.is_empty() && *url != service::DEFAULT)
+}
+
+/// Waits until the cluster's update service has each edge. Returns false if there is no service.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitEdges {
+    pub channel: Channel,
+    /// The oldest first.
+    pub releases: Vec<MirroredRelease>,
+}
+
+impl AwaitEdges {
+    /// `None` without a service. Otherwise what it lacks.
+    pub(super) async fn lacking(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<Option<Vec<String>>, ActivityError> {
+        let version: ClusterVersion = cluster.must_get(None, "version").await?;
+        let Some(upstream) = own_service(&version) else {
+            return Ok(None);
+        };
+        let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+        let from = present(&version)?;
+        let query = GraphQuery {
+            channel: &self.channel,
+            architecture: architecture(&version, &nodes),
+            from: &from,
+        };
+        let ahead = self.releases.iter().filter(|it| it.version >= from.version);
+        let ahead = ahead.map(|it| Release {
+            version: it.version.clone(),
+            image: it.image.to_string(),
+        });
+        let ahead: Vec<Release> = ahead.collect();
+        Ok(Some(
+            match service::fetch(cluster, Some(upstream), &query).await {
+                Ok((graph, _)) => gaps(&graph, &ahead),
+                Err(why) => vec![why],
+            },
+        ))
+    }
+}
+
+/// The service names releases by the mirror, so only digests are compared.
+///
+/// upstream: update-service-scan
+fn gaps(graph: &UpdateGraph, path: &[Release]) -> Vec<String> {
+    let absent = path.iter().filter(|release| !graph.has(release));
+    let absent: Vec<_> = (absent.map(|it| format!("it lacks {}", it.version))).collect();
+    if !absent.is_empty() {
+        return absent;
+    }
+    let edges = path.iter().zip(path.iter().skip(1));
+    let absent = edges.filter(|(from, to)| {
+        let successors = graph.successors(&from.version);
+        !successors.iter().any(|it| it.release.version == to.version)
+    });
+    (absent.map(|(from, to)| format!("it has no edge from {} to {}", from.version, to.version)))
+        .collect()
+}
+
+impl Activity for AwaitEdges {
+    const NAME: ActivityName = ActivityName::new("await-edges");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = bool;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait until the cluster's update service, if it has one, offers the path in {}",
+            self.channel
+        )
+    }
+
+    fn assumed(&self) -> Option<bool> {
+        Some(false)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        let until = cx.now().plus(LIMIT);
+        loop {
+            let lacking = match self.lacking(cx.world()).await? {
+                Some(lacking) if !lacking.is_empty() => lacking.join(", "),
+                found => return Ok(found.is_some()),
+            };
+            if cx.now() >= until {
+                let message = format!(
+                    "the update service does not offer the path in channel {}: {lacking}; give its \
+                     UpdateService a newer graphDataImage, and check that its `releases` is the \
+                     mirror's openshift/release-images",
+                    self.channel
+                );
+                return Err(ActivityError::permanent("not-offered", message));
+            }
+            cx.progress(format!("waiting for the update service: {lacking}"));
+            cx.sleep(Duration::from_secs(30)).await;
+        }
+    }
+}
+
+impl ClusterActivity for AwaitEdges {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_GRAPH.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(LIMIT + minutes(10))
+    }
+}
+
+/// Gives new graph data to the UpdateService that the cluster asks.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SetGraphData {
+    pub image: Image,
+}
+
+impl Activity for SetGraphData {
+    const NAME: ActivityName = ActivityName::new("set-graph-data");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        format!("give the update service the graph data {}", self.image)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec!["SET spec.graphDataImage of the cluster's UpdateService".to_owned()]
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    /// upstream: update-service-scan
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        let cluster = cx.world();
+        let version: ClusterVersion = cluster.must_get(None, "version").await?;
+        let upstream = own_service(&version).unwrap_or_default();
+        let services = cluster.list_untyped(SERVICES, None).await?;
+        let asked = services.iter().find(|service| {
+            let address = service.status["policyEngineURI"].as_str();
+            address.is_some_and(|it| upstream.starts_with(&format!("{it}/")))
+        });
+        let asked = asked.ok_or_else(|| {
+            let message = "no UpdateService on this cluster has the address in spec.upstream of \
+                 its ClusterVersion; set graphDataImage where the service runs, and leave out \
+                 --graph-image";
+            ActivityError::permanent("no-update-service", message)
+        })?;
+        let image = self.image.to_string();
+        if asked.spec["graphDataImage"] != image {
+            let patch = Patch::Merge(json!({"spec": {"graphDataImage": image}}));
+            cluster.patch_untyped(SERVICES, asked, &patch).await?;
+        }
+        Ok(())
+    }
+}
+
+impl ClusterActivity for SetGraphData {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let on_services = |verb| on(verb, GROUP, SERVICES.plural);
+        vec![READ_VERSION, on_services("list"), on_services("patch")]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::release;
+
+    #[test]
+    fn a_path_is_offered_with_its_digests_and_edges_under_any_name() {
+        let path = ["4.16.1", "4.17.1"].map(release);
+        let gaps = |digest: &str, edges: &[[u8; 2]]| {
+            let nodes = [("4.16.1", path[0].digest()), ("4.17.1", digest)];
+            let nodes = nodes.map(|it| json!({"version": it.0, "payload": format!("m@{}", it.1)}));
+            let graph = serde_json::from_value(json!({"nodes": nodes, "edges": edges}));
+            gaps(&graph.unwrap(), &path).join(", ")
+        };
+        assert_eq!(gaps(path[1].digest(), &[[0, 1]]), "");
+        assert_eq!(gaps("sha256:other", &[[0, 1]]), "it lacks 4.17.1");
+        assert_eq!(
+            gaps(path[1].digest(), &[]),
+            "it has no edge from 4.16.1 to 4.17.1"
+        );
+    }
+}

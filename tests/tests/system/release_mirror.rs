@@ -1,0 +1,330 @@
+//! `release-mirror` between simulated registries. Disks are tested with the real `oc`.
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use serde_json::{Value, json};
+use windlass_activities::mirror::FindMirrorGoal;
+use windlass_engine::{Event, RunEnd};
+use windlass_sim::registry::{Access, MIRROR, MIRROR_RELEASES, Pruned, RELEASES, Registries};
+use windlass_sim::store::Preconditions;
+use windlass_sim::store::resources::{
+    CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, IMAGETAGMIRRORSETS,
+    MACHINECONFIGPOOLS,
+};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
+use windlass_workflows::RELEASE_MIRROR;
+use windlass_workflows::release_mirror::MirrorReport;
+
+const OURS: &str = "windlass-releases";
+/// The cluster has rules for the top of the mirror only.
+const ELSEWHERE: &str = "/other";
+
+pub(super) fn shape(add_ons: &str) -> ClusterShape {
+    let add_ons = format!("stale-mirror{add_ons}");
+    (ClusterShape::default().with_add_ons(&add_ons)).expect("known add-ons")
+}
+
+pub(super) fn input(path: &str) -> Value {
+    json!({
+        "terms": {},
+        "releases": {"path": {"to": {"minor": "4.18"}}},
+        "to": {"registry": format!("{MIRROR}{path}")},
+    })
+}
+
+fn stale(add_ons: &str) -> TestCluster {
+    TestCluster::new(RELEASE_MIRROR, shape(add_ons), Scenario::calm())
+}
+
+fn registries(cluster: &TestCluster) -> &Registries {
+    cluster.sim.registries().expect("it is disconnected")
+}
+
+/// One release, which is quicker.
+fn by_digest(cluster: &TestCluster, path: &str) -> Value {
+    let mut input = input(path);
+    input["releases"] = json!({"images": [registries(cluster).release("4.17.11")]});
+    input
+}
+
+async fn start(cluster: &TestCluster, input: &Value) {
+    let started = cluster.start(input, &[], None, None).await;
+    started.expect("the worker runs");
+}
+
+fn report(cluster: &TestCluster) -> MirrorReport {
+    match cluster.state().and_then(|state| state.ended) {
+        Some(RunEnd::Completed(output)) => output.to().expect("a report"),
+        _ => panic!("{:?}: {}", cluster.ending(), cluster.last_failure()),
+    }
+}
+
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in: {text}");
+}
+
+fn assert_no_pod(cluster: &TestCluster, what: &str) {
+    let pods = cluster.effects();
+    let count = |verb: &str| {
+        let is_pod = |line: &&String| line.starts_with(verb) && line.contains("windlass/pods");
+        pods.iter().filter(is_pod).count()
+    };
+    let is_on_record = cluster.state().is_some_and(|it| !it.held.is_empty());
+    assert!(count("create") <= count("delete") || is_on_record, "{what}");
+}
+
+/// Without its mirrors by tag, a new rule drains no node.
+fn remove_tag_mirrors(cluster: &TestCluster) {
+    let edit = |set: &mut Value| set["spec"]["imageTagMirrors"] = json!([]);
+    let store = cluster.sim.store();
+    (store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit)).expect("it exists");
+}
+
+async fn settle(cluster: &TestCluster) {
+    cluster.sim.clock().sleep(Duration::from_secs(7200)).await;
+}
+
+fn proof() -> Proof {
+    let mut input = input(ELSEWHERE);
+    input["releases"]["path"]["to"] = json!({"minor": "4.16"});
+    Proof {
+        workflow: RELEASE_MIRROR,
+        input,
+        approvals: vec!["mirror-rules".to_owned()],
+        shape: shape(""),
+        hooks: Hooks {
+            after: |cluster| {
+                async {
+                    let tag =
+                        format!("{MIRROR}{ELSEWHERE}/openshift/release-images:4.16.21-x86_64");
+                    assert!(registries(cluster).has(&tag));
+                    assert_no_pod(cluster, "at the end");
+                }
+                .boxed_local()
+            },
+            // Empty uploads and checks of signatures change nothing.
+            effect: |effect| {
+                let is_idle = effect.contains("blobs/uploads") || effect.contains("gpgv");
+                (!is_idle).then(|| effect.to_owned())
+            },
+            ..Hooks::default()
+        },
+    }
+}
+
+proofs!(proofs, proof(), assert_no_pod);
+
+#[tokio::test(start_paused = true)]
+async fn the_path_is_mirrored_and_the_printed_update_is_by_digest() {
+    let cluster = stale("");
+    let plan = cluster.plan(&input("")).await.unwrap();
+    assert_eq!(plan.blockers, [""; 0]);
+    assert_eq!(registries(&cluster).copied(), [""; 0]);
+    start(&cluster, &input("")).await;
+    let report = report(&cluster);
+    let [first, second] = ["4.17.11", "4.18.5"].map(|it| registries(&cluster).release(it));
+    assert_eq!(
+        report.follow_up,
+        [format!(
+            "to update, run: windlass start eus-update --to 4.18 --to-image {first} --to-image \
+             {second}"
+        )]
+    );
+    assert_eq!(report.evidence.len(), 3, "{:?}", report.evidence);
+
+    // The release image is the last of its release, and its signature comes before it.
+    let copied = registries(&cluster).copied();
+    let place = |tag: &str| copied.iter().rposition(|it| it.contains(tag)).unwrap();
+    let digest = first.rsplit(':').next().unwrap();
+    let release = place("release-images:4.17.11-x86_64");
+    assert!(place("release:4.17.11-") < release);
+    assert!(place(&format!("release-images:sha256-{digest}.sig")) < release);
+
+    let store = cluster.sim.store();
+    let name = format!("sha256-{digest}");
+    let map = store.get(&CONFIGMAPS, Some("openshift-config-managed"), &name);
+    assert!(map.unwrap()["binaryData"][format!("{name}-1")].is_string());
+    assert!(store.get(&IMAGEDIGESTMIRRORSETS, None, OURS).is_none());
+    assert_eq!(cluster.sim.disruptions(), []);
+    assert_has(&cluster.progress_log().concat(), "iB copied");
+    super::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_run_copies_only_what_was_lost() {
+    let cluster = stale(",multi-arch");
+    let input = by_digest(&cluster, "");
+    start(&cluster, &input).await;
+    report(&cluster);
+    let before = registries(&cluster).copied().len();
+    let goal = json!({"choice": input["releases"], "transfer": {"to": input["to"]}});
+    let goal: FindMirrorGoal = serde_json::from_value(goal).unwrap();
+    assert!(
+        cluster
+            .run_alone(goal.clone(), drop)
+            .await
+            .unwrap()
+            .is_some()
+    );
+    registries(&cluster).prune("4.17.11", Pruned::Blob);
+    assert_eq!(cluster.run_alone(goal, drop).await.unwrap(), None);
+    registries(&cluster).prune("4.17.11", Pruned::Sigstore);
+
+    let cluster = cluster.next_run(RELEASE_MIRROR);
+    start(&cluster, &input).await;
+    assert_has(&report(&cluster).follow_up[0], "cluster-update --to-image");
+    let again = registries(&cluster).copied().split_off(before);
+    assert_eq!(again.len(), 2, "{again:?}");
+    assert_has(&again[0], "release:4.17.11-multi-ovn-kubernetes");
+    assert!(again.iter().all(|image| registries(&cluster).has(image)));
+}
+
+/// The simulated oc takes 10 seconds for each image and signature, so the list takes several turns.
+#[tokio::test(start_paused = true)]
+async fn a_long_copy_returns_between_batches() {
+    let cluster = stale(",multi-arch");
+    start(&cluster, &by_digest(&cluster, "")).await;
+    report(&cluster);
+    let name = "copy-release";
+    let is_turn = |event: &Event| matches!(event, Event::ActivityScheduled { activity, .. } if activity == name);
+    let history = cluster.history();
+    assert!(history.iter().filter(|it| is_turn(&it.event)).count() > 1);
+    let mut copied = registries(&cluster).copied();
+    copied.sort();
+    assert!(copied.windows(2).all(|pair| pair[0] != pair[1]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_login_that_may_not_push_fails_before_the_first_copy() {
+    let cluster = stale("");
+    registries(&cluster).set_access(MIRROR, Access::ReadOnly);
+    start(&cluster, &by_digest(&cluster, "")).await;
+    let RunOutcome::Failed(error) = cluster.ending() else {
+        panic!("{:?}", cluster.ending());
+    };
+    assert_has(&error, "--registry-auth");
+    assert!(!cluster.effects().concat().contains("\"oc\""));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signature_by_another_key_blocks() {
+    let cluster = stale("");
+    let edit = |map: &mut Value| map["data"]["verifier-public-key-site"] = json!("no key");
+    let store = cluster.sim.store();
+    let namespace = Some("openshift-config-managed");
+    (store.modify(&CONFIGMAPS, namespace, "release-verification", edit)).unwrap();
+    let blockers = cluster.blockers(&by_digest(&cluster, "")).await.unwrap();
+    assert_has(
+        &blockers.concat(),
+        "no good signature by verifier-public-key-site",
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_that_drains_waits_for_its_gate() {
+    let cluster = stale("");
+    start(&cluster, &by_digest(&cluster, ELSEWHERE)).await;
+    let gate = "mirror-rules";
+    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.to_owned()]));
+    assert_has(&cluster.gate_text(gate), "both by tag and by digest");
+    assert_eq!(cluster.sim.disruptions(), []);
+    cluster.approve(gate).await.unwrap();
+    report(&cluster);
+    assert_ne!(cluster.sim.disruptions(), []);
+    super::rbac::assert_granted(RELEASE_MIRROR, &cluster.sim.audit().accesses());
+}
+
+#[tokio::test(start_paused = true)]
+async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
+    let cluster = stale("");
+    remove_tag_mirrors(&cluster);
+    settle(&cluster).await;
+    let drained = cluster.sim.disruptions().len();
+    let pause = |cluster: &TestCluster, paused: bool| {
+        let edit = |pool: &mut Value| pool["spec"]["paused"] = json!(paused);
+        (cluster.sim.store()).modify(&MACHINECONFIGPOOLS, None, "worker", edit)
+    };
+    pause(&cluster, true).unwrap();
+    let blockers = cluster.blockers(&by_digest(&cluster, ELSEWHERE)).await;
+    assert_has(&blockers.unwrap().concat(), "pool worker is paused");
+    let blockers = cluster.blockers(&by_digest(&cluster, "")).await;
+    assert_eq!(blockers.unwrap(), [""; 0]);
+    pause(&cluster, false).unwrap();
+
+    start(&cluster, &by_digest(&cluster, ELSEWHERE)).await;
+    report(&cluster);
+    let cluster = cluster.next_run(RELEASE_MIRROR);
+    start(&cluster, &by_digest(&cluster, "/third")).await;
+    report(&cluster);
+    let ours = (cluster.sim.store().get(&IMAGEDIGESTMIRRORSETS, None, OURS)).unwrap();
+    let rules = ours["spec"]["imageDigestMirrors"].as_array().unwrap();
+    let first = rules.iter().filter(|rule| rule["source"] == RELEASES);
+    assert_eq!(
+        first
+            .map(|rule| rule["mirrors"][0].clone())
+            .collect::<Vec<_>>(),
+        [ELSEWHERE, "/third"].map(|it| json!(format!("{MIRROR}{it}/openshift/release-images")))
+    );
+    assert_eq!(cluster.sim.disruptions().len(), drained);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_at_4_12_gets_the_older_kind_of_rule() {
+    let shape = ClusterShape {
+        version: "4.12.30".to_owned(),
+        channel: "stable-4.12".into(),
+        ..shape("")
+    };
+    let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
+    for (kind, name) in [
+        (IMAGEDIGESTMIRRORSETS, "idms-release-0"),
+        (IMAGETAGMIRRORSETS, "itms-release-0"),
+    ] {
+        let any = Preconditions::default();
+        cluster.sim.store().delete(&kind, None, name, &any).unwrap();
+    }
+    settle(&cluster).await;
+    let mut input = input(ELSEWHERE);
+    input["releases"]["path"]["to"] = json!({"version": "4.12.30"});
+    start(&cluster, &input).await;
+    report(&cluster);
+    let store = cluster.sim.store();
+    assert!(store.get(&IMAGECONTENTSOURCEPOLICIES, None, OURS).is_some());
+    assert!(store.get(&IMAGEDIGESTMIRRORSETS, None, OURS).is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_can_not_pull_opens_a_gate() {
+    let cluster = stale("");
+    start(&cluster, &by_digest(&cluster, ELSEWHERE)).await;
+    registries(&cluster).prune("4.17.11", Pruned::Release);
+    cluster.approve("mirror-rules").await.unwrap();
+    assert_has(&cluster.gate_text("retry-pull"), "can't pull 4.17.11");
+    registries(&cluster).refill("4.17.11");
+    cluster.approve("retry-pull").await.unwrap();
+    report(&cluster);
+    assert_no_pod(&cluster, "at the end");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_run_ends_when_the_update_service_offers_the_path() {
+    let cluster = stale(",update-service");
+    start(&cluster, &input("")).await;
+    assert_eq!(
+        report(&cluster).follow_up,
+        ["to update, run: windlass start eus-update --to 4.18.5 --channel eus-4.18"]
+    );
+    assert!(registries(&cluster).has(&format!("{MIRROR_RELEASES}:4.18.5-x86_64")));
+
+    // The service reads another repository.
+    let cluster = stale(",update-service");
+    let approvals = ["mirror-rules".to_owned()];
+    let input = input(ELSEWHERE);
+    cluster.start(&input, &approvals, None, None).await.unwrap();
+    assert_has(
+        &cluster.gate_text("retry-update-service"),
+        "it lacks 4.18.5",
+    );
+}

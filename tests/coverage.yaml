@@ -5,9 +5,9 @@ groups:
   updates: [cluster-update, eus-update]
   migrations: [kuryr-to-ovn, ovn-to-sdn, sdn-to-ovn]
   central: [ovn-central-add, ovn-central-remove, ovn-central-replace]
-  hosted: [hosted-backup, hosted-etcd-replace, hosted-etcd-restore, hosted-move,
+  hosted: [hosted-backup, hosted-config, hosted-etcd-replace, hosted-etcd-restore, hosted-move,
     hosted-pool-replace, hosted-restart, hosted-restore, hosted-update]
-  hosted-drains: [hosted-pool-replace, hosted-update]
+  hosted-drains: [hosted-config, hosted-pool-replace, hosted-update]
   hosted-without-drains: [hosted-backup, hosted-etcd-replace, hosted-etcd-restore, hosted-move,
     hosted-restart, hosted-restore]
   hosted-repairs: [hosted-etcd-replace, hosted-etcd-restore, hosted-restore]
@@ -16,7 +16,7 @@ reasons:
 # The checks of the updates.
 - checks: [acknowledgements, credentials, freeze, images, installed-operators, kernel-modules,
     os-images, path, platform, removed-apis, risks, upgradeable]
-  not_in: [migrations, central, hosted-without-drains, hosted-pool-replace]
+  not_in: [migrations, central, hosted-without-drains, hosted-config, hosted-pool-replace]
   because: They judge a new release, and these workflows request none.
 - checks: [acknowledgements, images, path, platform, risks, upgradeable]
   not_in: [hosted-update]
@@ -163,11 +163,14 @@ reasons:
 
 # Among the workflows for hosted clusters.
 - checks: [hosted-path, hosted-proxy, hosted-skew, hosted-supported]
-  not_in: [hosted-without-drains, hosted-pool-replace]
+  not_in: [hosted-without-drains, hosted-config, hosted-pool-replace]
   because: They judge a new release. For a move, target-cluster asks the target's operator.
 - checks: [hosted-proxy]
   not_in: [hosted-update]
   because: It appears only behind a proxy, and the cluster of this test has none.
+- checks: [hosted-changes]
+  not_in: [updates, migrations, central, hosted-without-drains, hosted-pool-replace, hosted-update]
+  because: It judges the manifests of --changes. An update runs it too if it is given any.
 - checks: [hosted-access, hosted-drains, spare-machines]
   not_in: [hosted-without-drains]
   because: They drain no node and surge no pool, so they need neither the hosted API nor spare
@@ -207,8 +210,11 @@ reasons:
 - checks: [hosted-leftovers]
   not_in: [hosted-etcd-replace]
   because: The run needs the cluster paused, and leaves a pause that it finds.
+- checks: [hosted-etcd]
+  not_in: [hosted-config]
+  because: The fields that it changes roll no member of etcd.
 - checks: [hosted-copy]
-  not_in: [hosted-etcd-replace, hosted-pool-replace, hosted-restart]
+  not_in: [hosted-etcd-replace, hosted-config, hosted-pool-replace, hosted-restart]
   because: The first takes a snapshot itself, and the others do not touch etcd's data.
 - checks: [hosted-copy]
   not_in: [hosted-update]

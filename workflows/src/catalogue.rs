@@ -19,6 +19,7 @@ pub static CATALOGUE: &[&Declaration] = &[
     &cluster_update::CLUSTER_UPDATE,
     &eus_update::EUS_UPDATE,
     &hosted::backup::HOSTED_BACKUP,
+    &hosted::config::HOSTED_CONFIG,
     &hosted::etcd_replace::HOSTED_ETCD_REPLACE,
     &hosted::etcd_restore::HOSTED_ETCD_RESTORE,
     &hosted::relocate::HOSTED_MOVE,

@@ -41,6 +41,7 @@ pub const CANARY_DRILL: &str = canary::CANARY_DRILL.name;
 pub const CLUSTER_UPDATE: &str = cluster_update::CLUSTER_UPDATE.name;
 pub const EUS_UPDATE: &str = eus_update::EUS_UPDATE.name;
 pub const HOSTED_BACKUP: &str = hosted::backup::HOSTED_BACKUP.name;
+pub const HOSTED_CONFIG: &str = hosted::config::HOSTED_CONFIG.name;
 pub const HOSTED_ETCD_REPLACE: &str = hosted::etcd_replace::HOSTED_ETCD_REPLACE.name;
 pub const HOSTED_ETCD_RESTORE: &str = hosted::etcd_restore::HOSTED_ETCD_RESTORE.name;
 pub const HOSTED_MOVE: &str = hosted::relocate::HOSTED_MOVE.name;

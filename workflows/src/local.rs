@@ -183,6 +183,7 @@ mod tests {
             crate::HOSTED_UPDATE => {
                 json!({"to": "4.18", "probes": terms["probes"], "graphs": ["X1"]})
             }
+            crate::HOSTED_CONFIG => json!({"changes": {}, "probes": terms["probes"]}),
             crate::HOSTED_POOL_REPLACE => {
                 json!({"pool": "a", "name": "b", "changes": {}, "wave_size": 1})
             }

@@ -15,6 +15,7 @@ use crate::canary::CanaryDrill;
 use crate::catalogue::declarations;
 use crate::declaration::Purpose;
 use crate::hosted::HostedTerms;
+use crate::hosted::config::HostedConfig;
 use crate::hosted::etcd_restore::HostedEtcdRestore;
 use crate::hosted::relocate::HostedMove;
 use crate::hosted::update::HostedUpdate;
@@ -203,6 +204,14 @@ impl From<HostedUpdate> for Options {
         (options.roles).extend(updates_engine.then_some(Purpose::Operators));
         options.local.probes.push(input.probes);
         options.local.graphs(&input.query.graphs);
+        options
+    }
+}
+
+impl From<HostedConfig> for Options {
+    fn from(input: HostedConfig) -> Self {
+        let mut options = Self::from(input.terms);
+        options.local.probes.push(input.probes);
         options
     }
 }

@@ -95,6 +95,11 @@ impl HostedCheck {
         "the operator can delete the hosted cluster",
     )
     .firm("the deletion would hang, and could not be taken back");
+    pub const CHANGES: Self = Self::new(
+        "P62",
+        "hosted-changes",
+        "the changes can be made pool by pool",
+    );
 
     pub const ALL: &[Self] = &[
         // The checks of the updates that can also block here.
@@ -133,6 +138,7 @@ impl HostedCheck {
         Self::NAMESPACE_SHARED,
         Self::POOLS_STAY,
         Self::DELETABLE,
+        Self::CHANGES,
     ];
 
     const fn new(number: &'static str, id: &'static str, title: &'static str) -> Self {

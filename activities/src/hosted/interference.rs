@@ -10,6 +10,7 @@ use windlass_engine::{
 };
 
 use super::checks::HostedCheck;
+use super::config::ConfigWork;
 use super::guest::connect;
 use super::limits;
 use super::rbac::{GET_HOSTED, HOSTED_API, LIST_NODE_POOLS};
@@ -34,11 +35,13 @@ const REMEDY_FOR_REMOVAL: &str = "stop the tool from syncing these objects until
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostedChange {
-    /// New releases for the control plane and for these pools.
+    /// New releases for the control plane and for these pools, a new configuration, or both.
     Update {
         hops: Vec<Minor>,
         pools: Vec<String>,
         with_api: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        config: Option<ConfigWork>,
     },
     /// The pool is drained and deleted.
     PoolRemoval(String),
@@ -81,10 +84,14 @@ impl Activity for FindHostedInterference {
                 hops,
                 pools,
                 with_api,
-            } => (
-                !hops.is_empty(),
-                with_api.then_some((hops.as_slice(), !pools.is_empty())),
-            ),
+                config,
+            } => {
+                let drains = !pools.is_empty() || config.iter().any(|it| !it.pools.is_empty());
+                (
+                    !hops.is_empty() || config.iter().any(|it| !it.spec.is_empty()),
+                    with_api.then_some((hops.as_slice(), drains)),
+                )
+            }
             HostedChange::PoolRemoval(_) => (false, Some((&[][..], true))),
             HostedChange::Backup => (false, None),
             HostedChange::Restart
@@ -148,16 +155,22 @@ impl HostedChange {
         let pools = pools.iter().copied();
         match self {
             Self::Update {
-                hops, pools: names, ..
+                hops,
+                pools: names,
+                config,
+                ..
             } => {
+                if let Some(work) = config {
+                    judge_config(work, hosted, pools.clone(), found);
+                }
                 if let Some(hosted) = hosted.filter(|_| !hops.is_empty()) {
-                    judge_release(hosted, HOSTED, found);
+                    judge_field(hosted, HOSTED, "release", found);
                     // Behind a proxy, the run pauses every pool.
                     let held = pools.clone().filter(|_| hosted.has_proxied_nodes());
                     found.block(held.filter_map(|pool| owned(pool, POOL, "pausedUntil")));
                 }
                 for pool in pools.filter(|pool| names.iter().any(|name| name == pool.name())) {
-                    judge_release(pool, POOL, found);
+                    judge_field(pool, POOL, "release", found);
                 }
             }
             Self::Restart => found.block(hosted.and_then(owned_restart_date)),
@@ -185,12 +198,37 @@ impl HostedChange {
     }
 }
 
-fn judge_release<K: View>(object: &K, kind: &str, found: &mut CheckFindings) {
-    match owned(object, kind, "release") {
+fn judge_config<'a>(
+    work: &ConfigWork,
+    hosted: Option<&HostedCluster>,
+    pools: impl Iterator<Item = &'a NodePool>,
+    found: &mut CheckFindings,
+) {
+    if let Some(hosted) = hosted {
+        for field in work.spec.fields() {
+            judge_field(hosted, HOSTED, field, found);
+        }
+    }
+    for pool in pools.filter(|pool| work.hold(pool.name()).is_some()) {
+        found.block(owned(pool, POOL, "pausedUntil"));
+        let Some(config) = work.pool(pool.name()) else {
+            continue;
+        };
+        if config.from.config != config.to.config {
+            judge_field(pool, POOL, "config", found);
+        }
+        if config.is_tuned() {
+            judge_field(pool, POOL, "tuningConfig", found);
+        }
+    }
+}
+
+fn judge_field<K: View>(object: &K, kind: &str, field: &str, found: &mut CheckFindings) {
+    match owned(object, kind, field) {
         Some(line) => found.block([line]),
         None => found.warn(
             managed(object, kind)
-                .map(|line| format!("{line}, which may set the old release again")),
+                .map(|line| format!("{line}, which may set the old {field} again")),
         ),
     }
 }
@@ -306,6 +344,7 @@ mod tests {
             hops: hops.to_vec(),
             pools: vec![pool.to_owned()],
             with_api: true,
+            config: None,
         };
         let hop = [Minor::new(4, 17)];
         let release = json!({"f:spec": {"f:release": {}}});

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod checks;
+pub mod config;
 pub mod etcd;
 pub mod guest;
 pub mod health;

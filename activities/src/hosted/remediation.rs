@@ -23,6 +23,10 @@ pub(crate) const CAPI_PAUSED: &str = "cluster.x-k8s.io/paused";
 pub(crate) const LIST_CHECKS: Permission =
     within(CONTROL_PLANE, "list", CAPI, "machinehealthchecks");
 
+pub(crate) fn is_paused_by_a_run(check: &CapiHealthCheck) -> bool {
+    check.annotation(CAPI_PAUSED).is_some_and(is_ours)
+}
+
 pub(crate) async fn node_health_checks(api: &Cluster) -> Result<Vec<NodeHealthCheck>, CallError> {
     api.list_if_served(&Query::default()).await
 }

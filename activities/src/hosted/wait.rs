@@ -71,6 +71,12 @@ pub fn poll<'a>(
     })
 }
 
+/// How many samples in a row span this time.
+pub(crate) fn samples_in(time: Duration) -> u32 {
+    let pauses = time.as_secs().div_ceil(LONGEST_PAUSE.as_secs());
+    u32::try_from(pauses + 1).unwrap_or(u32::MAX)
+}
+
 fn is_outage(error: &ActivityError) -> bool {
     error.kind == FailureKind::Transient && error.code != ActivityError::FENCED
 }

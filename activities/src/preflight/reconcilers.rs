@@ -84,7 +84,7 @@ pub(crate) fn owned_pause_requests(check: &NodeHealthCheck) -> Option<String> {
 
 /// A finding if a reconciler owns this field of the object's `spec`.
 pub(crate) fn owned<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
-    let manager = restorer(object, &format!("/f:spec/f:{field}"))?;
+    let manager = restorer(object, &format!("/f:spec/f:{}", field.replace('.', "/f:")))?;
     Some(format!(
         "spec.{field} of {kind} {} is owned by {manager}, which would revert the run's change",
         object.name()

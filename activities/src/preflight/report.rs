@@ -81,7 +81,7 @@ const GRANT: &str = "if a permission is missing, ask an administrator to run the
      for the roles of `windlass rbac WORKFLOW` (see its --with)";
 
 /// A check's findings, before the verdict.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct CheckFindings {
     pub(super) blocking: Vec<String>,
     pub(super) worrying: Vec<String>,
@@ -97,6 +97,10 @@ const SHOWN: usize = 12;
 impl CheckFindings {
     pub fn block(&mut self, found: impl IntoIterator<Item = String>) {
         self.blocking.extend(found);
+    }
+
+    pub(crate) fn blocks(&self) -> bool {
+        !self.blocking.is_empty()
     }
 
     pub fn warn(&mut self, found: impl IntoIterator<Item = String>) {

@@ -157,7 +157,7 @@ const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Each workflow's required arguments, for the examples.
-const NEEDED: [(&str, &str); 15] = [
+const NEEDED: [(&str, &str); 16] = [
     ("eus-update", " --to 4.18"),
     ("cluster-update", " --to latest"),
     (
@@ -165,6 +165,10 @@ const NEEDED: [(&str, &str); 15] = [
         " --to 4.18 --registry mirror.example.com:8443",
     ),
     ("hosted-update", " --cluster clusters/shop --to 4.18"),
+    (
+        "hosted-config",
+        " --cluster clusters/shop --changes chrony.yaml",
+    ),
     ("hosted-restart", " --cluster clusters/shop"),
     (
         "hosted-pool-replace",

@@ -10,7 +10,7 @@ use windlass_engine::{Clock, Record, RunId};
 use windlass_judge::watch_and_judge;
 use windlass_runner::{Failure, GatePolicy, JournalView, Session, StartOptions};
 use windlass_sim::{Sim, SimClock};
-use windlass_workflows::{HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
+use windlass_workflows::{HOSTED_CONFIG, HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
 
 use crate::app::{App, new_runner};
 use crate::args::config::Config;
@@ -87,7 +87,7 @@ fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
 async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outcome {
     // These workflows have an option of the same name, and clap hands the value to both.
     match workflow.name() {
-        HOSTED_UPDATE => args.shape.pools = None,
+        HOSTED_CONFIG | HOSTED_UPDATE => args.shape.pools = None,
         HOSTED_ETCD_RESTORE | HOSTED_RESTORE | windlass_workflows::RELEASE_MIRROR => {
             args.shape.from = None
         }

@@ -86,3 +86,22 @@ fn creating_and_scaling_name_the_vendors_command() {
         assert!(reported.err.contains(command), "{}", reported.err);
     }
 }
+
+#[test]
+fn changes_with_a_secret_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("proxy.yaml");
+    let proxy = "{configuration: {proxy: {httpsProxy: 'http://ana:hunter2@proxy:3128'}}}";
+    std::fs::write(&file, format!("kind: HostedCluster\nspec: {proxy}\n")).unwrap();
+    for workflow in ["hosted-config", "hosted-update"] {
+        let words = ["rehearse", workflow, "--changes", file.to_str().unwrap()];
+        let refused = CliHarness::new().windlass(&words);
+        assert_eq!(refused.code, 2, "{}", refused.transcript());
+        assert!(
+            refused
+                .err
+                .contains("proxy.yaml: line 2 has a proxy's login")
+        );
+        assert!(!refused.err.contains("hunter2"));
+    }
+}

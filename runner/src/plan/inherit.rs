@@ -4,16 +4,22 @@ use std::fmt;
 
 use serde::Deserialize as _;
 use windlass_activities::alerts::AlertTerms;
-use windlass_activities::hosted::update::PoolChoice;
+use windlass_activities::hosted::config::ConfigChanges;
+use windlass_activities::hosted::pools::PoolChoice;
 use windlass_activities::operators::OperatorTerms;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::ListPools;
+use windlass_activities::update::release::Minor;
 use windlass_activities::update::rhel::FindRhelNodes;
 use windlass_activities::windows::Calendar;
-use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_cluster::HostedName;
+use windlass_engine::{Json, OpenRun, RunEnd, RunId};
+use windlass_workflows::hosted::config::HostedConfig;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
-use windlass_workflows::{HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN, paused_pool};
+use windlass_workflows::{
+    HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN, paused_pool,
+};
 
 use super::input::{WorkflowInput, refuse_bad_hooks, refuse_missing_programs};
 use super::planner::Planner;
@@ -141,9 +147,8 @@ async fn continued_run(
         | WorkflowInput::FromKuryr(KuryrMigration { migration, .. }) => {
             newest_first().find(|run| migration.adopt && is_migration(run))
         }
-        WorkflowInput::Hosted(HOSTED_UPDATE, _) => {
-            let update = input.json()?.to().ok();
-            update.and_then(|update| continued_update(journal, cluster.id().as_str(), &update))
+        WorkflowInput::Hosted(workflow @ (HOSTED_CONFIG | HOSTED_UPDATE), _) => {
+            continued_rollout(journal, cluster.id().as_str(), workflow, &input.json()?)
         }
         WorkflowInput::Remove(_)
         | WorkflowInput::Add(_)
@@ -159,20 +164,45 @@ fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
         && input.is_some_and(|input| input.terms().is_some_and(|terms| terms.rhel.is_some()))
 }
 
-/// The hosted cluster's last update, if it went to the same minor release, and ended early or left
+#[derive(PartialEq)]
+enum RolloutGoal {
+    Minor(Minor),
+    Changes(ConfigChanges),
+}
+
+fn rollout_of(workflow: &str, input: &Json) -> Option<(HostedName, PoolChoice, RolloutGoal)> {
+    if workflow == HOSTED_CONFIG {
+        let it: HostedConfig = input.to().ok()?;
+        return Some((it.terms.cluster, it.pools, RolloutGoal::Changes(it.changes)));
+    }
+    let it: HostedUpdate = input.to().ok()?;
+    Some((
+        it.terms.cluster,
+        it.pools,
+        RolloutGoal::Minor(it.query.to.minor()),
+    ))
+}
+
+/// The hosted cluster's last run of this workflow, if it had the same goal, and ended early or left
 /// node pools out.
-fn continued_update(journal: &JournalView, cluster: &str, new: &HostedUpdate) -> Option<OpenRun> {
-    let mut newest_first = journal.runs_on(cluster).runs.into_iter().rev();
-    let (old, run) = newest_first.find_map(|run| {
-        let is_update = run.workflow == HOSTED_UPDATE;
-        let old: HostedUpdate = run.input.to().ok().filter(|_| is_update)?;
-        (old.terms.cluster == new.terms.cluster).then_some((old, run))
+fn continued_rollout(
+    journal: &JournalView,
+    cluster: &str,
+    workflow: &str,
+    input: &Json,
+) -> Option<OpenRun> {
+    let (hosted, _, goal) = rollout_of(workflow, input)?;
+    let newest_first = journal.runs_on(cluster).runs.into_iter().rev();
+    let mut same = newest_first.filter(|run| run.workflow == workflow);
+    let (pools, old_goal, run) = same.find_map(|run| {
+        let (name, pools, goal) = rollout_of(workflow, &run.input)?;
+        (name == hosted).then_some((pools, goal, run))
     })?;
     let has_left_work = match run.ended.as_ref()? {
-        RunEnd::Completed(_) => old.pools != PoolChoice::All,
+        RunEnd::Completed(_) => pools != PoolChoice::All,
         RunEnd::Failed(_) | RunEnd::Cancelled(_) => true,
     };
-    (has_left_work && old.query.to.minor() == new.query.to.minor()).then_some(run)
+    (has_left_work && old_goal == goal).then_some(run)
 }
 
 /// Returns the names of what it took.

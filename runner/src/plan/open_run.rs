@@ -10,8 +10,8 @@ use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE,
-    HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE,
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_BACKUP, HOSTED_CONFIG, HOSTED_ETCD_REPLACE,
+    HOSTED_ETCD_RESTORE, HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE,
 };
 
 use super::input::WorkflowInput;
@@ -40,9 +40,10 @@ pub struct BlockingRun {
 const REPAIRS: [&str; 3] = [HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE];
 
 /// The workflows that can't go on with a broken hosted etcd, and that change no etcd themselves.
-const REPAIRABLE: [&str; 5] = [
+const REPAIRABLE: [&str; 6] = [
     CLUSTER_UPDATE,
     EUS_UPDATE,
+    HOSTED_CONFIG,
     HOSTED_POOL_REPLACE,
     HOSTED_RESTART,
     HOSTED_UPDATE,

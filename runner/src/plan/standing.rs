@@ -7,14 +7,15 @@ use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::update::goal::FindReached;
 use windlass_activities::update::target::Wanted;
 use windlass_activities::vsphere::CheckHardware;
+use windlass_workflows::hosted::config::HostedConfig;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
 use windlass_workflows::release_mirror::ReleaseMirror;
 use windlass_workflows::vsphere::VsphereHardware;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, RELEASE_MIRROR,
-    SDN_TO_OVN, VSPHERE_HARDWARE,
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN,
+    RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
 };
 
 use super::input::WorkflowInput;
@@ -73,6 +74,7 @@ impl Planner {
                     cluster.check_openshift()?;
                     return hardware_reached(&survey, input).await;
                 }
+                WorkflowInput::Hosted(HOSTED_CONFIG, _) => return self.configured(input).await,
                 WorkflowInput::ToOvn(migration) => (migration, OpenShiftSdn, OvnKubernetes),
                 WorkflowInput::ToSdn(migration) => (migration, OvnKubernetes, OpenShiftSdn),
                 WorkflowInput::FromKuryr(kuryr) => (&mut kuryr.migration, Kuryr, OvnKubernetes),
@@ -116,13 +118,28 @@ impl Planner {
             query: update.query,
             pools: update.pools,
             updates_engine: false,
+            changes: update.changes,
         };
         let found = Box::pin(Survey { cluster, clock }.read(check)).await?;
         let at_rest = found.path.filter(|path| {
-            path.hops.is_empty() && path.under_way.is_none() && found.pools.is_empty()
+            path.hops.is_empty()
+                && path.under_way.is_none()
+                && found.pools.is_empty()
+                && found.config.iter().all(|work| work.is_done)
         });
         let name = update.terms.cluster;
         Ok(at_rest.map(|path| format!("hosted cluster {name} is at {}", path.from.version)))
+    }
+
+    async fn configured(&self, input: &mut WorkflowInput) -> Result<Option<String>, Failure> {
+        self.resolve_hosted(input).await?;
+        let Ok(config) = input.json()?.to::<HostedConfig>() else {
+            return Ok(None);
+        };
+        let Self { cluster, clock, .. } = self;
+        let found = Box::pin(Survey { cluster, clock }.read(config.check())).await?;
+        let done = format!("hosted cluster {} has the changes", config.terms.cluster);
+        Ok(found.work.is_done.then_some(done))
     }
 }
 
@@ -157,6 +174,7 @@ pub fn has_goal(workflow: &str) -> bool {
     [
         CLUSTER_UPDATE,
         EUS_UPDATE,
+        HOSTED_CONFIG,
         HOSTED_UPDATE,
         KURYR_TO_OVN,
         OVN_TO_SDN,

@@ -56,6 +56,9 @@ fn scene(workflow: &str) -> (ClusterShape, Value) {
         "cluster-update" => update(json!({"wanted": "newest"})),
         "eus-update" => update(json!({"channel": "eus-4.18", "target": "4.18"})),
         "hosted-backup" => hosted(json!({"keep_seconds": 3600})),
+        "hosted-config" => hosted(json!({"changes": {"spec": {"imageContentSources": [
+            {"source": "quay.io/a", "mirrors": ["mirror.example.com/a"]},
+        ]}}})),
         "hosted-etcd-replace" => hosted(json!({"member": "etcd-2"})),
         "hosted-etcd-restore" | "hosted-restart" => hosted(json!({})),
         "hosted-move" => hosted(json!({"to_context": "target"})),
@@ -233,6 +236,12 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
     let central = (Some("kube-system"), "ovn-central");
     for (workflow, kind, place, field) in [
         ("hosted-update", &HOSTEDCLUSTERS, shop, "release"),
+        (
+            "hosted-config",
+            &HOSTEDCLUSTERS,
+            shop,
+            "imageContentSources",
+        ),
         ("hosted-restore", &HOSTEDCLUSTERS, shop, "release"),
         ("hosted-move", &HOSTEDCLUSTERS, shop, "release"),
         ("hosted-backup", &HOSTEDCLUSTERS, shop, "pausedUntil"),

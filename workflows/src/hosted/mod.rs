@@ -1,6 +1,7 @@
 //! Workflows on a hosted cluster (HyperShift). They run against its management cluster.
 
 pub mod backup;
+pub mod config;
 pub mod etcd_replace;
 pub mod etcd_restore;
 mod etcd_snapshot;
@@ -9,6 +10,7 @@ pub mod pool_replace;
 pub mod relocate;
 pub mod restart;
 pub mod restore;
+mod rollout;
 mod steps;
 mod suspension;
 mod terms;

@@ -175,6 +175,7 @@ impl PoolReplacement<'_> {
 
     async fn old_nodes(&self) -> WorkflowResult<Vec<NodeName>> {
         let list = ListPoolMachines {
+            except: None,
             cluster: self.run.target(),
             pool: self.input.pool.clone(),
         };

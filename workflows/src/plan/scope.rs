@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use windlass_activities::hosted::config::CheckHostedConfig;
 use windlass_activities::hosted::pools::ListPoolMachines;
 use windlass_activities::hosted::update::CheckHostedUpdate;
 use windlass_activities::network::reboot::ReadBoots;
@@ -21,7 +22,8 @@ use windlass_engine::{Effect, Json};
 use super::sources::{PlanSources, results};
 use super::{Plan, changed, short_digest};
 use crate::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, RELEASE_MIRROR, SDN_TO_OVN,
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN,
+    RELEASE_MIRROR, SDN_TO_OVN,
 };
 
 const RELEASE: &str = "release ";
@@ -55,6 +57,7 @@ pub fn has_goal(workflow: &str) -> bool {
     [
         CLUSTER_UPDATE,
         EUS_UPDATE,
+        HOSTED_CONFIG,
         HOSTED_UPDATE,
         KURYR_TO_OVN,
         OVN_TO_SDN,
@@ -198,7 +201,9 @@ impl PlanScope {
             self.add(format!("pool {name}, {at_once} at a time"));
             self.nodes.insert(name.to_string(), pool.nodes);
         }
-        for pool in results::<CheckHostedUpdate>(&draft.dry_run).flat_map(|found| found.pools) {
+        let updated = results::<CheckHostedUpdate>(&draft.dry_run).flat_map(|found| found.pools);
+        let changed = results::<CheckHostedConfig>(&draft.dry_run).flat_map(|found| found.pools);
+        for pool in updated.chain(changed) {
             self.add(format!("node pool {}", pool.name));
             self.nodes.insert(pool.name, pool.nodes);
         }

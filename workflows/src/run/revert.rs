@@ -16,6 +16,8 @@ pub(crate) enum Rank {
     Request,
     /// A virtual machine that may be off.
     Power,
+    /// What a paused node pool was given, and has not started to roll out.
+    PoolConfig,
     /// Early, so that paging returns whatever becomes of the others.
     Silence,
     /// Before the pools, or it would refuse their unpause.

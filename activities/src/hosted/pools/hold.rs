@@ -1,5 +1,5 @@
-//! Holds node pools across an update of the control plane. Behind a proxy, their configuration
-//! names an image of its release, so each new one would roll them all at once.
+//! Holds node pools across a change that would roll them all at once: new fields of the
+//! HostedCluster, or a new release behind a proxy, where their configuration names one of its images.
 
 use std::time::Duration;
 
@@ -11,13 +11,15 @@ use windlass_cluster::{Cluster, Patch, retry_on_conflict, shell};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::observation::{
-    GET_POOL, HELD_UNTIL, PATCH_POOL, PAUSED_AT, about_pool, is_held, stays_paused,
+    GET_POOL, HELD_UNTIL, PATCH_POOL, PAUSED_AT, about_pool, is_held, is_held_for_config,
+    stays_paused,
 };
 use super::summary::NodePoolSummary;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
 use crate::condition::{Concern, Verdict};
+use crate::hosted::config::spec::{fingerprint, read_spec};
 use crate::hosted::rbac::{GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::readiness::facts::OPERATOR_NAMESPACE;
 use crate::hosted::state::is_paused;
@@ -34,17 +36,20 @@ const BETWEEN_READS: Duration = Duration::from_secs(5);
 /// Whether the pool's nodes would roll with a new release of the control plane, or when a timed
 /// pause ends after it.
 pub(crate) fn rolls_with_control_plane(hosted: &HostedCluster, pool: &NodePool) -> bool {
-    hosted.has_proxied_nodes()
-        && !stays_paused(pool)
-        && pool.spec.platform.kind != "None"
-        && NodePoolSummary::of(pool).nodes > 0
+    hosted.has_proxied_nodes() && rolls_unless_paused(pool)
 }
 
-/// A pool that an update pauses, or that an earlier one has left paused.
+/// Whether it has nodes that would roll with another configuration, now or after a timed pause.
+pub(crate) fn rolls_unless_paused(pool: &NodePool) -> bool {
+    !stays_paused(pool) && pool.spec.platform.kind != "None" && NodePoolSummary::of(pool).nodes > 0
+}
+
+/// A pool that a run pauses, or that an earlier one has left paused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HeldPool {
     pub name: String,
-    /// The release image of the control plane that its nodes' configuration is from.
+    /// The release image of the control plane that its nodes' configuration is from, as
+    /// its annotation has it.
     pub paused_at: String,
     /// Whether an earlier run has paused it.
     pub is_inherited: bool,
@@ -61,15 +66,32 @@ impl HeldPool {
         has_hops: bool,
         now: Timestamp,
     ) -> Option<Self> {
-        let inherited = pool.annotation(PAUSED_AT).filter(|_| is_held(pool));
         let is_new = has_hops && rolls_with_control_plane(hosted, pool);
+        (is_new || is_held(pool)).then(|| Self::at(pool, &hosted.spec.release.image, now))
+    }
+
+    /// The pool's hold, or a new one at this release of the control plane.
+    pub(crate) fn at(pool: &NodePool, image: &str, now: Timestamp) -> Self {
+        let inherited = pool.annotation(PAUSED_AT).filter(|_| is_held(pool));
         let prior = pool.spec.paused_until.clone();
-        (is_new || inherited.is_some()).then(|| Self {
+        Self {
             name: pool.name().to_owned(),
-            paused_at: inherited.unwrap_or(&hosted.spec.release.image).to_owned(),
+            paused_at: inherited.unwrap_or(image).to_owned(),
             is_inherited: inherited.is_some(),
-            prior: prior.filter(|until| is_new && is_paused(Some(until), now)),
-        })
+            prior: prior.filter(|until| inherited.is_none() && is_paused(Some(until), now)),
+        }
+    }
+
+    /// For a run that changes the nodes' configuration. An earlier run's fingerprint stays.
+    pub(crate) fn with_fingerprint(mut self, fingerprint: &str) -> Self {
+        if !self.is_for_config() {
+            self.paused_at = format!("{}#{fingerprint}", self.paused_at);
+        }
+        self
+    }
+
+    pub fn is_for_config(&self) -> bool {
+        self.paused_at.contains('#')
     }
 
     /// The merge patch that holds the pool.
@@ -142,7 +164,7 @@ impl Activity for HoldNodePool {
         let Some(pool) = self.pool.find(&self.cluster, &management).await? else {
             return Ok("it no longer exists".to_owned());
         };
-        if !is_held(&pool) {
+        if !is_held(&pool) || self.pool.is_for_config() && !is_held_for_config(&pool) {
             let patch = Patch::Merge(self.pool.hold());
             let namespace = Some(pool.namespace_name());
             (management.patch::<NodePool>(namespace, pool.name(), &patch)).await?;
@@ -254,11 +276,19 @@ enum AfterUnpause {
     Rolls,
 }
 
-/// A paused pool still reports what it would roll out.
-fn after_unpause(hosted: &HostedCluster, pool: &NodePool) -> AfterUnpause {
+/// A paused pool still reports what it would roll out, except for some fields of the HostedCluster's
+/// `spec`.
+fn after_unpause(spec: &Value, pool: &NodePool) -> AfterUnpause {
+    let mut now = spec["release"]["image"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    if is_held_for_config(pool) {
+        now = format!("{now}#{}", fingerprint(spec));
+    }
     if !is_held(pool) {
         AfterUnpause::NotHeld
-    } else if pool.annotation(PAUSED_AT) != Some(&hosted.spec.release.image) {
+    } else if pool.annotation(PAUSED_AT) != Some(&now) {
         AfterUnpause::Rolls
     } else if (pool
         .holds("UpdatingConfig")
@@ -302,7 +332,7 @@ impl Activity for UnpauseUnchangedPool {
         let management = self.cluster.management(cx.world()).await?;
         let began = cx.now();
         while let Some(pool) = self.pool.find(&self.cluster, &management).await? {
-            match after_unpause(&self.cluster.read(&management).await?, &pool) {
+            match after_unpause(&read_spec(&self.cluster, &management).await?, &pool) {
                 AfterUnpause::NotHeld => break,
                 AfterUnpause::MayRoll if cx.now().since(began) < USUAL_ANSWER => {
                     cx.progress("waiting for the pool to report no change");
@@ -391,7 +421,12 @@ mod tests {
 
     #[test]
     fn a_hold_ends_by_itself_only_if_nothing_has_changed() {
+        let spec = json!({"release": {"image": "now"}, "configuration": {"image": {"a": "b"}}});
+        let same = format!("now#{}", fingerprint(&spec));
+        let other = format!("now#{}", fingerprint(&json!({})));
         let cases = [
+            (Some(same.as_str()), "Ready", AfterUnpause::Rests),
+            (Some(other.as_str()), "Ready", AfterUnpause::Rolls),
             (Some("now"), "Ready", AfterUnpause::Rests),
             (Some("now"), "UpdatingConfig", AfterUnpause::MayRoll),
             (Some("now"), "UpdatingVersion", AfterUnpause::MayRoll),
@@ -401,7 +436,7 @@ mod tests {
         for (mark, holds, expected) in cases {
             let mut pool = pool(Some(HELD_UNTIL), mark);
             pool.status.conditions = vec![view(condition(holds, "True", "", 1))];
-            assert_eq!(after_unpause(&hosted(""), &pool), expected);
+            assert_eq!(after_unpause(&spec, &pool), expected);
         }
     }
 }

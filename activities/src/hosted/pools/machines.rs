@@ -8,7 +8,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
-use super::observation::{LIST_MACHINES, read_machines};
+use super::observation::{LIST_MACHINES, NodePoolObservation, READ_POOL, read_machines};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::hosted::rbac::{CAPI, CONTROL_PLANE};
 use crate::hosted::target::HostedRef;
@@ -19,6 +19,9 @@ use crate::text::requests::ASSUMED;
 pub struct ListPoolMachines {
     pub cluster: HostedRef,
     pub pool: String,
+    /// Leaves out the machines that were made for this [target](ReadPoolTarget).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub except: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,7 +45,8 @@ impl Activity for ListPoolMachines {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<PoolMachine>, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
-        let machines = read_machines(&self.cluster, &management, Some(&self.pool)).await?;
+        let mut machines = read_machines(&self.cluster, &management, Some(&self.pool)).await?;
+        machines.retain(|it| Some(&it.spec.bootstrap.data_secret_name) != self.except.as_ref());
         let described = |machine: &CapiMachine| PoolMachine {
             name: machine.name().to_owned(),
             uid: machine.uid_text().to_owned(),
@@ -59,6 +63,46 @@ impl ClusterActivity for ListPoolMachines {
 
     fn permissions() -> Vec<Permission> {
         vec![LIST_MACHINES]
+    }
+}
+
+/// Names the release and the configuration that a pool's new machines get.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReadPoolTarget {
+    pub cluster: HostedRef,
+    pub pool: String,
+}
+
+impl Activity for ReadPoolTarget {
+    const NAME: ActivityName = ActivityName::new("read-node-pool-target");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("read what the new machines of node pool {} get", self.pool)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let seen = NodePoolObservation::read(&self.cluster, &management, &self.pool).await?;
+        seen.target().map(str::to_owned).ok_or_else(|| {
+            let message = format!("node pool {} has no MachineDeployment", self.pool);
+            ActivityError::transient("no-target", message)
+        })
+    }
+}
+
+impl ClusterActivity for ReadPoolTarget {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_POOL.to_vec()
     }
 }
 

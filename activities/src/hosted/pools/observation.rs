@@ -10,6 +10,7 @@ use windlass_engine::{ActivityError, Timestamp};
 
 use crate::condition::{Concern, Reason};
 use crate::hosted::rbac::{CAPI, CONTROL_PLANE, HOSTED, HYPERSHIFT};
+use crate::hosted::remediation::CAPI_PAUSED;
 use crate::hosted::state::{condition_text, is_paused, unpause_command};
 use crate::hosted::target::HostedRef;
 use crate::rbac::{Permission, on, within};
@@ -30,7 +31,8 @@ pub(crate) const READ_POOL: &[Permission] = &[
 /// The `pausedUntil` of a hold. Unlike an annotation, it can't outlive the pause. Go's durations end
 /// at 292 years.
 pub const HELD_UNTIL: &str = "2199-01-02T03:04:05Z";
-/// The control plane's release image when the hold began.
+/// The control plane's release image when the hold began. A run that changes the nodes' configuration
+/// adds `#` and the fingerprint of the old one, so that no build takes the pool for unchanged.
 pub(crate) const PAUSED_AT: &str = "windlass.dev/paused-at-release";
 /// Older releases of OADP's HyperShift plugin mark what they pause.
 pub(crate) const PLUGIN_PAUSED_BY: &str = "oadp.openshift.io/paused-by";
@@ -42,6 +44,8 @@ pub(crate) struct NodePoolObservation {
     pub(crate) group: Option<MachineGroupSpec>,
     /// Whether Cluster API has seen that spec.
     pub(crate) is_observed: bool,
+    /// Whether the operator has passed a pause on to it.
+    pub(crate) is_paused: Option<bool>,
     /// Why Cluster API can't create its machines.
     pub(crate) refusal: Option<Condition>,
     pub(crate) machines: Vec<CapiMachine>,
@@ -132,6 +136,20 @@ pub(crate) fn is_held(pool: &NodePool) -> bool {
         && pool.annotation(PAUSED_AT).is_some()
 }
 
+pub(crate) fn is_held_for_config(pool: &NodePool) -> bool {
+    is_held(pool)
+        && pool
+            .annotation(PAUSED_AT)
+            .is_some_and(|it| it.contains('#'))
+}
+
+/// The hash of the release and the configuration that all its nodes have. Unlike `UpdatingConfig`, it
+/// covers the proxy and the image settings.
+pub(crate) fn rolled_out(pool: &NodePool) -> &str {
+    let hash = pool.annotation("hypershift.openshift.io/nodePoolCurrentConfigVersion");
+    hash.unwrap_or_default()
+}
+
 /// The held pools of all hosted clusters in this one's namespace.
 pub(crate) async fn held_in_namespace(
     management: &Cluster,
@@ -150,6 +168,14 @@ pub(crate) async fn held_in_namespace(
 pub(crate) fn unpause_advice(cluster: &HostedRef, pool: &NodePool) -> String {
     if !is_held(pool) {
         return unpause_command(cluster, "nodepool", pool.name());
+    }
+    if is_held_for_config(pool) {
+        return format!(
+            "a change of its configuration waits, and unpausing it rolls its nodes; finish that \
+             with windlass start hosted-config --cluster {} --changes FILE --pools {}",
+            cluster.name,
+            pool.name()
+        );
     }
     format!(
         "an update holds it, and unpausing it rolls its nodes; finish that with windlass start \
@@ -246,15 +272,26 @@ impl NodePoolObservation {
         let group = if pool.spec.management.upgrade_type == "InPlace" {
             let set: Option<CapiMachineSet> = management.get(Some(&namespace), name).await?;
             // The in-place upgrader does not wait for Cluster API.
-            set.map(|set| (set.spec, set.status))
+            set.map(|set| {
+                (
+                    set.annotation(CAPI_PAUSED).is_some(),
+                    (set.spec, set.status),
+                )
+            })
         } else {
             let found: Option<CapiMachineDeployment> =
                 management.get(Some(&namespace), name).await?;
             is_observed = found
                 .iter()
                 .all(|one| one.status.observed_generation >= one.generation());
-            found.map(|one| (one.spec, one.status))
+            found.map(|one| {
+                (
+                    one.annotation(CAPI_PAUSED).is_some(),
+                    (one.spec, one.status),
+                )
+            })
         };
+        let (is_paused, group) = group.unzip();
         let (group, status) = group.unzip();
         let mut conditions = status.into_iter().flat_map(|status| status.conditions);
         Ok(Self {
@@ -265,6 +302,7 @@ impl NodePoolObservation {
             pool,
             group,
             is_observed,
+            is_paused,
         })
     }
 
@@ -272,6 +310,12 @@ impl NodePoolObservation {
     pub(crate) fn target(&self) -> Option<&str> {
         let template = &self.group.as_ref()?.template.spec;
         Some(&template.bootstrap.data_secret_name)
+    }
+
+    /// Whether some of its nodes lack that.
+    pub(crate) fn is_rolling(&self) -> bool {
+        let current = format!("-{}", rolled_out(&self.pool));
+        self.target().is_some_and(|it| !it.ends_with(&current))
     }
 
     /// Whether its machines were told to move to a version. From then on nodes are drained.

@@ -13,16 +13,17 @@ use super::causes::MachineCauses;
 use super::drains::{explain_drain, pods_on};
 use super::observation::{
     LIST_AGENTS, NodePoolObservation, READ_POOL, about_pool, failed_validation, in_place_failure,
-    paused_pool,
+    paused_pool, rolled_out,
 };
 use super::summary::NodePoolSummary;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict, pod_trouble};
+use crate::hosted::config::{PoolConfig, TUNING_TIME};
 use crate::hosted::guest::{CONNECT, GuestObjects, GuestState, hosted_oc};
 use crate::hosted::limits;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
-use crate::hosted::wait::poll;
+use crate::hosted::wait::{poll, samples_in};
 use crate::rbac::Permission;
 use crate::text::plural::count;
 use crate::text::requests::ASSUMED;
@@ -47,7 +48,12 @@ pub struct AwaitNodePool {
 pub enum NodePoolGoal {
     Ready,
     Updated(Release),
-    MachineReplaced { name: String, uid: String },
+    MachineReplaced {
+        name: String,
+        uid: String,
+    },
+    /// The nodes have all that the unpaused pool names. That may have taken no rollout.
+    Configured(Box<PoolConfig>),
 }
 
 /// What the reasons are derived from.
@@ -71,6 +77,14 @@ impl AwaitNodePool {
         let seen = NodePoolObservation::read(&self.cluster, &management, &self.pool).await?;
         if let Some(failure) = self.failure(&seen, waited) {
             return Ok(failure);
+        }
+        if let NodePoolGoal::Configured(config) = &self.goal
+            && let Some(message) = config
+                .undone(&self.cluster, &management, &seen.pool)
+                .await?
+        {
+            let code = "undone";
+            return Ok(Verdict::Failed { code, message });
         }
         let guest = GuestState::read(&management, &hosted, self.with_api).await;
         let apis = (&*management, guest.objects());
@@ -99,6 +113,15 @@ impl AwaitNodePool {
                         "node pool {}: {nodes} ready at {}",
                         self.pool, release.version
                     )
+                }
+                NodePoolGoal::Configured(config) => {
+                    let how = if config.rolled_out.as_deref() == Some(rolled_out(&facts.seen.pool))
+                    {
+                        "; none had to roll"
+                    } else {
+                        " with the new configuration"
+                    };
+                    format!("node pool {}: {nodes} ready{how}", self.pool)
                 }
                 NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } => {
                     format!("node pool {}: {nodes} ready", self.pool)
@@ -144,6 +167,7 @@ impl AwaitNodePool {
                 let there = is_there.then(|| about(format!("still has machine {name}")));
                 return there.into_iter().collect();
             }
+            NodePoolGoal::Configured(_) => return Vec::from_iter(unconfigured(seen).map(about)),
             NodePoolGoal::Updated(release) => release.version.to_string(),
         };
         let mut reasons = Vec::new();
@@ -185,6 +209,25 @@ impl AwaitNodePool {
     }
 }
 
+/// `UpdatingConfig` alone would miss a new proxy or new image settings.
+fn unconfigured(seen: &NodePoolObservation) -> Option<String> {
+    let is_old = |one: &&CapiMachine| Some(&*one.spec.bootstrap.data_secret_name) != seen.target();
+    let old = seen.machines.iter().filter(is_old).count();
+    let updating = seen.pool.holds("UpdatingConfig");
+    if seen.is_paused == Some(true) {
+        Some("has machines that are still paused".to_owned())
+    } else if old > 0 && !NodePoolSummary::of(&seen.pool).is_in_place() {
+        let new = count(seen.machines.len() - old, "machine");
+        Some(format!(
+            "has {new} with the new configuration, and {old} to replace"
+        ))
+    } else if let Some(updating) = updating {
+        Some(format!("is still rolling: {}", updating.explanation()))
+    } else {
+        (seen.is_rolling()).then(|| "is rolling out the new configuration".to_owned())
+    }
+}
+
 impl PoolWaitFacts {
     fn pool_reasons(&self, is_waiting: bool) -> Vec<Reason> {
         let NodePoolObservation {
@@ -194,6 +237,7 @@ impl PoolWaitFacts {
             is_observed,
             refusal,
             machines,
+            ..
         } = &self.seen;
         let about = |what: String| about_pool(cluster, pool.name(), what);
         let mut reasons: Vec<Reason> = self.guest.outage().into_iter().collect();
@@ -318,6 +362,9 @@ impl Activity for AwaitNodePool {
             NodePoolGoal::MachineReplaced { name, .. } => {
                 format!("wait until machine {name} is replaced")
             }
+            NodePoolGoal::Configured(_) => {
+                format!("wait until the nodes of node pool {pool} have the new configuration")
+            }
         }
     }
 
@@ -328,7 +375,10 @@ impl Activity for AwaitNodePool {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
         let first_target = OnceLock::new();
-        poll(&cx, 2, &|| {
+        // An older operator passes a profile on only once the pool is unpaused.
+        let is_tuned = matches!(&self.goal, NodePoolGoal::Configured(config) if config.is_tuned());
+        let samples = if is_tuned { samples_in(TUNING_TIME) } else { 2 };
+        poll(&cx, samples, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began), &first_target))
         })
         .await

@@ -1,19 +1,26 @@
 //! Checks of node pools, machines and drains.
 
+use std::time::Duration;
+
 use windlass_cluster::views::hosted::{CapiMachine, NodePool};
 use windlass_cluster::views::{Conditions as _, LabelSelector, Status, View as _};
 
 use super::cluster::lines;
 use super::facts::MachineFacts;
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::pools::drains::DrainObstacles;
+use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
 use crate::hosted::pools::observation::{
     failed_validation, free_agents, is_held, pool_changes, selector_text,
 };
+use crate::hosted::pools::{NodePoolSummary, RolloutStyle};
 use crate::hosted::remediation::CAPI_PAUSED;
 use crate::hosted::state::{HostedObservation, condition_text};
+use crate::parse;
 use crate::preflight::{Check, CheckFindings};
 use crate::text::plural::count;
+
+/// A shorter limit cuts off ordinary drains.
+const SHORT_DRAIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// `continued` are the pools whose rollout the run takes over.
 pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued: &[&str]) -> Check {
@@ -153,4 +160,52 @@ pub(crate) fn spare(facts: &MachineFacts, needs: &[SpareNeed<'_>], remedy: &str)
         found.fine("no pool needs more machines than it has");
     }
     HostedCheck::SPARE_MACHINES.judge(found, remedy)
+}
+
+/// What would hold up or harm the drains of these pools.
+pub(crate) fn obstacles(facts: &MachineFacts, pools: &[&NodePool]) -> Option<DrainObstacles> {
+    let mut all = DrainObstacles::default();
+    for pool in pools {
+        let summary = NodePoolSummary::of(pool);
+        let fate = NodeFate::in_update(&summary);
+        let forecast = facts.forecast.as_ref()?;
+        let mut found = forecast.obstacles(&facts.machines, pool.name(), fate);
+        let timeout = pool.spec.node_drain_timeout.as_deref();
+        let limit = timeout.and_then(|text| parse::duration(text).ok());
+        if let Some(limit) = limit.filter(|_| !summary.is_in_place())
+            && (limit < SHORT_DRAIN_TIMEOUT || !found.hanging.is_empty())
+        {
+            all.harmful.push(format!(
+                "node pool {} stops draining after {} (nodeDrainTimeout): remaining pods die \
+                     with the machine, whatever their PDBs say",
+                pool.name(),
+                timeout.unwrap_or_default()
+            ));
+            all.harmful.append(&mut found.hanging);
+        }
+        all.hanging.append(&mut found.hanging);
+        all.harmful.append(&mut found.harmful);
+    }
+    Some(all)
+}
+
+/// Whether the pools that have not started yet can surge.
+pub(crate) fn surge(facts: &MachineFacts, pools: &[&NodePool], continued: &[&str]) -> Check {
+    let needs: Vec<SpareNeed<'_>> = pools
+        .iter()
+        .filter(|pool| !continued.contains(&pool.name()))
+        .filter_map(|pool| {
+            let summary = NodePoolSummary::of(pool);
+            let RolloutStyle::Rolling { surge, .. } = summary.style else {
+                return None;
+            };
+            let machines = surge.min(summary.nodes);
+            (machines > 0).then_some(SpareNeed { pool, machines })
+        })
+        .collect();
+    spare(
+        facts,
+        &needs,
+        "add a host, or set maxSurge 0 and maxUnavailable 1 in the pool",
+    )
 }

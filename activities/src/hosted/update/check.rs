@@ -1,7 +1,5 @@
 //! Resolves an update, and checks everything that would stop it half-way.
 
-use std::time::Duration;
-
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
@@ -12,37 +10,22 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::path::{HostedPath, HostedPathQuery, RETRIEVED, add_retrieval};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::config::{ConfigChanges, ConfigScope, ConfigWork};
 use crate::hosted::health::not_upgradeable;
 use crate::hosted::limits;
-use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
-use crate::hosted::pools::observation::is_held;
-use crate::hosted::pools::{HeldPool, NodePoolSummary, RolloutStyle};
+use crate::hosted::pools::observation::{is_held, is_held_for_config};
+use crate::hosted::pools::{HeldPool, NodePoolSummary, PoolChoice};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
-use crate::hosted::readiness::pools::SpareNeed;
 use crate::hosted::readiness::{cluster, management, pools};
 use crate::hosted::state::HostedObservation;
 use crate::hosted::target::HostedRef;
-use crate::parse;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
 use crate::update::release::{Minor, Release};
 
 /// The API documents two minor releases. Newer operators tolerate a third, without support.
 const MAX_SKEW: u64 = 2;
-
-/// A shorter limit cuts off ordinary drains.
-const SHORT_DRAIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum PoolChoice {
-    /// Smallest first.
-    #[default]
-    All,
-    /// In this order; may be empty.
-    Only(Vec<String>),
-}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckHostedUpdate {
@@ -52,6 +35,8 @@ pub struct CheckHostedUpdate {
     /// Whether the run updates the multicluster engine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub updates_engine: bool,
+    #[serde(default, skip_serializing_if = "ConfigChanges::is_empty")]
+    pub changes: ConfigChanges,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -73,6 +58,9 @@ pub struct UpdateFindings {
     /// The pools that stay paused until they get their own release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldPool>,
+    /// What is left to do of the changes, if any were given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<ConfigWork>,
 }
 
 impl Activity for CheckHostedUpdate {
@@ -94,14 +82,22 @@ impl Activity for CheckHostedUpdate {
             add_retrieval(&mut plane.state.hosted, &guest.api).await?;
         }
         let state = &plane.state;
-        let chosen = self.chosen(state)?;
+        let chosen = self.pools.among(state)?;
         let machines = Box::pin(MachineFacts::read(cx.world(), state)).await?;
         let management = self.cluster.management(cx.world()).await?;
         let path = match HostedPath::current(state) {
             Ok(current) => Box::pin(self.query.resolve(&management, state, current)).await,
             Err(why) => Err(why),
         };
-        let scope = UpdateScope::new(&plane, &machines, path, &chosen);
+        let mut config = None;
+        if !self.changes.is_empty() {
+            let last = path.iter().flat_map(|path| &path.hops).last();
+            let image = last.map_or(&state.hosted.spec.release.image, |hop| &hop.image);
+            let facts = (state, &machines);
+            let read = ConfigScope::read(&management, facts, &self.changes, &chosen, image);
+            config = Some(Box::pin(read).await?);
+        }
+        let scope = UpdateScope::new(&plane, &machines, path, &chosen, config);
         Ok(UpdateFindings {
             findings: scope.findings(&self),
             image: state.hosted.spec.release.image.clone(),
@@ -118,6 +114,7 @@ impl Activity for CheckHostedUpdate {
             single_replica: state.hosted.is_single_replica(),
             forced: state.hosted.annotation(FORCE_UPGRADE).map(str::to_owned),
             held: scope.held(),
+            config: scope.config.map(|config| config.work),
             path: scope.path.ok(),
         })
     }
@@ -144,29 +141,6 @@ impl ClusterActivity for CheckHostedUpdate {
     }
 }
 
-impl CheckHostedUpdate {
-    fn chosen<'a>(&self, state: &'a HostedObservation) -> Result<Vec<&'a NodePool>, ActivityError> {
-        let PoolChoice::Only(names) = &self.pools else {
-            let mut all: Vec<&NodePool> = state.pools.iter().collect();
-            all.sort_by_key(|pool| NodePoolSummary::of(pool).nodes);
-            return Ok(all);
-        };
-        let find = |name: &String| {
-            state.pools.iter().find(|pool| pool.name() == name).ok_or_else(|| {
-                let known: Vec<&str> = state.pools.iter().map(NodePool::name).collect();
-                let message = format!(
-                    "hosted cluster {} has no node pool {name}; give --pools all, none, or some of \
-                     {}",
-                    self.cluster,
-                    known.join(",")
-                );
-                ActivityError::permanent("no-pool", message)
-            })
-        };
-        names.iter().map(find).collect()
-    }
-}
-
 /// The facts, with the releases and pools that the run would change.
 struct UpdateScope<'a> {
     plane: &'a PlaneFacts,
@@ -174,6 +148,7 @@ struct UpdateScope<'a> {
     machines: &'a MachineFacts,
     path: Result<HostedPath, String>,
     pools: Vec<&'a NodePool>,
+    config: Option<ConfigScope>,
 }
 
 fn version_of(pool: &NodePool) -> Option<Version> {
@@ -184,9 +159,14 @@ fn is_behind(pool: &NodePool, target: &Release) -> bool {
     version_of(pool).is_none_or(|version| version < target.version)
 }
 
-/// Whether the pool was already asked for the release.
-fn is_continued(pool: &NodePool, target: &Release) -> bool {
-    pool.spec.release.image == target.image && !is_held(pool)
+/// Whether the pool was already asked for all that it gets.
+fn is_continued(pool: &NodePool, target: &Release, config: Option<&ConfigScope>) -> bool {
+    let work = config.map(|config| &config.work);
+    let keeps_release =
+        (work.and_then(|work| work.pool(pool.name()))).is_some_and(|it| it.keeps_release);
+    (keeps_release || pool.spec.release.image == target.image)
+        && !is_held(pool)
+        && work.is_none_or(|work| work.hold(pool.name()).is_none())
 }
 
 impl<'a> UpdateScope<'a> {
@@ -195,16 +175,27 @@ impl<'a> UpdateScope<'a> {
         machines: &'a MachineFacts,
         path: Result<HostedPath, String>,
         chosen: &[&'a NodePool],
+        mut config: Option<ConfigScope>,
     ) -> Self {
         let state = &plane.state;
         let mut pools = Vec::new();
-        // Pools follow a completed release, and without nodes none completes.
-        if let (Ok(path), true) = (&path, state.has_nodes()) {
+        if let Ok(path) = &path {
             let target = path.target();
-            pools.extend(chosen.iter().copied());
-            // On the platform None, the version would change without any node being touched.
-            pools.retain(|pool| is_behind(pool, target) && pool.spec.platform.kind != "None");
-            pools.sort_by_key(|pool| !is_continued(pool, target));
+            for pool in chosen.iter().copied() {
+                // Pools follow a completed release, and without nodes none completes. On the
+                // platform None, the version would change without any node being touched.
+                let follows = state.has_nodes()
+                    && is_behind(pool, target)
+                    && pool.spec.platform.kind != "None";
+                let mut changed = config.iter_mut().flat_map(|it| &mut it.work.pools);
+                if let Some(changed) = changed.find(|it| it.name == pool.name()) {
+                    changed.keeps_release = !follows;
+                } else if !follows {
+                    continue;
+                }
+                pools.push(pool);
+            }
+            pools.sort_by_key(|pool| !is_continued(pool, target, config.as_ref()));
         }
         Self {
             plane,
@@ -212,6 +203,7 @@ impl<'a> UpdateScope<'a> {
             machines,
             path,
             pools,
+            config,
         }
     }
 
@@ -256,6 +248,9 @@ impl<'a> UpdateScope<'a> {
             };
             findings = findings.fact("paused", format!("node pool {}, until {until}", pool.name));
         }
+        if let Some(config) = &self.config {
+            findings = config.work.add_facts(findings);
+        }
         let images: Vec<String> = path
             .hops
             .iter()
@@ -276,7 +271,9 @@ impl<'a> UpdateScope<'a> {
         let continued: Vec<&str> = self
             .pools
             .iter()
-            .filter(|pool| path.is_some_and(|path| is_continued(pool, path.target())))
+            .filter(|pool| {
+                path.is_some_and(|path| is_continued(pool, path.target(), self.config.as_ref()))
+            })
             .map(|pool| pool.name())
             .collect();
         let is_at_rest = continued.is_empty() && path.is_none_or(|path| path.under_way.is_none());
@@ -299,14 +296,15 @@ impl<'a> UpdateScope<'a> {
             cluster::replicas(state),
             management::room(self.plane),
             pools::steady(state, self.machines, &continued),
-            pools::drains(self.obstacles()),
+            pools::drains(pools::obstacles(self.machines, &self.pools)),
             pools::remediation(self.machines),
-            self.spare(&continued),
+            pools::surge(self.machines, &self.pools, &continued),
             management::operator(self.plane),
             management::images(state, hops),
             cluster::certificates(self.plane, false),
         ];
         checks.extend(self.proxy());
+        checks.extend(self.config.as_ref().map(|config| config.check(false)));
         checks
     }
 
@@ -317,7 +315,13 @@ impl<'a> UpdateScope<'a> {
     fn held(&self) -> Vec<HeldPool> {
         let state = self.state;
         let held = |pool| HeldPool::of(&state.hosted, pool, self.has_hops(), state.now);
-        state.pools.iter().filter_map(held).collect()
+        let held = state.pools.iter().filter_map(held);
+        match &self.config {
+            Some(config) => held
+                .map(|it| it.with_fingerprint(&config.fingerprint))
+                .collect(),
+            None => held.collect(),
+        }
     }
 
     /// P60. Behind a proxy, a node's configuration names an image of the control plane's release.
@@ -332,11 +336,15 @@ impl<'a> UpdateScope<'a> {
             Some(pools.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
         };
         let mut found = CheckFindings::default();
-        found.warn([
+        let is_proxied = self.state.hosted.has_proxied_nodes();
+        let why = if !is_proxied && self.state.pools.iter().any(is_held_for_config) {
+            "an earlier run has changed the nodes' configuration, which rolls every node pool that \
+             is not paused"
+        } else {
             "behind spec.configuration.proxy, a new release of the control plane rolls every node \
              pool that is not paused"
-                .to_owned(),
-        ]);
+        };
+        found.warn([why.to_owned()]);
         found.warn(names(true).map(|pools| format!("paused until their gates: {pools}")));
         found.warn(names(false).map(|pools| format!("still paused after this run: {pools}")));
         let remedy = "a paused pool does not scale, and a machine that is replaced in that time may \
@@ -378,7 +386,9 @@ impl<'a> UpdateScope<'a> {
             .condition(RETRIEVED)
             .filter(|one| one.status == Status::False && one.reason == "RemoteFailed")
             .filter(|_| query.graphs.is_empty() && !path.hops.is_empty());
-        if path.hops.is_empty() && path.under_way.is_none() && self.pools.is_empty() {
+        let has_changes = self.config.iter().any(|config| !config.work.is_done);
+        if path.hops.is_empty() && path.under_way.is_none() && self.pools.is_empty() && !has_changes
+        {
             Some(format!(
                 "the control plane is at {}, no newer release of {} is recommended or wanted, and \
                  no chosen node pool can follow: there is nothing to do",
@@ -456,52 +466,5 @@ impl<'a> UpdateScope<'a> {
                 "{at} is {arch}, but the release is only for {payload}"
             )]);
         }
-    }
-
-    fn obstacles(&self) -> Option<DrainObstacles> {
-        let mut all = DrainObstacles::default();
-        for pool in &self.pools {
-            let summary = NodePoolSummary::of(pool);
-            let fate = NodeFate::in_update(&summary);
-            let forecast = self.machines.forecast.as_ref()?;
-            let mut found = forecast.obstacles(&self.machines.machines, pool.name(), fate);
-            let timeout = pool.spec.node_drain_timeout.as_deref();
-            let limit = timeout.and_then(|text| parse::duration(text).ok());
-            if let Some(limit) = limit.filter(|_| !summary.is_in_place())
-                && (limit < SHORT_DRAIN_TIMEOUT || !found.hanging.is_empty())
-            {
-                all.harmful.push(format!(
-                    "node pool {} stops draining after {} (nodeDrainTimeout): remaining pods die \
-                     with the machine, whatever their PDBs say",
-                    pool.name(),
-                    timeout.unwrap_or_default()
-                ));
-                all.harmful.append(&mut found.hanging);
-            }
-            all.hanging.append(&mut found.hanging);
-            all.harmful.append(&mut found.harmful);
-        }
-        Some(all)
-    }
-
-    fn spare(&self, continued: &[&str]) -> Check {
-        let needs: Vec<SpareNeed<'_>> = self
-            .pools
-            .iter()
-            .filter(|pool| !continued.contains(&pool.name()))
-            .filter_map(|pool| {
-                let summary = NodePoolSummary::of(pool);
-                let RolloutStyle::Rolling { surge, .. } = summary.style else {
-                    return None;
-                };
-                let machines = surge.min(summary.nodes);
-                (machines > 0).then_some(SpareNeed { pool, machines })
-            })
-            .collect();
-        pools::spare(
-            self.machines,
-            &needs,
-            "add a host, or set maxSurge 0 and maxUnavailable 1 in the pool",
-        )
     }
 }

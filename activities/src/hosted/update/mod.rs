@@ -10,7 +10,8 @@ mod request;
 mod support;
 mod wait;
 
-pub use check::{CheckHostedUpdate, PoolChoice, UpdateFindings};
+pub use crate::hosted::pools::PoolChoice;
+pub use check::{CheckHostedUpdate, UpdateFindings};
 pub use path::{HostedPath, HostedPathQuery, HostedTarget};
 pub use prepare::{AwaitHostedOffer, ReadHostedGates, RemoveForcedUpdate, SetHostedChannel};
 pub use release::ReleaseChange;

@@ -31,11 +31,15 @@ pub struct ReleaseChange {
     /// nodes would roll for the control plane's release alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<HeldPool>,
+    /// The request only ends the hold, for a new configuration. `to` is the pool's own image.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_release: bool,
 }
 
 /// The spec, and the HyperShift operator's answer to it.
 pub(super) struct ReleaseStatus {
     pub(super) image: String,
+    pub(super) is_requested: bool,
     pub(super) resource_version: String,
     pub(super) answer: OperatorAnswer,
 }
@@ -58,6 +62,23 @@ impl ReleaseChange {
             || "the control plane".to_owned(),
             |pool| format!("node pool {pool}"),
         )
+    }
+
+    /// `4.18.5`, `a new configuration`.
+    pub fn what(&self) -> String {
+        if self.keeps_release {
+            return "a new configuration".to_owned();
+        }
+        self.to.version.to_string()
+    }
+
+    /// Whether the operator has passed it on to the pool's machines. It lifts their pause in the
+    /// same write.
+    pub(super) fn has_started(&self, seen: &NodePoolObservation) -> bool {
+        if self.keeps_release {
+            return seen.is_paused != Some(true);
+        }
+        seen.has_started(&self.to.version.to_string())
     }
 
     /// The command that puts the old image back.
@@ -251,6 +272,7 @@ impl ReleaseChange {
         };
         Ok(ReleaseStatus {
             resource_version: hosted.meta_version().to_owned(),
+            is_requested: hosted.spec.release.image == self.to.image,
             image: hosted.spec.release.image,
             answer,
         })
@@ -259,7 +281,7 @@ impl ReleaseChange {
     fn pool_status(&self, seen: &NodePoolObservation) -> ReleaseStatus {
         let pool = &seen.pool;
         let answer = match failed_validation(pool) {
-            _ if seen.has_started(&self.to.version.to_string()) => OperatorAnswer::Accepted,
+            _ if self.has_started(seen) => OperatorAnswer::Accepted,
             Some(refusal) => OperatorAnswer::Refused(condition_text(refusal)),
             None if pool
                 .current("ValidReleaseImage", pool.generation())
@@ -271,6 +293,8 @@ impl ReleaseChange {
         };
         ReleaseStatus {
             image: pool.spec.release.image.clone(),
+            is_requested: pool.spec.release.image == self.to.image
+                && !(self.keeps_release && is_held(pool)),
             resource_version: pool.meta_version().to_owned(),
             answer,
         }
@@ -307,6 +331,7 @@ mod tests {
                 from: "old".to_owned(),
                 to: Release::unnamed("new"),
                 held: held.cloned(),
+                keeps_release: false,
             };
             let has_happened = match change.judge(image, is_held) {
                 OutcomeCheck::Happened { .. } => Some(true),

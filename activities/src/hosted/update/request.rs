@@ -32,6 +32,9 @@ const BETWEEN_READS: Duration = Duration::from_secs(5);
 const READ_ANSWER: &[Permission] = &[GET_HOSTED, GET_CONTROL_PLANE];
 
 fn request_summary(change: &ReleaseChange) -> String {
+    if change.keeps_release {
+        return format!("unpause {}, so that its nodes roll", change.subject());
+    }
     let unpause = change.held.as_ref().map_or("", |_| ", and unpause it");
     format!(
         "ask {} to update to {} ({}){unpause}",
@@ -109,6 +112,9 @@ impl Activity for RequestPoolRelease {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let ReleaseChange { cluster, to, .. } = &self.0;
+        if self.0.keeps_release {
+            return self.0.request(cx.world()).await;
+        }
         let management = cluster.management(cx.world()).await?;
         let version = as_cluster_version(&cluster.read(&management).await?);
         let completed = version
@@ -159,7 +165,7 @@ impl AwaitReleaseAccepted {
         if status.image != change.to.image {
             return failed("retargeted", change.retargeted(&status.image));
         }
-        let release = format!("{} for {}", change.to.version, change.subject());
+        let release = format!("{} for {}", change.what(), change.subject());
         let look = format!("{} get pods", change.cluster.oc_in(OPERATOR_NAMESPACE));
         let (what, limit) = match status.answer {
             OperatorAnswer::Accepted => {
@@ -202,7 +208,7 @@ impl Activity for AwaitReleaseAccepted {
     fn summary(&self) -> String {
         format!(
             "wait until {} is accepted for {}",
-            self.0.to.version,
+            self.0.what(),
             self.0.subject()
         )
     }
@@ -261,13 +267,13 @@ impl WithdrawHostedRelease {
         let Some(pool) = &change.pool else {
             return Ok(ReleaseWithdrawal::Withdrawn);
         };
-        let version = change.to.version.to_string();
+        let version = change.what();
         let read = || NodePoolObservation::read(&change.cluster, management, pool);
-        let had_started = read().await?.has_started(&version);
+        let had_started = change.has_started(&read().await?);
         cx.sleep(BETWEEN_READS).await;
         let seen = read().await?;
         let has_machine = seen.machines.iter().any(|one| one.spec.version == version);
-        if had_started || has_machine || seen.has_started(&version) {
+        if had_started || has_machine || change.has_started(&seen) {
             let message = format!(
                 "the operator accepted {version} for node pool {pool} just as it was withdrawn, so \
                  a node may roll forward and back; let the pool settle, then plan again"
@@ -287,7 +293,7 @@ impl Activity for WithdrawHostedRelease {
     fn summary(&self) -> String {
         format!(
             "withdraw {} for {}, unless it was accepted",
-            self.0.to.version,
+            self.0.what(),
             self.0.subject()
         )
     }
@@ -307,7 +313,7 @@ impl Activity for WithdrawHostedRelease {
         loop {
             let status = change.status(&management).await?;
             match status.answer {
-                _ if status.image != change.to.image => return Ok(ReleaseWithdrawal::Withdrawn),
+                _ if !status.is_requested => return Ok(ReleaseWithdrawal::Withdrawn),
                 OperatorAnswer::Accepted => return Ok(ReleaseWithdrawal::TooLate),
                 // It may be passing the release on at this moment.
                 OperatorAnswer::Pending | OperatorAnswer::Silent

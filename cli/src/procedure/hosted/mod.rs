@@ -1,12 +1,14 @@
 //! Arguments of the workflows on hosted clusters.
 
 mod backup;
+mod config;
 mod etcd_replace;
 mod etcd_restore;
 mod pool_replace;
 mod relocate;
 mod restart;
 mod restore;
+mod rollout;
 mod terms;
 mod update;
 
@@ -20,6 +22,8 @@ use terms::HostedArgs;
 pub(crate) enum HostedProcedure {
     /// Update a hosted cluster: its control plane, then each node pool once
     HostedUpdate(update::HostedUpdateArgs),
+    /// Change the configuration of a hosted cluster's nodes, pool by pool
+    HostedConfig(config::HostedConfigArgs),
     /// Restart the control plane of a hosted cluster
     HostedRestart(restart::HostedRestartArgs),
     /// Replace a node pool of a hosted cluster with a changed one
@@ -40,6 +44,7 @@ impl HostedProcedure {
     pub(super) fn args(&self) -> &dyn HostedArgs {
         match self {
             Self::HostedUpdate(args) => args,
+            Self::HostedConfig(args) => args,
             Self::HostedRestart(args) => args,
             Self::HostedPoolReplace(args) => args,
             Self::HostedEtcdReplace(args) => args,
@@ -53,6 +58,7 @@ impl HostedProcedure {
     pub(super) fn args_mut(&mut self) -> &mut dyn HostedArgs {
         match self {
             Self::HostedUpdate(args) => args,
+            Self::HostedConfig(args) => args,
             Self::HostedRestart(args) => args,
             Self::HostedPoolReplace(args) => args,
             Self::HostedEtcdReplace(args) => args,

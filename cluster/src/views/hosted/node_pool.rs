@@ -2,7 +2,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 
-use super::hosted_cluster::ReleaseImage;
+use super::hosted_cluster::{LocalReference, ReleaseImage};
 use crate::views::{Condition, Conditions, LabelSelector, nullable, view};
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
@@ -36,6 +36,11 @@ pub struct NodePoolSpec {
     /// A Go duration; zero or absent means no limit. Only Replace pools heed it.
     pub node_drain_timeout: Option<String>,
     pub platform: NodePoolPlatform,
+    /// ConfigMaps in the pool's namespace.
+    #[serde(deserialize_with = "nullable")]
+    pub config: Vec<LocalReference>,
+    #[serde(deserialize_with = "nullable")]
+    pub tuning_config: Vec<LocalReference>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]

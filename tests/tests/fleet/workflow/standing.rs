@@ -398,6 +398,25 @@ async fn a_hosted_cluster_at_the_target_is_done() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_hosted_cluster_that_has_the_changes_is_done() {
+    let shape = ClusterShape::management(HostedShape::only("shop"));
+    let mut clusters = SimulatedFleet::of_shape(1, &shape);
+    clusters.workflow = "hosted-config";
+    let mirror = json!({"source": "quay.io/a", "mirrors": ["mirror.example.com/a"]});
+    for (sources, expected) in [
+        (json!([mirror]), "work: pool-shop-b pool-shop-a"),
+        (
+            json!([]),
+            "done: hosted cluster clusters/shop has the changes",
+        ),
+    ] {
+        let changes = json!({"spec": {"imageContentSources": sources}});
+        clusters.update = json!({"terms": {"cluster": "clusters/shop"}, "changes": changes});
+        assert_eq!(standing(&clusters, 0, "night").await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_ends_when_its_own_plan_would_have_it_end() {
     let mut clusters =
         SimulatedFleet::of_shape(1, &ClusterShape::default().with_nodes("3+50").unwrap());

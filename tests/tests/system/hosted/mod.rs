@@ -1,6 +1,7 @@
 //! Hosted control planes.
 
 mod backup;
+mod config;
 mod etcd;
 mod management;
 mod pool_replace;

@@ -4,7 +4,7 @@ mod causes;
 mod command;
 mod hazards;
 mod paths;
-mod proxy;
+pub(super) mod proxy;
 pub(super) mod support;
 
 use futures::FutureExt as _;

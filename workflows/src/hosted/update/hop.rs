@@ -12,10 +12,10 @@ use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate};
 use windlass_activities::update::release::{Minor, Release};
 use windlass_engine::WorkflowResult;
 
-use super::changes::is_under_way;
 use super::run::Update;
 use crate::hosted::etcd_snapshot::take_snapshot;
 use crate::hosted::etcd_steps::await_whole;
+use crate::hosted::rollout::is_under_way;
 use crate::hosted::steps::{Latest, p90};
 use crate::steps::control_plane::confirm_gates;
 
@@ -41,14 +41,12 @@ impl Update<'_> {
     pub(super) async fn approve_side_effects(&self) -> WorkflowResult<()> {
         let run = self.run;
         let cluster = &self.run.cluster;
-        if self.path.hops.is_empty() {
-            return Ok(());
-        }
-        if self.found.single_replica {
+        let has_hops = !self.path.hops.is_empty();
+        if self.found.single_replica && (has_hops || self.changes_cluster()) {
             run.agree_on_outage("in each update of the control plane")
                 .await?;
         }
-        if let Some(image) = &self.found.forced {
+        if let Some(image) = self.found.forced.as_ref().filter(|_| has_hops) {
             let question = format!(
                 "Remove the annotation force-upgrade-to from {cluster}?\nIt names {image}. It lets \
                  that release skip the cluster's own objections, and can block any other one. It \
@@ -104,6 +102,7 @@ impl Update<'_> {
                 from: previous.map_or(&self.found.image, |hop| &hop.image).clone(),
                 to: release.clone(),
                 held: None,
+                keeps_release: false,
             },
             is_first: number == 1,
             leaves_minor: Minor::of(&from.version) != Minor::of(&release.version),
@@ -117,7 +116,8 @@ impl Update<'_> {
         acknowledged: &[AdminGate],
         snapshots: &Latest<Vec<String>>,
     ) -> WorkflowResult<()> {
-        let Self { run, input, .. } = self;
+        let run = self.run;
+        let input = self.input;
         let cluster = || run.target();
         if hop.is_first && self.found.forced.is_some() {
             run.step(RemoveForcedUpdate { cluster: cluster() }).await?;

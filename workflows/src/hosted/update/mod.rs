@@ -1,10 +1,7 @@
 //! `hosted-update`: the control plane minor by minor, then each node pool once.
 
-mod changes;
 mod engine;
-mod holds;
 mod hop;
-mod pool;
 mod run;
 
 use serde::{Deserialize, Serialize};
@@ -12,7 +9,6 @@ use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::update::{CheckHostedUpdate, UpdateFindings};
 use windlass_activities::update::admin_ack::AcknowledgeGate;
-use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::release::{Minor, Release};
 use windlass_cluster::HostedName;
 use windlass_engine::WorkflowResult;
@@ -44,24 +40,15 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
     summary: "update a hosted cluster: its control plane, then each node pool once",
     activities: &[
         super::terms::ACTIVITIES,
+        super::rollout::ACTIVITIES,
         operators::ACTIVITIES,
         super::etcd_snapshot::SNAPSHOT_ACTIVITIES,
         &[
             Activities::Always(cards! {
                 hosted::etcd::{AwaitEtcdWhole, CheckEtcd},
-                hosted::health::{AwaitHostedHealthy},
-                hosted::pools::{AwaitNodePool, CheckPoolDrains},
-                hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck},
-                hosted::update::{AwaitHostedControlPlane, AwaitHostedOffer, AwaitReleaseAccepted,
-                    CheckHostedUpdate, ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease,
-                    RequestPoolRelease, SetHostedChannel, WithdrawHostedRelease},
-                update::health::{ProbeHealth};
-                InHosted<AcknowledgeGate>, InHosted<PauseNodeHealthCheck>,
-                InHosted<ResumeNodeHealthCheck>
-            }),
-            Activities::Conditional(cards! {
-                hosted::pools::{AwaitPoolsPaused, DeletePoolMachine, HoldNodePool, ListPoolMachines,
-                    UnpauseUnchangedPool},
+                hosted::update::{AwaitHostedControlPlane, AwaitHostedOffer, CheckHostedUpdate,
+                    ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease, SetHostedChannel};
+                InHosted<AcknowledgeGate>
             }),
             Activities::Optional(
                 Purpose::Operators,
@@ -90,20 +77,13 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
         evidence.push(update.take_over_hop(release).await?);
     }
     update.approve_side_effects().await?;
+    update.create_config_maps(&input.changes).await?;
     for (number, (slot, release)) in (1..).zip(path.hops.iter().enumerate()) {
         update.update_engine(&operators, slot, release).await?;
         evidence.extend(update.update_control_plane(number, release).await?);
     }
-    for (index, pool) in found.pools.iter().enumerate() {
-        if index > 0 {
-            update.soak_before(pool).await?;
-        }
-        let approval = update.approve_pool(pool).await?;
-        evidence.push(update.update_pool(index, pool, &approval).await?);
-    }
-    run.status("verifying the hosted cluster");
-    let verify = run.step(update.health()).or_ask("final-verification");
-    evidence.push(verify.await?);
+    evidence.extend(Box::pin(update.change_cluster(&input.changes)).await?);
+    evidence.extend(update.roll_pools().await?);
 
     operators.release().await?;
     evidence.extend(run.evidence());
@@ -112,7 +92,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
         cluster: input.terms.cluster.clone(),
         from: path.from.clone(),
         through: path.under_way.iter().chain(&path.hops).cloned().collect(),
-        pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
+        pools: update.pool_names(),
         evidence,
         follow_up: [update.leave_holds(), operators.follow_up()].concat(),
     })
@@ -125,6 +105,7 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
         query: input.query.clone(),
         pools: input.pools.clone(),
         updates_engine: input.operators.as_ref().is_some_and(|it| it.update),
+        changes: input.changes.clone(),
     };
     let mut found = run.step(check).await?;
     // During an update that is under way, etcd itself may be rolling.
@@ -135,10 +116,15 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
         run.require_with_etcd(&mut found.findings).await?;
     }
     let hops = found.path.iter().flat_map(|path| &path.hops);
+    let mut pools: Vec<String> = found.pools.iter().map(|pool| pool.name.clone()).collect();
+    if let Some(work) = &found.config {
+        pools.retain(|name| work.pool(name).is_none_or(|it| !it.keeps_release));
+    }
     let change = HostedChange::Update {
         hops: hops.map(|hop| Minor::of(&hop.version)).collect(),
-        pools: found.pools.iter().map(|pool| pool.name.clone()).collect(),
+        pools,
         with_api: found.with_api,
+        config: found.config.clone(),
     };
     run.terms.refuse_interference(run, change).await?;
     Ok(found)

@@ -1,19 +1,21 @@
 //! The input of a hosted update, and what its steps share.
 
+use std::ops::Deref;
+
 use serde::{Deserialize, Serialize};
 use windlass_activities::card::Spread;
-use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
 use windlass_activities::operators::{Forecast, ForecastOperators, OperatorTerms};
-use windlass_activities::update::health::{HealthProbes, ProbeHealth};
+use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::release::Minor;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use crate::hosted::rollout::{Pace, PoolRollout};
 use crate::hosted::steps::HostedRun;
 use crate::hosted::terms::HostedTerms;
-use crate::run::{Rank, Reverted};
 use crate::steps::forecast::forecast;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,6 +25,9 @@ pub struct HostedUpdate {
     pub query: HostedPathQuery,
     #[serde(default)]
     pub pools: PoolChoice,
+    /// What the nodes get along with the release.
+    #[serde(default, skip_serializing_if = "ConfigChanges::is_empty")]
+    pub changes: ConfigChanges,
     /// Extra health checks before each disruptive step.
     #[serde(default, skip_serializing_if = "HealthProbes::is_empty")]
     pub probes: HealthProbes,
@@ -43,10 +48,18 @@ pub struct HostedUpdate {
 }
 
 pub(super) struct Update<'a> {
-    pub(super) run: &'a HostedRun,
+    rollout: PoolRollout<'a>,
     pub(super) input: &'a HostedUpdate,
     pub(super) found: &'a UpdateFindings,
     pub(super) path: &'a HostedPath,
+}
+
+impl<'a> Deref for Update<'a> {
+    type Target = PoolRollout<'a>;
+
+    fn deref(&self) -> &PoolRollout<'a> {
+        &self.rollout
+    }
 }
 
 impl<'a> Update<'a> {
@@ -58,8 +71,22 @@ impl<'a> Update<'a> {
         let Some(path) = &found.path else {
             return Err(WorkflowError::Failed("there is no update path".to_owned()));
         };
-        let update = Self {
+        let rollout = PoolRollout {
             run,
+            pace: Pace {
+                probes: &input.probes,
+                soak_seconds: input.soak_seconds,
+                node_time: input.node_time,
+            },
+            findings: &found.findings,
+            with_api: found.with_api,
+            pools: &found.pools,
+            held: &found.held,
+            release: Some(path.target()),
+            config: found.config.as_ref(),
+        };
+        let update = Self {
+            rollout,
             input,
             found,
             path,
@@ -80,58 +107,6 @@ impl<'a> Update<'a> {
         let terms = &self.input.terms;
         forecast(self.run, read, &terms.accepted_checks, &terms.planned).await
     }
-
-    pub(super) fn health(&self) -> AwaitHostedHealthy {
-        AwaitHostedHealthy {
-            cluster: self.run.target(),
-            with_api: self.found.with_api,
-            before_minor: false,
-            steady_pool: None,
-        }
-    }
-
-    /// Waits for health, then runs the user's probes. `step` is the next step's name in gates.
-    pub(super) async fn healthy_before(
-        &self,
-        step: &str,
-        wait: AwaitHostedHealthy,
-    ) -> WorkflowResult<()> {
-        let run = self.run;
-        let gate = format!("health-before-{step}");
-        run.step(wait).or_ask(gate).await?;
-        if !self.input.probes.is_empty() {
-            let probe = ProbeHealth {
-                probes: self.input.probes.clone(),
-                label: format!("before {step}"),
-            };
-            let gate = format!("probes-before-{step}");
-            run.step(probe).or_ask(gate).await?;
-        }
-        Ok(())
-    }
-
-    /// Sets how to continue if the run ends early. It is only said once something has changed.
-    pub(super) fn advise(&self, is_plane_done: bool, pools_done: usize, has_changed: bool) {
-        let pools = self.found.pools.iter().skip(pools_done);
-        let pools: Vec<&str> = pools.map(|pool| pool.name.as_str()).collect();
-        let target = &self.path.target().version;
-        let left = match (is_plane_done, pools.is_empty()) {
-            (true, true) => return self.run.settle("advice"),
-            (true, false) => format!("Node pools not at {target} yet: {}", pools.join(", ")),
-            (false, _) => format!("The control plane is not at {target} yet"),
-        };
-        let command = self.start_command(&pools);
-        let run = self.run;
-        run.on_end("advice", Rank::Advice, move |run| async move {
-            if has_changed || run.has_left(Rank::Reboots) {
-                run.note(format!(
-                    "{left}. To continue, with the same accepted risks: {command}"
-                ));
-            }
-            Ok(Reverted::Done)
-        });
-    }
-
     pub(super) fn left_behind(&self) -> Option<String> {
         let pools: Vec<&str> = self.found.left_behind.iter().map(String::as_str).collect();
         (!pools.is_empty()).then(|| {
@@ -142,19 +117,5 @@ impl<'a> Update<'a> {
                 self.start_command(&pools)
             )
         })
-    }
-
-    /// The command that updates these pools, after the control plane if need be.
-    pub(super) fn start_command(&self, pools: &[&str]) -> String {
-        let pools = if pools.is_empty() {
-            "none".to_owned()
-        } else {
-            pools.join(",")
-        };
-        format!(
-            "windlass start hosted-update --cluster {} --to {} --pools {pools}",
-            self.input.terms.cluster,
-            self.path.target().version
-        )
     }
 }

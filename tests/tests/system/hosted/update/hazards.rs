@@ -139,6 +139,7 @@ async fn f75_a_pool_is_never_sent_ahead_of_the_control_plane_or_back() {
     );
     let image = |version: &str| hosted(&trial.cluster).image(version).unwrap();
     let ahead = RequestPoolRelease(ReleaseChange {
+        keeps_release: false,
         cluster: HostedName::new("clusters", "shop").into(),
         pool: Some("shop-b".to_owned()),
         from: image("4.16.21"),

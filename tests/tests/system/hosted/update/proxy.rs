@@ -27,7 +27,7 @@ fn without_pools(to: &str) -> Value {
 
 /// The pools that are paused or marked, which must be those on record.
 #[track_caller]
-fn paused(cluster: &TestCluster) -> Vec<String> {
+pub fn paused(cluster: &TestCluster) -> Vec<String> {
     let mut pools = cluster.sim.store().list(&NODEPOOLS);
     pools.retain(|pool| {
         let marks = pool["metadata"]["annotations"].to_string();
@@ -43,7 +43,7 @@ fn paused(cluster: &TestCluster) -> Vec<String> {
 }
 
 /// The pool of each node that has rolled, a day later.
-async fn rolled(trial: &HostedTrial) -> Vec<String> {
+pub async fn rolled(trial: &HostedTrial) -> Vec<String> {
     assert_rule(&trial.cluster, "behind a proxy").await;
     let rolls = hosted(&trial.cluster).rolls("shop");
     rolls.into_iter().map(|roll| roll.pool).collect()

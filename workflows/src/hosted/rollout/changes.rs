@@ -1,4 +1,4 @@
-//! An update's temporary changes: paused health checks, and a request until it is accepted.
+//! A rollout's temporary changes: paused health checks, and a request until it is accepted.
 
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::guest::{InHosted, hosted_oc};
@@ -10,21 +10,21 @@ use windlass_activities::hosted::update::{
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
+use super::PoolRollout;
 use super::holds::{hold_key, record_hold};
-use super::run::Update;
 use crate::run::{Change, Disruption, Rank, Reverted, Run};
 
 const UNDER_WAY: &str = "under-way";
 
-impl Update<'_> {
+impl PoolRollout<'_> {
     /// Pauses the health checks of one pool, or of all.
-    pub(super) async fn pause_health_checks(&self, pool: Option<&str>) -> WorkflowResult<()> {
+    pub(crate) async fn pause_health_checks(&self, pool: Option<&str>) -> WorkflowResult<()> {
         let run = self.run;
         let cluster = &self.run.cluster;
         let list = ListHostedHealthChecks {
             cluster: cluster.clone(),
             pool: pool.map(str::to_owned),
-            with_api: self.found.with_api,
+            with_api: self.with_api,
         };
         let checks = run.step(list).await?;
         for name in checks.machines {
@@ -61,21 +61,21 @@ impl Update<'_> {
     }
 
     /// Resumes them, once nothing is under way any more.
-    pub(super) async fn resume_health_checks(&self) -> WorkflowResult<()> {
+    pub(crate) async fn resume_health_checks(&self) -> WorkflowResult<()> {
         is_at_rest(self.run);
         self.run.revert(Rank::HostedNode).await
     }
 
     /// What must be paused before a release is requested.
-    pub(super) async fn safeguard(&self, release: &ReleaseChange) -> WorkflowResult<()> {
+    pub(crate) async fn safeguard(&self, release: &ReleaseChange) -> WorkflowResult<()> {
         if release.pool.is_none() {
-            self.hold_pools().await?;
+            self.hold_all(self.held).await?;
         }
         self.pause_health_checks(release.pool.as_deref()).await
     }
 
     /// Those of its changes that can be reverted while the request has to wait.
-    pub(super) fn safeguards(&self, release: &ReleaseChange) -> &'static [Rank] {
+    pub(crate) fn safeguards(&self, release: &ReleaseChange) -> &'static [Rank] {
         if release.pool.is_none() && self.holds_can_end(&release.from) {
             &[Rank::HostedNode, Rank::HostedPause]
         } else {
@@ -85,29 +85,47 @@ impl Update<'_> {
 
     /// Waits for the disruption, makes the safeguards, and requests the release. Returns once it is
     /// accepted. Otherwise both are taken back, before the gate `retry-NAME` opens.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         &self,
         name: &str,
         release: &ReleaseChange,
         approval: Option<&Approval>,
         disruption: Option<&Disruption<'_>>,
     ) -> WorkflowResult<()> {
+        let pool = release.pool.as_deref();
+        let is_staged = release.held.is_some() && pool.and_then(|it| self.config_of(it)).is_some();
+        let was_holding = (release.held.iter()).any(|pool| self.is_holding(pool));
         let mut asked = 0;
         loop {
             if let Some(disruption) = disruption {
                 disruption.ready().await?;
+                // A tuning profile takes effect even on a paused pool.
+                if is_staged {
+                    disruption.enter().await?;
+                }
             }
             self.safeguard(release).await?;
-            let error = match request(self.run, release, approval, disruption).await {
+            let attempt = async {
+                Box::pin(self.stage(pool)).await?;
+                request(self.run, release, approval, disruption).await
+            };
+            let error = match attempt.await {
                 Err(error @ WorkflowError::Activity { .. }) => error,
                 outcome => return outcome,
             };
             self.run.revert(Rank::Request).await?;
+            self.run.revert(Rank::PoolConfig).await?;
             for rank in self.safeguards(release) {
                 self.run.revert(*rank).await?;
             }
-            if let Some(pool) = &release.held {
-                self.hold(pool).await?;
+            match &release.held {
+                Some(pool) if is_staged && !was_holding => {
+                    self.run
+                        .revert_one(&hold_key(&release.cluster, pool))
+                        .await?;
+                }
+                Some(pool) => self.hold(pool).await?,
+                None => {}
             }
             self.run.ask_to_retry(name, &mut asked, error).await?;
         }
@@ -123,7 +141,7 @@ async fn resume(run: Run, step: impl ClusterActivity) -> WorkflowResult<Reverted
 }
 
 /// Something goes on whatever becomes of the run. If that ends now, the health checks stay paused.
-pub(super) fn is_under_way(run: &Run, what: String) {
+pub(crate) fn is_under_way(run: &Run, what: String) {
     run.on_end(UNDER_WAY, Rank::Reboots, |run| async move {
         run.note(format!("{what} was accepted, and continues by itself."));
         if !run.pending(Rank::HostedNode).is_empty() {
@@ -133,14 +151,17 @@ pub(super) fn is_under_way(run: &Run, what: String) {
     });
 }
 
-pub(super) fn is_at_rest(run: &Run) {
+pub(crate) fn is_at_rest(run: &Run) {
     run.settle(UNDER_WAY);
 }
 
 fn is_accepted(run: &Run, release: &ReleaseChange) {
     let subject = release.subject();
-    let version = &release.to.version;
-    is_under_way(run, format!("The update of {subject} to {version}"));
+    is_under_way(
+        run,
+        format!("The update of {subject} to {}", release.what()),
+    );
+    run.forget(Rank::PoolConfig);
 }
 
 /// A pool that was held is paused again by the same write.
@@ -178,7 +199,7 @@ async fn request(
         let text = format!(
             "the request of {} for {} of {cluster}, if the operator does not accept it. Such a \
              request may start at any time. To withdraw it by hand: {}",
-            release.to.version,
+            release.what(),
             release.subject(),
             release.withdraw_command()
         );

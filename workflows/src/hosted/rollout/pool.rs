@@ -1,27 +1,29 @@
-//! Updates a node pool straight to the control plane's release.
+//! Rolls one node pool: straight to the control plane's release, and to its new configuration.
 
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
 use windlass_activities::hooks::StageKind;
+use windlass_activities::hosted::config::{PoolConfig, TUNING_TIME};
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{
     AwaitNodePool, CheckPoolDrains, DeletePoolMachine, ListPoolMachines, NodePoolGoal,
-    NodePoolSummary, RolloutStyle,
+    NodePoolSummary, ReadPoolTarget, RolloutStyle,
 };
 use windlass_activities::hosted::update::ReleaseChange;
+use windlass_activities::update::release::Release;
 use windlass_engine::{Approval, WorkflowResult};
 
+use super::PoolRollout;
 use super::changes::{is_at_rest, is_under_way};
 use super::holds::WHILE_HELD;
-use super::run::Update;
 use crate::duration::format_duration;
 use crate::hosted::steps::{Latest, p90, was_shown};
 use crate::run::{Disruption, Rank};
 
-impl Update<'_> {
-    pub(super) async fn soak_before(&self, pool: &NodePoolSummary) -> WorkflowResult<()> {
-        let Some(seconds) = self.input.soak_seconds else {
+impl PoolRollout<'_> {
+    pub(crate) async fn soak_before(&self, pool: &NodePoolSummary) -> WorkflowResult<()> {
+        let Some(seconds) = self.pace.soak_seconds else {
             return Ok(());
         };
         let reason = format!("the soak time before node pool {}", pool.name);
@@ -31,29 +33,44 @@ impl Update<'_> {
         self.run.sleep(length).because(reason).await
     }
 
-    pub(super) async fn update_pool(
+    /// The release that the pool gets, unless it keeps its own.
+    fn release_of(&self, pool: &NodePoolSummary) -> Option<&Release> {
+        let keeps = self
+            .config_of(&pool.name)
+            .is_some_and(|it| it.keeps_release);
+        self.release.filter(|_| !keeps)
+    }
+
+    fn change_of(&self, pool: &NodePoolSummary) -> ReleaseChange {
+        let release = self.release_of(pool).cloned();
+        ReleaseChange {
+            cluster: self.run.target(),
+            pool: Some(pool.name.clone()),
+            from: pool.image.clone(),
+            keeps_release: release.is_none(),
+            to: release.unwrap_or_else(|| Release::unnamed(&pool.image)),
+            held: self.hold_of(&pool.name).cloned(),
+        }
+    }
+
+    pub(crate) async fn roll_pool(
         &self,
         index: usize,
         pool: &NodePoolSummary,
         approval: &Approval,
-    ) -> WorkflowResult<String> {
-        let target = self.path.target();
-        let change = ReleaseChange {
-            cluster: self.run.target(),
-            pool: Some(pool.name.clone()),
-            from: pool.image.clone(),
-            to: target.clone(),
-            held: self.held(&pool.name).cloned(),
-        };
+    ) -> WorkflowResult<Vec<String>> {
+        let change = self.change_of(pool);
+        let config = self.config_of(&pool.name);
         // An OnDelete pool can stop between two machines, so each needs its own window.
         let on_delete = pool.style == RolloutStyle::OnDelete;
         let time = if on_delete {
-            pool.node_time(self.input.node_time)
+            pool.node_time(self.pace.node_time)
         } else {
-            pool.rollout_time(self.input.node_time)
+            pool.rollout_time(self.pace.node_time)
         };
-        let is_new = pool.image != target.image || change.held.is_some();
-        let steady_pool = Latest::new(is_new.then(|| pool.name.clone()));
+        let is_new = change.from != change.to.image || change.held.is_some();
+        let is_steady = is_new && !config.is_some_and(PoolConfig::is_rolling);
+        let steady_pool = Latest::new(is_steady.then(|| pool.name.clone()));
         let health = || AwaitHostedHealthy {
             steady_pool: steady_pool.get(),
             ..self.health()
@@ -61,10 +78,12 @@ impl Update<'_> {
         let name = format!("pool-{}", pool.name);
         let what = format!("update node pool {}", pool.name);
         let pause = || self.pause_health_checks(Some(&pool.name));
+        let tuning = TUNING_TIME * u32::from(config.is_some_and(PoolConfig::is_tuned));
         let disruption = self
             .run
             .disruption(&name, &what, p90(time))
             .of_kind(StageKind::Pool)
+            .with_lead(tuning)
             .checking(|_| self.healthy_before(&name, health()))
             .relying_on(&[Rank::HostedNode], pause);
         // A rollout that an earlier run started does not wait, and its nodes are not at rest.
@@ -75,9 +94,14 @@ impl Update<'_> {
             self.replace_machines(pool, time, approval, &disruption)
                 .await?;
         }
-        let rest = if on_delete { Spread::RECONCILE } else { time };
-        let goal = NodePoolGoal::Updated(target.clone());
-        let evidence = self.await_goal(pool, goal, rest).await?;
+        let mut rest = if on_delete { Spread::RECONCILE } else { time };
+        let updated = self.release_of(pool).cloned().map(NodePoolGoal::Updated);
+        let configured = config.map(|it| NodePoolGoal::Configured(Box::new(it.clone())));
+        let mut evidence = Vec::new();
+        for goal in updated.into_iter().chain(configured) {
+            evidence.push(self.await_goal(pool, goal, rest).await?);
+            rest = Spread::RECONCILE;
+        }
         self.advise(true, index + 1, true);
         self.resume_health_checks().await?;
         self.run.finish_disruption().await?;
@@ -94,7 +118,7 @@ impl Update<'_> {
             cluster: self.run.target(),
             pool: pool.name.clone(),
             goal,
-            with_api: self.found.with_api,
+            with_api: self.with_api,
             expected,
         };
         let gate = format!("rollout-{}", pool.name);
@@ -113,13 +137,22 @@ impl Update<'_> {
         is_at_rest(run);
         self.await_goal(pool, NodePoolGoal::Ready, Spread::SETTLE)
             .await?;
-        let list = ListPoolMachines {
+        let mut list = ListPoolMachines {
             cluster: self.run.target(),
             pool: pool.name.clone(),
+            except: None,
         };
+        let mut version = self.release.map(|release| release.version.to_string());
+        if self.config_of(&pool.name).is_some() {
+            let read = ReadPoolTarget {
+                cluster: self.run.target(),
+                pool: pool.name.clone(),
+            };
+            list.except = Some(run.step(read).await?);
+            version = None;
+        }
         let mut machines = run.step(list).await?;
-        let version = self.path.target().version.to_string();
-        machines.retain(|machine| machine.version != version);
+        machines.retain(|machine| Some(&machine.version) != version.as_ref());
         for (index, machine) in machines.into_iter().enumerate() {
             if index > 0 {
                 self.resume_health_checks().await?;
@@ -140,14 +173,17 @@ impl Update<'_> {
         Ok(())
     }
 
-    pub(super) async fn approve_pool(&self, pool: &NodePoolSummary) -> WorkflowResult<Approval> {
+    pub(crate) async fn approve_pool(&self, pool: &NodePoolSummary) -> WorkflowResult<Approval> {
         self.run.status(format!("node pool {}", pool.name));
-        let target = self.path.target();
-        let mut lines = vec![format!(
-            "Update node pool {} of {} from {} to {}?",
-            pool.name, self.run.cluster, pool.version, target.version
-        )];
-        let about = Duration::from_secs(pool.rollout_time(self.input.node_time).p50_seconds);
+        let change = self.change_of(pool);
+        let subject = format!("node pool {} of {}", pool.name, self.run.cluster);
+        let mut lines = vec![match self.release_of(pool) {
+            Some(to) => format!("Update {subject} from {} to {}?", pool.version, to.version),
+            None => format!("Roll the nodes of {subject} for a new configuration?"),
+        }];
+        let config = self.config_of(&pool.name);
+        lines.extend(config.map(|config| format!("It {}.", config.describe())));
+        let about = Duration::from_secs(pool.rollout_time(self.pace.node_time).p50_seconds);
         lines.push(format!(
             "It has {}; this takes about {}.",
             pool.describe(),
@@ -167,12 +203,11 @@ impl Update<'_> {
             }
             .to_owned(),
         );
-        let is_held = self.held(&pool.name).is_some();
-        if is_held {
+        if (change.held.iter()).any(|held| config.is_none() || self.is_holding(held)) {
             lines.push(format!("It is paused until then. {WHILE_HELD}"));
         }
         let mut hanging = Vec::new();
-        if self.found.with_api {
+        if self.with_api {
             let check = CheckPoolDrains {
                 cluster: self.run.target(),
                 pool: pool.clone(),
@@ -183,8 +218,8 @@ impl Update<'_> {
             lines.push("These drains hang until someone fixes the cause:".to_owned());
             lines.extend(hanging.iter().map(|line| format!("- {line}")));
         }
-        let when = match &self.input.terms.windows {
-            _ if pool.image == target.image && !is_held => {
+        let when = match &self.run.terms.windows {
+            _ if change.from == change.to.image && change.held.is_none() => {
                 "take over the update that was requested earlier"
             }
             Some(_) => "start in the next maintenance window that is long enough",
@@ -196,7 +231,7 @@ impl Update<'_> {
         // Another pod of a known PDB is no news.
         hanging.retain(|line| {
             let cause = line.rfind("(PDB ").map_or(line.as_str(), |at| &line[at..]);
-            !was_shown(&self.found.findings, cause)
+            !was_shown(self.findings, cause)
         });
         let gate = format!("pool-{}", pool.name);
         let question = lines.join("\n");

@@ -1,0 +1,155 @@
+use std::io::Write as _;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use flate2::write::GzEncoder;
+use serde_json::json;
+
+use super::spec::fingerprint;
+use super::*;
+
+const KUBELET: &str = "apiVersion: machineconfiguration.openshift.io/v1\nkind: KubeletConfig\n\
+    metadata: {name: pods}\nspec: {kubeletConfig: {maxPods: 500}}\n";
+
+fn read(yaml: &str) -> Result<ConfigChanges, String> {
+    let mut changes = ConfigChanges::default();
+    changes.read(yaml).map(|()| changes)
+}
+
+fn with_file(path: &str, source: &str) -> String {
+    format!(
+        "apiVersion: machineconfiguration.openshift.io/v1\nkind: MachineConfig\nmetadata:\n  name: \
+         99-file\nspec:\n  config:\n    storage:\n      files:\n      - path: {path}\n        mode: \
+         0644\n        contents:\n          source: {source}\n"
+    )
+}
+
+fn wrapped(key: &str, manifest: &str) -> String {
+    json!({"kind": "ConfigMap", "metadata": {"name": "own"}, "data": {key: manifest}}).to_string()
+}
+
+fn hosted(spec: &str) -> String {
+    format!("kind: HostedCluster\nspec: {spec}\n")
+}
+
+#[test]
+fn manifests_keep_their_text_and_other_content_gets_another_name() {
+    let file = with_file("/etc/chrony.conf", "data:,pool%20ntp.example.com");
+    let by_name = "kind: ConfigMap\nmetadata: {name: keys}\n";
+    let all = format!(
+        "# ours\n---\n{file}--- # next\n{}\n---\n{by_name}---\n{}",
+        wrapped("config", KUBELET),
+        hosted("{pullSecret: {name: new}, configuration: {proxy: null}}")
+    );
+    let changes = read(&all).unwrap();
+    let [first, second, third] = &changes.maps[..] else {
+        panic!("{changes:?}");
+    };
+    assert_eq!(first.data["config"], file);
+    assert_eq!(second.data["config"], KUBELET);
+    assert_eq!(third.stored_name(), "keys");
+    assert_eq!(changes.spec.fields(), ["pullSecret", "configuration.proxy"]);
+    let name = |yaml: &str| read(yaml).unwrap().maps[0].stored_name();
+    assert_eq!(name(&file), first.stored_name());
+    assert_ne!(name(&file.replace("ntp", "time")), first.stored_name());
+}
+
+#[test]
+fn bad_input_is_refused_with_its_cause() {
+    let cases = [
+        ("# nothing\n".to_owned(), "there is no manifest"),
+        (format!("{KUBELET}---\na: [\n"), "this is not YAML"),
+        (format!("{KUBELET}---\n{KUBELET}"), "pods is named twice"),
+        (
+            KUBELET.replace("pods}", "My/Pods}"),
+            "can't name a ConfigMap",
+        ),
+        (KUBELET.replace("apiVersion", "api"), "is incomplete"),
+        (KUBELET.replace("KubeletConfig", "Pod"), "no kind \"Pod\""),
+        ("variant: openshift\n".to_owned(), "Butane's input"),
+        ("kind: NodePool\n".to_owned(), "--pools"),
+        (wrapped("tuning", KUBELET), "wrong key; use config"),
+        (wrapped("ca-bundle.crt", "x"), "must have one key"),
+        (hosted("{configuration: {}}"), "changes nothing"),
+        (hosted("{configuration: null}"), "wrong form"),
+        (hosted("{release: {image: x}}"), "spec.release is not part"),
+        (
+            hosted("{configuration: {proxy: {httpsproxy: x}}}"),
+            "keep only httpProxy, httpsProxy",
+        ),
+        (
+            hosted("{additionalTrustBundle: [{name: ca}]}"),
+            r#"write it like {"name":""}"#,
+        ),
+    ];
+    for (yaml, expected) in cases {
+        let error = read(&yaml).unwrap_err();
+        assert!(error.contains(expected), "{yaml}: {error}");
+    }
+}
+
+#[test]
+fn secrets_are_refused_in_each_encoding_and_not_repeated() {
+    let key = "-----BEGIN EC PRIVATE KEY-----\nhunter2\n-----END EC PRIVATE KEY-----\n";
+    let mut packer = GzEncoder::new(Vec::new(), flate2::Compression::default());
+    packer.write_all(key.as_bytes()).unwrap();
+    let encoded = |bytes: &[u8]| format!("data:;base64,{}", STANDARD.encode(bytes));
+    let packed = with_file("/etc/a", &encoded(&packer.finish().unwrap()));
+    let proxy = |url: &str| {
+        hosted(&format!(
+            "{{configuration: {{proxy: {{httpProxy: '{url}'}}}}}}"
+        ))
+    };
+    for yaml in [
+        proxy("http://ana:hunter2@proxy:3128"),
+        proxy("ana:hunter2/x@proxy:3128"),
+        with_file("/etc/a", &encoded(key.as_bytes())),
+        with_file("/etc/a", "data:,password%3Dhunter2"),
+        with_file("/etc/chrony.keys", "data:,1%20SHA256%20hunter2"),
+        wrapped("config", &packed),
+        packed,
+        KUBELET.replace("maxPods: 500", "passwordHash: hunter2"),
+        "kind: Secret\ndata: {a: hunter2}\n".to_owned(),
+    ] {
+        let error = read(&yaml).unwrap_err();
+        assert!(error.contains("stored in the journal"), "{yaml}: {error}");
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
+fn a_config_map_takes_the_place_of_its_other_versions_only() {
+    let map = &read(KUBELET).unwrap().maps[0];
+    let names = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let old = ConfigLists {
+        config: names(&["pods", "pods-2", "pods-windlass-00000000"]),
+        tuning: names(&["fast"]),
+    };
+    let mut new = old.clone();
+    new.add(map, false);
+    new.add(map, false);
+    assert_eq!(new.config, ["pods-2", &map.stored_name()]);
+    assert!(new.patch(&old)["spec"].get("tuningConfig").is_none());
+    new.remove("fast");
+    new.remove("pods");
+    let spec = json!({"config": [{"name": "pods-2"}], "tuningConfig": null});
+    assert_eq!(new.patch(&old)["spec"], spec);
+}
+
+#[test]
+fn empty_values_and_a_password_are_no_difference() {
+    let spec = "{sshKey: null, configuration: {proxy: {noProxy: a, httpProxy: null}}}";
+    let patch = read(&hosted(spec)).unwrap().spec;
+    let with = |proxy| json!({"sshKey": {"name": ""}, "configuration": {"proxy": proxy}});
+    assert!(patch.is_in(&with(json!({"noProxy": "a", "httpsProxy": "b"}))));
+    assert!(!patch.is_in(&with(json!({"noProxy": "a", "httpProxy": "b"}))));
+    assert!(!patch.is_in(&json!({})));
+    let of = |proxy| fingerprint(&with(proxy));
+    assert_eq!(
+        of(json!({"trustedCA": {"name": ""}})),
+        fingerprint(&json!({}))
+    );
+    assert_ne!(of(json!({"noProxy": "a"})), of(json!({"noProxy": "b"})));
+    let url = |password| json!({"httpProxy": format!("http://ana:{password}@proxy")});
+    assert_eq!(of(url("one")), of(url("two")));
+}

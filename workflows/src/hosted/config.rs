@@ -1,0 +1,120 @@
+//! `hosted-config`: changes the configuration of a hosted cluster's nodes, pool by pool.
+
+use serde::{Deserialize, Serialize};
+use windlass_activities::card::Spread;
+use windlass_activities::hosted::config::{CheckHostedConfig, ConfigChanges, ConfigFindings};
+use windlass_activities::hosted::interference::HostedChange;
+use windlass_activities::hosted::pools::PoolChoice;
+use windlass_activities::update::health::HealthProbes;
+use windlass_cluster::HostedName;
+use windlass_engine::WorkflowResult;
+
+use super::rollout::{Pace, PoolRollout};
+use super::steps::HostedRun;
+use super::terms::HostedTerms;
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::run::Run;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HostedConfig {
+    pub terms: HostedTerms,
+    pub changes: ConfigChanges,
+    #[serde(default)]
+    pub pools: PoolChoice,
+    /// Extra health checks before each disruptive step.
+    #[serde(default, skip_serializing_if = "HealthProbes::is_empty")]
+    pub probes: HealthProbes,
+    /// How long to wait after a pool before the next one is offered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soak_seconds: Option<u64>,
+    /// The user's estimate, instead of the model's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_time: Option<Spread>,
+}
+
+impl HostedConfig {
+    pub fn check(&self) -> CheckHostedConfig {
+        CheckHostedConfig {
+            cluster: self.terms.target(),
+            changes: self.changes.clone(),
+            pools: self.pools.clone(),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HostedConfigReport {
+    pub cluster: HostedName,
+    /// The pools that got the changes, in order.
+    pub pools: Vec<String>,
+    pub evidence: Vec<String>,
+    /// Manual tasks for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
+}
+
+pub(crate) const HOSTED_CONFIG: Declaration = Declaration {
+    name: "hosted-config",
+    revision: 1,
+    summary: "change the configuration of a hosted cluster's nodes, pool by pool",
+    activities: &[
+        super::terms::ACTIVITIES,
+        super::rollout::ACTIVITIES,
+        &[Activities::Always(cards! {
+            hosted::config::{CheckHostedConfig, CreateNodeConfigMap},
+        })],
+    ],
+    scope: RoleScope::Hosted,
+    options: |input| Ok(input.to::<HostedConfig>()?.into()),
+    register: |declaration, registry| declaration.bind(registry, hosted_config),
+};
+
+async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedConfigReport> {
+    let run = HostedRun::new(run, &input.terms);
+    let found = preflight(&run, &input).await?;
+    let rollout = PoolRollout {
+        run: &run,
+        pace: Pace {
+            probes: &input.probes,
+            soak_seconds: input.soak_seconds,
+            node_time: input.node_time,
+        },
+        findings: &found.findings,
+        with_api: found.with_api,
+        pools: &found.pools,
+        held: &[],
+        release: None,
+        config: Some(&found.work),
+    };
+    rollout.advise(!rollout.changes_cluster(), 0, false);
+
+    rollout.take_over_holds().await?;
+    if found.single_replica && rollout.changes_cluster() {
+        run.agree_on_outage("while it takes the change").await?;
+    }
+    rollout.create_config_maps(&input.changes).await?;
+    let mut evidence = Vec::from_iter(Box::pin(rollout.change_cluster(&input.changes)).await?);
+    evidence.extend(rollout.roll_pools().await?);
+
+    evidence.extend(run.evidence());
+    Ok(HostedConfigReport {
+        cluster: input.terms.cluster.clone(),
+        pools: rollout.pool_names(),
+        evidence,
+        follow_up: rollout.leave_holds(),
+    })
+}
+
+async fn preflight(run: &HostedRun, input: &HostedConfig) -> WorkflowResult<ConfigFindings> {
+    run.status("checking the hosted cluster before anything is changed");
+    let found = run.step(input.check()).await?;
+    run.terms.require(&found.findings)?;
+    let change = HostedChange::Update {
+        hops: Vec::new(),
+        pools: Vec::new(),
+        with_api: found.with_api,
+        config: Some(found.work.clone()),
+    };
+    run.terms.refuse_interference(run, change).await?;
+    Ok(found)
+}

@@ -1,0 +1,113 @@
+//! A new configuration: the HostedCluster's while all pools are paused, and each pool's after its gate.
+
+use windlass_activities::hosted::config::{
+    AwaitHostedConfig, AwaitPoolConfigValid, CONFIG_TIME, ChangeHostedConfig, ConfigChanges,
+    CreateNodeConfigMap, PoolConfig, SetPoolConfig,
+};
+use windlass_engine::WorkflowResult;
+
+use super::PoolRollout;
+use crate::hosted::steps::p90;
+use crate::run::{Change, Rank, Reverted};
+
+impl PoolRollout<'_> {
+    pub(crate) fn config_of(&self, pool: &str) -> Option<&PoolConfig> {
+        self.config?.pool(pool)
+    }
+
+    pub(crate) fn changes_cluster(&self) -> bool {
+        self.config.is_some_and(|work| !work.spec.is_empty())
+    }
+
+    /// They stay, whatever becomes of the run: other hosted clusters may use them by then.
+    pub(crate) async fn create_config_maps(&self, changes: &ConfigChanges) -> WorkflowResult<()> {
+        for map in &changes.maps {
+            if self.config.is_some_and(|it| it.missing.contains(&map.name)) {
+                let cluster = self.run.target();
+                let map = map.clone();
+                self.run.step(CreateNodeConfigMap { cluster, map }).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// An ending does not take this back, and leaves the pools paused that it would roll.
+    pub(crate) async fn change_cluster(
+        &self,
+        changes: &ConfigChanges,
+    ) -> WorkflowResult<Option<String>> {
+        let Some(work) = self.config.filter(|_| !changes.spec.is_empty()) else {
+            return Ok(None);
+        };
+        let run = self.run;
+        let what = format!("set {}", changes.spec.fields().join(", "));
+        run.status(what.clone());
+        if self.changes_cluster() {
+            let pause = || self.hold_all(&work.holds);
+            // While the step waits for another window, holds that nothing needs yet are lifted.
+            let is_first = run.pending(Rank::HostedPause).is_empty();
+            let lifted: &[Rank] = if is_first { &[Rank::HostedPause] } else { &[] };
+            let disruption = run
+                .disruption("config", &what, p90(CONFIG_TIME))
+                .checking(|_| self.healthy_before("config", self.health()))
+                .relying_on(lifted, pause);
+            disruption.ready().await?;
+            disruption.enter().await?;
+            pause().await?;
+            self.advise(false, 0, true);
+            let change = ChangeHostedConfig {
+                cluster: run.target(),
+                spec: work.spec.clone(),
+            };
+            run.step(change)
+                .starts(&disruption)
+                .or_ask("config")
+                .await?;
+        }
+        let wait = AwaitHostedConfig {
+            cluster: run.target(),
+            spec: changes.spec.clone(),
+            with_api: self.with_api,
+        };
+        let evidence = run.step(wait).or_ask("config").await?;
+        self.advise(true, 0, true);
+        run.finish_disruption().await?;
+        Ok(Some(evidence))
+    }
+
+    /// Pauses the pool, gives it its ConfigMaps, and waits for the operator to find them valid.
+    pub(crate) async fn stage(&self, pool: Option<&str>) -> WorkflowResult<()> {
+        let Some((config, held)) = pool.and_then(|it| self.config_of(it).zip(self.hold_of(it)))
+        else {
+            return Ok(());
+        };
+        let run = self.run;
+        let cluster = run.target();
+        self.hold(held).await?;
+        if config.from != config.to {
+            let set = SetPoolConfig::of(&cluster, config);
+            let back = set.reverse();
+            let name = &config.name;
+            let key = format!("hosted/{cluster}/node-pool/{name}/config");
+            let text = format!(
+                "node pool {name} of {cluster} has its new ConfigMaps, unless it starts to roll. \
+                 To put the old ones back by hand, while it is paused: {}",
+                back.command()
+            );
+            let change = Change::new(&key, text, Rank::PoolConfig).with_prior(&config.from);
+            run.change(change, |run| async move {
+                let pool = back.pool.clone();
+                if !run.step(back).await? {
+                    run.note(format!(
+                        "Node pool {pool} keeps what another client left it with."
+                    ));
+                }
+                Ok(Reverted::Done)
+            })?;
+            run.step(set).await?;
+        }
+        let config = config.clone();
+        let wait = AwaitPoolConfigValid { cluster, config };
+        run.step(wait).await.map(drop)
+    }
+}

@@ -1,0 +1,159 @@
+//! Rolls node pools one at a time, for a new release, a new configuration, or both.
+
+mod changes;
+mod config;
+mod holds;
+mod pool;
+
+use windlass_activities::card::Spread;
+use windlass_activities::hosted::config::ConfigWork;
+use windlass_activities::hosted::guest::InHosted;
+use windlass_activities::hosted::health::AwaitHostedHealthy;
+use windlass_activities::hosted::pools::{HeldPool, NodePoolSummary};
+use windlass_activities::preflight::PlanFindings;
+use windlass_activities::update::health::{HealthProbes, ProbeHealth};
+use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_activities::update::release::Release;
+use windlass_engine::WorkflowResult;
+
+use super::steps::HostedRun;
+use crate::declaration::{Activities, cards};
+use crate::run::{Rank, Reverted};
+pub(super) use changes::is_under_way;
+
+pub(super) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards! {
+        hosted::health::{AwaitHostedHealthy},
+        hosted::pools::{AwaitNodePool, CheckPoolDrains},
+        hosted::remediation::{ListHostedHealthChecks, SetPoolHealthCheck},
+        hosted::update::{AwaitReleaseAccepted, RequestPoolRelease, WithdrawHostedRelease},
+        update::health::{ProbeHealth};
+        InHosted<PauseNodeHealthCheck>, InHosted<ResumeNodeHealthCheck>
+    }),
+    Activities::Conditional(cards! {
+        hosted::config::{AwaitHostedConfig, AwaitPoolConfigValid, ChangeHostedConfig,
+            CreateNodeConfigMap, SetPoolConfig},
+        hosted::pools::{AwaitPoolsPaused, DeletePoolMachine, HoldNodePool, ListPoolMachines,
+            ReadPoolTarget, UnpauseUnchangedPool},
+    }),
+];
+
+/// The user's options for the pools.
+pub(super) struct Pace<'a> {
+    pub(super) probes: &'a HealthProbes,
+    pub(super) soak_seconds: Option<u64>,
+    pub(super) node_time: Option<Spread>,
+}
+
+pub(super) struct PoolRollout<'a> {
+    pub(super) run: &'a HostedRun,
+    pub(super) pace: Pace<'a>,
+    pub(super) findings: &'a PlanFindings,
+    /// Whether the hosted API answers.
+    pub(super) with_api: bool,
+    /// In order.
+    pub(super) pools: &'a [NodePoolSummary],
+    /// The pools that an update holds before its first hop, or takes over.
+    pub(super) held: &'a [HeldPool],
+    pub(super) release: Option<&'a Release>,
+    pub(super) config: Option<&'a ConfigWork>,
+}
+
+impl PoolRollout<'_> {
+    /// Each pool after its gate, and then the health of the whole.
+    pub(crate) async fn roll_pools(&self) -> WorkflowResult<Vec<String>> {
+        let mut evidence = Vec::new();
+        for (index, pool) in self.pools.iter().enumerate() {
+            if index > 0 {
+                self.soak_before(pool).await?;
+            }
+            let approval = self.approve_pool(pool).await?;
+            evidence.extend(Box::pin(self.roll_pool(index, pool, &approval)).await?);
+        }
+        self.run.status("verifying the hosted cluster");
+        let verify = self.run.step(self.health()).or_ask("final-verification");
+        evidence.push(verify.await?);
+        Ok(evidence)
+    }
+
+    pub(crate) fn pool_names(&self) -> Vec<String> {
+        self.pools.iter().map(|pool| pool.name.clone()).collect()
+    }
+
+    pub(crate) fn health(&self) -> AwaitHostedHealthy {
+        AwaitHostedHealthy {
+            cluster: self.run.target(),
+            with_api: self.with_api,
+            before_minor: false,
+            steady_pool: None,
+        }
+    }
+
+    /// Waits for health, then runs the user's probes. `step` is the next step's name in gates.
+    pub(crate) async fn healthy_before(
+        &self,
+        step: &str,
+        wait: AwaitHostedHealthy,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        let gate = format!("health-before-{step}");
+        run.step(wait).or_ask(gate).await?;
+        if !self.pace.probes.is_empty() {
+            let probe = ProbeHealth {
+                probes: self.pace.probes.clone(),
+                label: format!("before {step}"),
+            };
+            let gate = format!("probes-before-{step}");
+            run.step(probe).or_ask(gate).await?;
+        }
+        Ok(())
+    }
+
+    /// Sets how to continue if the run ends early. It is only said once something has changed.
+    pub(crate) fn advise(&self, is_plane_done: bool, pools_done: usize, has_changed: bool) {
+        let pools = self.pools.iter().skip(pools_done);
+        let pools: Vec<&str> = pools.map(|pool| pool.name.as_str()).collect();
+        let goal =
+            (self.release).map_or("reconfigured".to_owned(), |it| format!("at {}", it.version));
+        let left = match (is_plane_done, pools.is_empty()) {
+            (true, true) => return self.run.settle("advice"),
+            (true, false) => format!("Node pools not {goal} yet: {}", pools.join(", ")),
+            (false, _) => format!("The control plane is not {goal} yet"),
+        };
+        let same = match (self.release, self.config) {
+            (Some(_), None) => "accepted risks",
+            (Some(_), Some(_)) => "accepted risks and changes",
+            (None, _) => "changes",
+        };
+        let command = self.start_command(&pools);
+        let run = self.run;
+        run.on_end("advice", Rank::Advice, move |run| async move {
+            if has_changed || run.has_left(Rank::Reboots) {
+                run.note(format!(
+                    "{left}. To continue, with the same {same}: {command}"
+                ));
+            }
+            Ok(Reverted::Done)
+        });
+    }
+
+    /// The command that rolls these pools, after the control plane if need be.
+    pub(crate) fn start_command(&self, pools: &[&str]) -> String {
+        self.command_for(self.release, self.config.is_some(), pools)
+    }
+
+    fn command_for(&self, release: Option<&Release>, has_changes: bool, pools: &[&str]) -> String {
+        let cluster = &self.run.terms.cluster;
+        let start = match release {
+            Some(release) => format!("hosted-update --cluster {cluster} --to {}", release.version),
+            None => format!("hosted-config --cluster {cluster}"),
+        };
+        let changes = if has_changes { " --changes FILE" } else { "" };
+        let pools = if pools.is_empty() {
+            "none".to_owned()
+        } else {
+            pools.join(",")
+        };
+        format!("windlass start {start}{changes} --pools {pools}")
+    }
+}

@@ -204,6 +204,7 @@ impl From<HostedUpdate> for Options {
         (options.roles).extend(updates_engine.then_some(Purpose::Operators));
         options.local.probes.push(input.probes);
         options.local.graphs(&input.query.graphs);
+        options.local.registries(&input.query.registry);
         options
     }
 }

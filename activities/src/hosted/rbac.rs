@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use windlass_cluster::HostedName;
 
 use crate::rbac::{Permission, on, within};
+use crate::registry::READ_RULES;
 
 /// Stands for the namespace of the HostedCluster and its NodePools.
 pub(crate) const HOSTED: &str = "<hosted>";
@@ -35,7 +36,13 @@ pub(crate) const GET_API_SERVICE: Permission =
     within(CONTROL_PLANE, "get", "", "services").named("kube-apiserver");
 
 /// Reads that the roles of earlier releases lack. A step does without them, so P02 does not ask.
-pub const OPTIONAL: &[Permission] = &[LIST_STORAGE_CLASSES, GET_API_SERVICE, LIST_EVENTS];
+pub const OPTIONAL: &[Permission] = &[
+    LIST_STORAGE_CLASSES,
+    GET_API_SERVICE,
+    LIST_EVENTS,
+    READ_RULES[0],
+    READ_RULES[1],
+];
 
 /// Widens the permissions in the control plane's namespace to all namespaces. A Role there is
 /// deleted with it, and can't be created before it.

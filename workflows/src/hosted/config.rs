@@ -84,6 +84,7 @@ async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedCo
         pools: &found.pools,
         held: &[],
         release: None,
+        mirror: None,
         config: Some(&found.work),
     };
     rollout.advise(!rollout.changes_cluster(), 0, false);

@@ -166,14 +166,6 @@ pub(crate) fn images(state: &HostedObservation, releases: &[Release]) -> Check {
                  imageContentSources has no mirror for it",
                 release.version
             )]);
-        } else if is_mirrored {
-            found.unknown(
-                format!(
-                    "{} is pulled from a mirror, which was not asked",
-                    release.version
-                ),
-                "make sure that the mirror has the release: oc adm release info MIRROR@DIGEST",
-            );
         }
     }
     found.fine(format!(

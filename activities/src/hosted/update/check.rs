@@ -7,6 +7,7 @@ use windlass_cluster::views::hosted::NodePool;
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::mirrored::survey;
 use super::path::{HostedPath, HostedPathQuery, RETRIEVED, add_retrieval};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
@@ -22,6 +23,8 @@ use crate::hosted::state::HostedObservation;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
+use crate::registry::READ_RULES;
+use crate::update::mirrored::MirrorFindings;
 use crate::update::release::{Minor, Release};
 
 /// The API documents two minor releases. Newer operators tolerate a third, without support.
@@ -58,6 +61,9 @@ pub struct UpdateFindings {
     /// The pools that stay paused until they get their own release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldPool>,
+    /// Absent if no mirror has a part in the update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorFindings>,
     /// What is left to do of the changes, if any were given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<ConfigWork>,
@@ -98,8 +104,17 @@ impl Activity for CheckHostedUpdate {
             config = Some(Box::pin(read).await?);
         }
         let scope = UpdateScope::new(&plane, &machines, path, &chosen, config);
+        let mut findings = scope.findings(&self);
+        let releases = scope.releases_to_pull();
+        let asked = survey(&management, &state.hosted, releases, &self.query.registry);
+        let mut mirror = Box::pin(asked).await?;
+        if let Some(mirror) = &mut mirror {
+            let others = std::mem::replace(&mut findings, std::mem::take(&mut mirror.findings));
+            findings.merge(others);
+        }
         Ok(UpdateFindings {
-            findings: scope.findings(&self),
+            findings,
+            mirror,
             image: state.hosted.spec.release.image.clone(),
             pools: scope
                 .pools
@@ -130,6 +145,7 @@ impl ClusterActivity for CheckHostedUpdate {
             &PlaneFacts::permissions(),
             MachineFacts::PERMISSIONS,
             READ_GRAPH,
+            READ_RULES,
         ]
         .concat();
         all.retain(|permission| *permission != READ_VERSION);
@@ -204,6 +220,16 @@ impl<'a> UpdateScope<'a> {
             path,
             pools,
             config,
+        }
+    }
+
+    fn releases_to_pull(&self) -> &[Release] {
+        match &self.path {
+            Ok(path) if path.hops.is_empty() && !self.pools.is_empty() => {
+                std::slice::from_ref(path.target())
+            }
+            Ok(path) => &path.hops,
+            Err(_) => &[],
         }
     }
 

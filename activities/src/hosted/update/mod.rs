@@ -3,6 +3,7 @@
 
 mod check;
 mod choose;
+mod mirrored;
 mod path;
 mod prepare;
 mod release;
@@ -12,6 +13,7 @@ mod wait;
 
 pub use crate::hosted::pools::PoolChoice;
 pub use check::{CheckHostedUpdate, UpdateFindings};
+pub use mirrored::FindHostedPruned;
 pub use path::{HostedPath, HostedPathQuery, HostedTarget};
 pub use prepare::{AwaitHostedOffer, ReadHostedGates, RemoveForcedUpdate, SetHostedChannel};
 pub use release::ReleaseChange;

@@ -12,6 +12,7 @@ use windlass_engine::ActivityError;
 use super::choose::{ReleaseChooser, own_offers, parsed, risk_text};
 use crate::hosted::state::HostedObservation;
 use crate::parse;
+use crate::registry::RegistryAccess;
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{GraphQuery, Successor, UpdateGraph, saved, service};
 use crate::update::path::OWN_LIST;
@@ -80,6 +81,9 @@ pub struct HostedPathQuery {
     /// Saved graph files, used instead of the update service.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
+    /// How this machine reads the mirror registries.
+    #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

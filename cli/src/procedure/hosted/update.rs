@@ -16,6 +16,7 @@ use windlass_workflows::hosted::update::HostedUpdate;
 use super::rollout::RolloutArgs;
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 use crate::procedure::operators::OperatorArgs;
+use crate::procedure::registry::RegistryArgs;
 use crate::procedure::terms::half_of;
 use crate::procedure::words::{listed, whole};
 
@@ -33,6 +34,8 @@ pub(crate) struct HostedUpdateArgs {
     /// Read the update graph from this file instead of asking the update service; may be repeated
     #[arg(long, value_name = "FILE")]
     graph: Vec<PathBuf>,
+    #[command(flatten)]
+    registry: RegistryArgs,
     /// Save a snapshot of etcd beside the journal before each update of the control plane
     #[arg(long)]
     snapshot: bool,
@@ -74,6 +77,7 @@ impl HostedArgs for HostedUpdateArgs {
                 channel: self.channel.clone().map(Channel::new),
                 accepted_risks: listed(&self.accept_risk),
                 graphs: self.graph.iter().map(|path| whole(path)).collect(),
+                registry: self.registry.access()?,
             },
             pools: self.rollout.pools()?,
             changes: self.rollout.changes()?,

@@ -10,8 +10,11 @@ use windlass_activities::hosted::config::ConfigWork;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{HeldPool, NodePoolSummary};
+use windlass_activities::hosted::update::FindHostedPruned;
 use windlass_activities::preflight::PlanFindings;
+use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::health::{HealthProbes, ProbeHealth};
+use windlass_activities::update::mirrored::MirrorFindings;
 use windlass_activities::update::node_health::{PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::release::Release;
 use windlass_engine::WorkflowResult;
@@ -19,6 +22,7 @@ use windlass_engine::WorkflowResult;
 use super::steps::HostedRun;
 use crate::declaration::{Activities, cards};
 use crate::run::{Rank, Reverted};
+use crate::steps::mirror::check_again;
 pub(super) use changes::is_under_way;
 
 pub(super) const ACTIVITIES: &[Activities] = &[
@@ -57,6 +61,8 @@ pub(super) struct PoolRollout<'a> {
     pub(super) held: &'a [HeldPool],
     pub(super) release: Option<&'a Release>,
     pub(super) config: Option<&'a ConfigWork>,
+    /// What the mirrors had at the start of an update, and how they are read.
+    pub(super) mirror: Option<(&'a MirrorFindings, &'a RegistryAccess)>,
 }
 
 impl PoolRollout<'_> {
@@ -87,6 +93,24 @@ impl PoolRollout<'_> {
             before_minor: false,
             steady_pool: None,
         }
+    }
+
+    /// Asks the mirrors again for the releases that `step` and the later steps need.
+    pub(crate) async fn check_mirror(
+        &self,
+        step: &str,
+        releases: Vec<Release>,
+    ) -> WorkflowResult<()> {
+        let Some((first, registry)) = self.mirror else {
+            return Ok(());
+        };
+        let find = FindHostedPruned {
+            cluster: self.run.target(),
+            releases,
+            registry: registry.clone(),
+            accepted: self.run.terms.accepted_checks.clone(),
+        };
+        Box::pin(check_again(self.run, step, find, first)).await
     }
 
     /// Waits for health, then runs the user's probes. `step` is the next step's name in gates.

@@ -84,7 +84,11 @@ impl PoolRollout<'_> {
             .disruption(&name, &what, p90(time))
             .of_kind(StageKind::Pool)
             .with_lead(tuning)
-            .checking(|_| self.healthy_before(&name, health()))
+            .checking(|_| async {
+                let releases = self.release.into_iter().cloned().collect();
+                self.check_mirror(&name, releases).await?;
+                self.healthy_before(&name, health()).await
+            })
             .relying_on(&[Rank::HostedNode], pause);
         // A rollout that an earlier run started does not wait, and its nodes are not at rest.
         let ahead = (is_new || on_delete).then_some(&disruption);

@@ -119,6 +119,9 @@ impl Update<'_> {
         let run = self.run;
         let input = self.input;
         let cluster = || run.target();
+        let ahead = self.path.hops.iter().skip_while(|it| **it != hop.change.to);
+        let ahead: Vec<Release> = ahead.cloned().collect();
+        self.check_mirror(&hop.name, ahead).await?;
         if hop.is_first && self.found.forced.is_some() {
             run.step(RemoveForcedUpdate { cluster: cluster() }).await?;
         }

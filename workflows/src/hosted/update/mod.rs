@@ -50,6 +50,7 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
                     ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease, SetHostedChannel};
                 InHosted<AcknowledgeGate>
             }),
+            Activities::Conditional(cards! { hosted::update::{FindHostedPruned} }),
             Activities::Optional(
                 Purpose::Operators,
                 cards! { operators::{ForecastOperators}, hosted::update::{AwaitHostedSupport} },

@@ -84,6 +84,7 @@ impl<'a> Update<'a> {
             held: &found.held,
             release: Some(path.target()),
             config: found.config.as_ref(),
+            mirror: found.mirror.as_ref().map(|it| (it, &input.query.registry)),
         };
         let update = Self {
             rollout,

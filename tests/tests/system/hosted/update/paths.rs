@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use windlass_activities::hosted::readiness::CertificateValidity;
 use windlass_sim::hosted::shape::{managed, target};
+use windlass_sim::registry::Pruned;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, HOSTEDCONTROLPLANES, NODEPOOLS};
 
 use super::support::{HostedTrial, MINUTE, assert_has, hosted, inside, only, staged};
@@ -106,6 +107,40 @@ async fn a_saved_graph_serves_a_cluster_without_a_channel() {
     trial.start(&input, &["pool-shop-a"]).await;
     trial.assert_updated("shop", &["4.17.11"], &["shop-a"]);
     assert!(!trial.writes().concat().contains("channel"));
+}
+
+/// upstream: hosted-mirrors
+#[tokio::test(start_paused = true)]
+async fn the_mirrors_of_control_plane_and_nodes_are_asked_for_the_release() {
+    let shape = only("shop").with_add_ons("disconnected").unwrap();
+    let trial = HostedTrial::new(UPDATE, shape).await;
+    let sim = &trial.cluster.sim;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, sim.update_document("stable-4.16").to_string()).unwrap();
+    let mut input = input("shop", PATCH);
+    input["graphs"] = json!([file.path()]);
+    input["pools"] = json!({"only": ["shop-a"]});
+    let mirror = sim.registries().unwrap();
+    mirror.prune(PATCH, Pruned::Component);
+    let words = [
+        "for the nodes",
+        "for the control plane",
+        "lacks ovn-kubernetes",
+    ];
+    assert_has(&blockers(&trial, &input).await, &words);
+
+    mirror.refill(PATCH);
+    trial.start(&input, &[]).await;
+    trial.at_gate("pool-shop-a");
+    trial.edit_shop(|shop| {
+        shop["spec"]["imageContentSources"]
+            .as_array_mut()
+            .unwrap()
+            .truncate(1);
+    });
+    trial.cluster.approve("pool-shop-a").await.unwrap();
+    let question = trial.at_gate("retry-mirror-before-pool-shop-a");
+    assert_has(&question, &["for the nodes: no mirror rule covers"]);
 }
 
 /// Older control planes copy the tag into the status.

@@ -1,0 +1,111 @@
+//! Whether the mirrors have the releases of a hosted update. The control plane follows the rules of
+//! the management cluster, and the nodes their own. upstream: hosted-mirrors
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::ClusterVersion;
+use windlass_cluster::views::hosted::HostedCluster;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::rbac::GET_HOSTED;
+use crate::hosted::target::HostedRef;
+use crate::preflight::{AcceptedCheck, OptionalRead, PlanFindings};
+use crate::rbac::Permission;
+use crate::registry::{MirrorRules, READ_RULES, RegistryAccess};
+use crate::update::mirrored::{ImagePuller, MirrorFindings, MirrorSurvey, limits};
+use crate::update::release::Release;
+
+/// `None` if no mirror has a part in the releases.
+pub(super) async fn survey(
+    management: &Cluster,
+    hosted: &HostedCluster,
+    releases: &[Release],
+    access: &RegistryAccess,
+) -> Result<Option<MirrorFindings>, ActivityError> {
+    let own = OptionalRead::of(MirrorRules::read(management).await)?;
+    let of_nodes = MirrorRules::of(hosted.spec.image_content_sources.clone());
+    let mut rules = vec![("nodes", of_nodes)];
+    rules.extend(own.seen().map(|it| ("control plane", it.clone())));
+    // What runs without any rule gets its images in another way.
+    rules.retain(|(_, it)| it.all().next().is_some());
+    if rules.is_empty() {
+        return Ok(None);
+    }
+    let version = OptionalRead::of(management.get::<ClusterVersion>(None, "version").await)?;
+    let version = version.seen().cloned().flatten().unwrap_or_default();
+    let mut survey = MirrorSurvey::new(management, access);
+    let mut is_mirrored = false;
+    for (who, rules) in rules {
+        let mut puller = ImagePuller::new(rules, &version, &hosted.spec.release.image);
+        puller.verifies = false;
+        for release in releases {
+            if puller.is_concerned(release) {
+                is_mirrored = true;
+                let title = format!("{} for the {who}", release.title());
+                survey.ask(&puller, release, &title).await;
+            }
+        }
+    }
+    let unread = survey.unread();
+    let mut found = survey.into_findings();
+    found.unread("the management cluster's mirror rules", &own);
+    let remedy = "mirror the releases; the management cluster and spec.imageContentSources each \
+         need a rule for every repository";
+    Ok(is_mirrored.then(|| MirrorFindings {
+        findings: PlanFindings::of(vec![HostedCheck::IMAGES.judge(found, remedy)]),
+        is_mirrored,
+        unread,
+        sigstore: Vec::new(),
+    }))
+}
+
+/// As [`crate::update::mirrored::FindPruned`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindHostedPruned {
+    pub cluster: HostedRef,
+    pub releases: Vec<Release>,
+    #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
+    pub registry: RegistryAccess,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<AcceptedCheck>,
+}
+
+impl Activity for FindHostedPruned {
+    const NAME: ActivityName = ActivityName::new("find-hosted-pruned");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        format!(
+            "check that the mirror still has the releases of {}",
+            self.cluster
+        )
+    }
+
+    fn assumed(&self) -> Option<Option<String>> {
+        Some(None)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let hosted = self.cluster.read(&management).await?;
+        let found = Box::pin(survey(&management, &hosted, &self.releases, &self.registry)).await?;
+        found.map_or(Ok(None), |found| found.refuse_pruned(&self.accepted))
+    }
+}
+
+impl ClusterActivity for FindHostedPruned {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [&[GET_HOSTED], READ_RULES].concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        limits()
+    }
+}

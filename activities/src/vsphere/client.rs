@@ -34,8 +34,7 @@ const UNSETTLED: [&str; 2] = ["HostCommunication", "HostNotReachable"];
 pub(super) enum Call {
     Read,
     Write,
-    /// A write that is also sent if the lease can't be read: the API may need it to come back. A
-    /// lease that is known to be lost still stops it.
+    /// See [`Service::rescue`].
     Rescue,
 }
 
@@ -155,15 +154,12 @@ impl<'a> Session<'a> {
                 let request = request.body(envelope(method, this, arguments).into_bytes());
                 request.map_err(|it| ActivityError::permanent("invalid", it.to_string()))
             };
-            let mut sent = if call == Call::Read {
-                self.service.read(request()?).await
-            } else {
-                let shown = json!({"call": method, "on": this.id, "with": arguments});
-                self.service.write(request()?, shown).await
+            let shown = || json!({"call": method, "on": this.id, "with": arguments});
+            let sent = match call {
+                Call::Read => self.service.read(request()?).await,
+                Call::Write => self.service.write(request()?, shown()).await,
+                Call::Rescue => self.service.rescue(request()?, shown()).await,
             };
-            if call == Call::Rescue && sent.as_ref().is_err_and(is_unsent) {
-                sent = self.service.read(request()?).await;
-            }
             let response = sent.map_err(|error| self.unanswered(call, method, error))?;
             self.answer(call, method, &response)
         })
@@ -328,9 +324,4 @@ impl<'a> Session<'a> {
         let all = privileges.iter().copied();
         Ok(all.filter(|_| granted.next() != Some(true)).collect())
     }
-}
-
-/// Whether the fence could not ask the API server, or the request did not leave for another reason.
-fn is_unsent(error: &CallError) -> bool {
-    matches!(error.failure, CallFailure::NotSent(_)) || error.is_unauthorized()
 }

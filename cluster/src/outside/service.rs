@@ -103,16 +103,43 @@ impl Service<'_> {
         request: Request<Vec<u8>>,
         shown: Value,
     ) -> Result<ServiceResponse, CallError> {
-        let operation = async {
-            let target = format!("{}{}", self.origin, request.uri().path());
-            let method = request.method().to_string();
-            let sending = Sending::start(true, || (method, target, Some(shown)));
-            let outcome = self.send(request).await;
-            sending.responded(outcome.as_ref().map(|response| response.status));
-            outcome
-        };
+        let operation = self.send_recorded(request, shown);
         let call = self.call("create");
         self.cluster.fenced(call, None, operation).boxed().await
+    }
+
+    /// The same, and also if the lease can't be read: for a write that the API server may need to
+    /// come back. A lease that is known to be lost still stops it.
+    pub async fn rescue(
+        &self,
+        request: Request<Vec<u8>>,
+        shown: Value,
+    ) -> Result<ServiceResponse, CallError> {
+        match self.write(request.clone(), shown.clone()).await {
+            Err(error)
+                if matches!(error.failure, CallFailure::NotSent(_)) || error.is_unauthorized() =>
+            {
+                let outcome = self.send_recorded(request, shown).boxed().await;
+                outcome.map_err(|failure| CallError {
+                    call: self.call("create").into(),
+                    failure,
+                })
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn send_recorded(
+        &self,
+        request: Request<Vec<u8>>,
+        shown: Value,
+    ) -> Result<ServiceResponse, CallFailure> {
+        let target = format!("{}{}", self.origin, request.uri().path());
+        let method = request.method().to_string();
+        let sending = Sending::start(true, || (method, target, Some(shown)));
+        let outcome = self.send(request).await;
+        sending.responded(outcome.as_ref().map(|response| response.status));
+        outcome
     }
 
     fn call(&self, verb: &'static str) -> ApiCall {

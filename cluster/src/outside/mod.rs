@@ -29,7 +29,8 @@ impl Cluster {
 }
 
 impl Outside<'_> {
-    fn is_simulated(self) -> bool {
+    /// Whether the simulator plays it.
+    pub fn is_simulated(self) -> bool {
         self.cluster.external.is_outside_simulated
     }
 

@@ -298,3 +298,31 @@ async fn multi_arch_payload_is_identified_by_its_digest() {
         "{pinned:?}"
     );
 }
+
+/// Catches: practice on a served simulator sends a request to the vendor's real service.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_served_simulator_plays_the_vendors_service() {
+    let scratch = tempfile::tempdir().unwrap();
+    let shape = ClusterShape::default().with_add_ons("stale-mirror");
+    let clock = SimClock::new(chrono::Utc::now(), 1.0);
+    let sim = Sim::start(shape.unwrap(), Scenario::calm(), clock).unwrap();
+    let _api = windlass_tests::serve(&sim, &scratch.path().join("sim")).await;
+    // Any request that leaves this machine would end at this proxy, which never answers.
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let plan = tokio::process::Command::new(windlass_tests::windlass())
+        .current_dir(scratch.path())
+        .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
+        .args(["plan", "release-mirror", "--to", "4.18", "--registry"])
+        .arg(windlass_sim::registry::MIRROR)
+        .env("HTTPS_PROXY", proxy.local_addr().unwrap().to_string())
+        .env("NO_PROXY", "127.0.0.1")
+        .kill_on_drop(true)
+        .output();
+    let output = tokio::select! {
+        output = plan => Some(output.unwrap()),
+        _ = proxy.accept() => None,
+    };
+    let output = output.expect("no request goes to the proxy");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success() && text.contains("4.18.5"), "{text}");
+}

@@ -41,10 +41,12 @@ pub(crate) async fn fetch(
         .parse()
         .map_err(|error| format!("the update service's address is not valid: {error}"))?;
     let address = shown(&url);
+    // A simulated cluster also plays the vendor's service.
+    let is_played = upstream == DEFAULT && cluster.outside().is_simulated();
     let graph = |architecture: &str| {
         let path = path_and_query(&url, &query.text(architecture));
         async {
-            let body = if cluster.serves(&url) {
+            let body = if is_played || cluster.serves(&url) {
                 cluster.get_path("graph", path).await
             } else {
                 ask(cluster, &url, &path).await

@@ -23,7 +23,7 @@ reasons:
   because: hosted-path, hosted-supported, hosted-images and hosted-health judge these from the
     HostedCluster, and the run asks for each acknowledgement.
 - checks: [mirror, release-signature]
-  not_in: [migrations, central, hosted-without-drains, hosted-pool-replace]
+  not_in: [migrations, central, hosted-without-drains, hosted-config, hosted-pool-replace]
   because: They judge a new release, and these workflows request none.
 - checks: [mirror, release-signature]
   not_in: [hosted-update]
@@ -169,7 +169,8 @@ reasons:
   not_in: [hosted-update]
   because: It appears only behind a proxy, and the cluster of this test has none.
 - checks: [hosted-changes]
-  not_in: [updates, migrations, central, hosted-without-drains, hosted-pool-replace, hosted-update]
+  not_in: [updates, migrations, central, hosted-without-drains, hosted-pool-replace, hosted-update,
+    release-mirror, vsphere-hardware]
   because: It judges the manifests of --changes. An update runs it too if it is given any.
 - checks: [hosted-access, hosted-drains, spare-machines]
   not_in: [hosted-without-drains]

@@ -217,6 +217,13 @@ impl Starter {
             let mut requests = Vec::from(self.requests(run, prepared, &options)?);
             requests.splice(1..1, hold_request(run));
             let dir = self.runner.journal_dir()?;
+            let replica = &options.replica;
+            if cluster.is_none() && replica.required && replica.named(dir) == Some(IN_CLUSTER) {
+                return Err(Failure::usage(
+                    "this run has no cluster that could keep the required mirror of its journal",
+                    "add --mirror DIR, or leave out --mirror-required",
+                ));
+            }
             let session = match self.runner.worker().await {
                 None => {
                     let session = Session::open(&self.runner, clock, Some(run), &options.replica)?;

@@ -11,6 +11,9 @@ use windlass_workflows::plan::Outline;
 
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
+    if plan.cluster == windlass_cluster::Cluster::NONE {
+        return format!("{} on this machine, without a cluster", plan.workflow);
+    }
     let cluster = outline.cluster_name.as_ref().unwrap_or(&plan.cluster);
     if let Some(hosted) = &outline.hosted_cluster {
         let path = outline.from.iter().zip(outline.updates.last());

@@ -1,5 +1,5 @@
 //! A cluster's open run takes precedence: no other run can start, and a new plan's checks would
-//! only flag its changes. Runs on hosted clusters are the exception; see `BlockingRun::allows`.
+//! only flag its changes. For the exceptions, see `BlockingRun::allows`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, HOSTED_BACKUP, HOSTED_CONFIG, HOSTED_ETCD_REPLACE,
-    HOSTED_ETCD_RESTORE, HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE,
+    HOSTED_ETCD_RESTORE, HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE, RELEASE_MIRROR,
 };
 
 use super::input::WorkflowInput;
@@ -224,8 +224,11 @@ impl BlockingRun {
     }
 
     /// Whether a run with this input may start although this one is open: on another hosted
-    /// cluster, or to repair a hosted etcd while an update is paused for that.
+    /// cluster, or to repair a hosted etcd or a mirror while an update is paused for that.
     pub(crate) fn allows(&self, input: &WorkflowInput) -> bool {
+        if input.workflow() == RELEASE_MIRROR {
+            return self.awaits_repair();
+        }
         let WorkflowInput::Hosted(workflow, input) = input else {
             return false;
         };

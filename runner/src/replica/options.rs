@@ -17,7 +17,7 @@ pub struct ReplicaOptions {
 
 impl ReplicaOptions {
     /// The replica that these options name for a journal. To require the default one names it.
-    pub(super) fn named(&self, journal_dir: &Path) -> Option<&str> {
+    pub(crate) fn named(&self, journal_dir: &Path) -> Option<&str> {
         let is_implied =
             || self.required && self.defaults_to_cluster && !is_replica_chosen(journal_dir);
         let implied = || is_implied().then_some(IN_CLUSTER);

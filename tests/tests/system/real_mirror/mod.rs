@@ -102,7 +102,19 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     site.succeed("outer", &start_line(&by_path)).await;
     let saved = std::fs::read_to_string(site.path("disk/graph.json")).unwrap();
     assert!(saved.contains(&digest), "{saved}");
-    site.succeed("outer", &outside).await;
+    let required = format!("{outside} --mirror-required");
+    let said = site.fail("outer", &required).await;
+    assert!(said.contains("no cluster that could keep"), "{said}");
+    // A disk shows no goal, so a file runs once.
+    let file = serde_json::json!({"workflow": "release-mirror", "options": {
+        "to-image": [release.image], "to-disk": "disk",
+        "registry-auth": "auth.json", "registry-ca": "ca.crt",
+    }});
+    site.write("disk.yaml", file.to_string());
+    let said = site.succeed("outer", "apply -f disk.yaml --yes").await;
+    assert!(said.contains("without a cluster"), "{said}");
+    let said = site.succeed("outer", "apply -f disk.yaml --yes").await;
+    assert!(said.contains("another `name` runs it again"), "{said}");
 
     let signature = STANDARD.encode(&release.signature);
     drop((source, release));

@@ -84,11 +84,13 @@ async fn only_a_repair_starts_beside_a_paused_run() {
         planner.blocking_run(&on(workflow, "shop")).is_some()
     };
     assert!(is_blocked("hosted-etcd-restore").await);
+    assert!(is_blocked("release-mirror").await);
 
     let pause = user_request(run, Some("etcd is down".to_owned()), Action::Pause);
     let clock = &journal.access.settings.clock;
     journal.runner.send(pause, clock).await.unwrap();
     assert!(!is_blocked("hosted-etcd-restore").await);
+    assert!(!is_blocked("release-mirror").await);
     assert!(is_blocked("hosted-move").await);
 }
 

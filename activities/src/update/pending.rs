@@ -9,7 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
-use crate::update::rhel::PLAYBOOK_MARK;
+use crate::update::rhel::with_unfinished_playbook;
 
 /// Says why nodes are about to reboot, if they are.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -91,9 +91,7 @@ fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String
             ))
         })
         .or_else(|| {
-            let marked = nodes
-                .iter()
-                .find(|it| it.annotation(PLAYBOOK_MARK).is_some())?;
+            let marked = with_unfinished_playbook(nodes)?;
             Some(format!(
                 "the playbook on node {} is unfinished",
                 marked.name()

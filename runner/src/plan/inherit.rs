@@ -10,7 +10,7 @@ use windlass_activities::operators::OperatorTerms;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::ListPools;
 use windlass_activities::update::release::Minor;
-use windlass_activities::update::rhel::FindRhelNodes;
+use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_engine::{Json, OpenRun, RunEnd, RunId};
@@ -140,7 +140,7 @@ async fn continued_run(
             let nodes = Survey { cluster, clock }
                 .read(FindRhelNodes::default())
                 .await?;
-            nodes.iter().any(|node| node.is_behind).then_some(last)
+            nodes.iter().any(RhelNode::is_left).then_some(last)
         }
         WorkflowInput::ToOvn(migration)
         | WorkflowInput::ToSdn(migration)

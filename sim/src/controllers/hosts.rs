@@ -350,6 +350,8 @@ impl Kubelets {
         let release = rhel.as_ref().map_or(release, |rhel| &rhel.release);
         let kubelet_starts = rhel.as_ref().is_none_or(|rhel| rhel.kubelet_starts);
         let boot_id = self.rng.uuid().to_string();
+        let unreported = (!kubelet_starts).then(|| boot_id.clone());
+        cx.shared.units.set_unreported_boot(node, unreported);
         let now = cx.now;
         let [before, max_pods] =
             ["currentConfig", "desiredConfig"].map(|key| max_pods_of(cx, node, key));

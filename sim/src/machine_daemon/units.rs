@@ -16,6 +16,8 @@ pub(crate) struct Units {
     off: Mutex<BTreeSet<String>>,
     /// Boot time of each host that has rebooted.
     boots: Mutex<BTreeMap<String, DateTime<Utc>>>,
+    /// Boot ID of each host whose kubelet has not started, and so has not reported it.
+    unreported: Mutex<BTreeMap<String, String>>,
     /// Notified when a timer is armed.
     pub(crate) changed: Notify,
 }
@@ -175,6 +177,24 @@ impl Units {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(node.to_owned(), at);
+    }
+
+    /// Notes the ID of a host's latest boot, or `None` if its node shows it.
+    pub(crate) fn set_unreported_boot(&self, node: &str, id: Option<String>) {
+        let mut all = self
+            .unreported
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.remove(node);
+        all.extend(id.map(|id| (node.to_owned(), id)));
+    }
+
+    pub(crate) fn unreported_boot(&self, node: &str) -> Option<String> {
+        let all = self
+            .unreported
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.get(node).cloned()
     }
 
     /// A host's boot time, if it has rebooted.

@@ -78,15 +78,18 @@ impl OutsideProgram for AdHoc {
 impl AdHoc {
     fn report(&self, node: &str) -> String {
         let store = &self.0.store;
-        let kubelet = kubelet_minor(&store.get(&NODES, None, node).unwrap_or_default());
+        let object = store.get(&NODES, None, node).unwrap_or_default();
+        let kubelet = kubelet_minor(&object);
+        let boot = self.0.units.unreported_boot(node);
+        let boot = boot.unwrap_or_else(|| text(&object, "/status/nodeInfo/bootID").to_owned());
         let offers: Vec<String> = (OLDEST..=LAST_WITH_RHEL)
             .filter(|minor| !self.0.lacks_packages(node) || Some(kubernetes(*minor)) == kubelet)
             .map(|minor| format!("4.{minor}.0"))
             .collect();
         let version = store.get(&CLUSTERVERSIONS, None, "version");
         format!(
-            "{REPORT} host={node}{DOMAIN} node={node} uid=0 fips=0 offers={} cluster={} playbook= \
-             drain= end",
+            "{REPORT} host={node}{DOMAIN} node={node} uid=0 fips=0 boot={boot} offers={} \
+             cluster={} playbook= drain= end",
             offers.join(","),
             text(&version.unwrap_or_default(), "/spec/clusterID"),
         )

@@ -33,6 +33,10 @@ pub enum PlaybookFault {
     SkipsWork,
     /// The installation fails, after the drain.
     Packages,
+    /// The new kubelet starts as soon as it is installed, minutes before the reboot.
+    EarlyKubelet,
+    /// The same, and then the pull of the daemon's image fails.
+    Pull,
     /// The host reboots, and its kubelet does not start until the next run.
     Ready,
     /// The last hook fails, after the uncordon.

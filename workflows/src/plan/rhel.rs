@@ -13,7 +13,7 @@ pub(super) fn nodes(sources: &PlanSources<'_>) -> Vec<RhelNode> {
     let has_hops = activities::<AwaitControlPlane>(sources).next().is_some();
     let found = results::<FindRhelNodes>(&sources.draft.dry_run).next();
     let mut nodes = found.unwrap_or_default();
-    nodes.retain(|node| has_hops || node.is_behind);
+    nodes.retain(|node| has_hops || node.is_left());
     nodes
 }
 

@@ -3,7 +3,7 @@
 //! that the playbook's reboots never add to the daemon's.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::card::minutes;
@@ -47,8 +47,8 @@ const USUAL_DRAIN: Duration = minutes(5);
 const TO_START: Duration = minutes(1);
 
 /// The RHEL nodes of an update. Empty for a cluster without any.
-#[derive(Default)]
-pub(crate) struct RhelNodes(Mutex<RhelProgress>);
+#[derive(Clone, Default)]
+pub(crate) struct RhelNodes(Arc<Mutex<RhelProgress>>);
 
 #[derive(Default)]
 struct RhelProgress {
@@ -85,6 +85,12 @@ impl RhelNodes {
         !progress.done.contains(&node.name)
             && (node.is_behind || progress.planned.iter().any(is_as_found))
     }
+
+    /// It has had its pool's reboot and no playbook, and nothing in the cluster shows that.
+    fn is_due_unseen(&self, node: &RhelNode) -> bool {
+        let has_rebooted = |it: &RhelNode| it.name == node.name && it.boot != node.boot;
+        !node.is_left() && self.is_due(node) && self.progress().planned.iter().any(has_rebooted)
+    }
 }
 
 impl Update<'_> {
@@ -95,7 +101,7 @@ impl Update<'_> {
             return Ok(());
         }
         let mut nodes = run.step(FindRhelNodes::default()).await?;
-        nodes.retain(|node| node.is_behind || last.is_some());
+        nodes.retain(|node| node.is_left() || last.is_some());
         let target = last.map_or(Minor::of(&self.from.version), |hop| hop.minor);
         self.rhel.progress().target = Some(target);
         if let Some(find) = self.find_problems(&nodes) {
@@ -105,7 +111,10 @@ impl Update<'_> {
             }
         }
         self.rhel.progress().planned = nodes;
-        run.on_end("rhel-nodes", Rank::Advice, name_nodes_behind);
+        let rhel = self.rhel.clone();
+        run.on_end("rhel-nodes", Rank::Advice, move |run| {
+            name_nodes_behind(run, rhel)
+        });
         Ok(())
     }
 
@@ -197,7 +206,8 @@ impl Update<'_> {
             return Box::pin(asked).await.map(|()| true);
         }
         let start = self.playbook_start(node).aside();
-        match close.map(|close| Timestamp::from(close.to_datetime() - TO_START)) {
+        let needs = self.repair_needs(node);
+        match close.map(|close| Timestamp::from(close.to_datetime() - needs)) {
             Some(latest) if self.run.now() >= latest => return Ok(false),
             Some(latest) => start.was_checked(Some(latest)),
             None => _ = start.ready().await?,
@@ -284,6 +294,15 @@ impl Update<'_> {
         Ok(())
     }
 
+    /// A node that is only cordoned can wait for a window with room for its reboot.
+    fn repair_needs(&self, node: &RhelNode) -> Duration {
+        if node.is_ready {
+            self.terms.playbook_needs()
+        } else {
+            TO_START
+        }
+    }
+
     /// It is a part of the pool's stage, and so of its hooks and its silence. The cluster can't be
     /// healthy while the node is down.
     fn playbook_start(&self, node: &RhelNode) -> Disruption<'_> {
@@ -292,7 +311,7 @@ impl Update<'_> {
         let start = start.of_kind(StageKind::Pool).in_rounds();
         let windows = self.terms.windows.as_ref();
         if node.is_down {
-            return start.within(windows, TO_START);
+            return start.within(windows, self.repair_needs(node));
         }
         let name = format!("playbook-{}", node.name);
         let start = start.within(windows, USUAL_DRAIN + self.terms.playbook_needs());
@@ -351,6 +370,7 @@ impl Update<'_> {
             let playbook = RunPlaybook {
                 node: node.clone(),
                 host: host.name,
+                boot: host.boot,
                 terms: terms.clone(),
             };
             if let Some(remark) = run.step(playbook).starts(start).await? {
@@ -375,8 +395,12 @@ impl Update<'_> {
         let (run, Some(RhelNode { pool, .. })) = (self.run, nodes.first()) else {
             return Ok(());
         };
+        let when = match self.terms.windows {
+            Some(_) => "It is their turn, but start it only inside a maintenance window",
+            None => "It is their turn now",
+        };
         let question = format!(
-            "Have you run the playbook on these RHEL nodes of pool {pool}?\nIt is their turn now. \
+            "Have you run the playbook on these RHEL nodes of pool {pool}?\n{when}. \
              With their names in your inventory, run: {}\nIt drains and reboots them one by one. \
              Approve when it has ended. Rejecting ends the run.",
             terms.command(&listed(nodes, ","))
@@ -389,7 +413,7 @@ impl Update<'_> {
         let name = format!("playbook-pool-{pool}");
         while !missing.is_empty() {
             run.ask_with_news(&name, question.clone(), &missing).await?;
-            let nodes = names(nodes);
+            let nodes = nodes.to_vec();
             missing = run.step(AwaitPlaybook { nodes }).or_ask(&name).await?;
         }
         for node in nodes.iter().filter(|node| node.is_marked) {
@@ -434,7 +458,7 @@ fn node_key(node: &NodeName) -> String {
     format!("node/{node}/playbook")
 }
 
-async fn name_nodes_behind(run: Run) -> WorkflowResult<Reverted> {
+async fn name_nodes_behind(run: Run, rhel: RhelNodes) -> WorkflowResult<Reverted> {
     let expected = Some(Vec::new());
     let nodes = match run.step(FindRhelNodes { expected }).await {
         Err(error @ WorkflowError::Activity { .. }) => {
@@ -447,12 +471,21 @@ async fn name_nodes_behind(run: Run) -> WorkflowResult<Reverted> {
         let down = if node.is_down { ", down" } else { "" };
         format!("{} (kubelet {}{down})", node.name, node.kubelet)
     };
-    let behind: Vec<String> = nodes.iter().filter(|it| it.is_behind).map(line).collect();
+    let behind: Vec<String> = nodes.iter().filter(|it| it.is_left()).map(line).collect();
     if !behind.is_empty() {
         run.note(format!(
             "These RHEL nodes still need the playbook: {}. Start the same update again to finish \
              them.",
             behind.join(", ")
+        ));
+    }
+    let unseen = nodes.iter().filter(|it| rhel.is_due_unseen(it));
+    let unseen: Vec<String> = unseen.map(line).collect();
+    if !unseen.is_empty() {
+        run.note(format!(
+            "These RHEL nodes have not had the playbook, which no later run can tell from their \
+             kubelet: {}. Run it yourself when their pool is done.",
+            unseen.join(", ")
         ));
     }
     Ok(Reverted::Done)

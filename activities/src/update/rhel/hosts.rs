@@ -14,9 +14,9 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OrFail as _,
 };
 
-use super::RhelTerms;
 use super::nodes::{LIST_NODES, RhelNode, Surroundings};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
+use super::{RhelTerms, variables};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
@@ -27,7 +27,7 @@ use crate::update::release::Minor;
 /// Runs on each host. The lookup runs on this machine, with the kubeconfig that the playbook takes.
 const SCRIPT: &str = concat!(
     "echo windlass-host host={{ inventory_hostname | quote }} node=$(uname -n) uid=$(id -u) ",
-    "fips=$(cat /proc/sys/crypto/fips_enabled) ",
+    "fips=$(cat /proc/sys/crypto/fips_enabled) boot=$(cat /proc/sys/kernel/random/boot_id) ",
     "offers=$(dnf -q repoquery --qf '%{version}' openshift-clients | sort -u | paste -sd,) ",
     "{{ lookup('pipe', 'export KUBECONFIG=' ~ ",
     "(openshift_kubeconfig_path | default('~/.kube/config') | expanduser | quote) ~ ",
@@ -89,15 +89,14 @@ impl HostSurvey {
             "-a",
             SCRIPT,
         ];
+        let mut variables = variables();
+        // The playbook's own settings would try a host that is down for ten minutes.
+        variables.push(("ANSIBLE_SSH_RETRIES", "1".into()));
         let program = Program {
             name: "ansible",
             arguments: &arguments.map(str::to_owned),
             dir: Some(dir),
-            // The playbook's own settings would try a host that is down for ten minutes.
-            variables: &[
-                ("ANSIBLE_SSH_RETRIES", "1".into()),
-                ("ANSIBLE_NOCOLOR", "1".into()),
-            ],
+            variables: &variables,
             log: &scratch.path().join("hosts.log"),
             effect: CommandEffect::Read,
             outlives: false,
@@ -309,6 +308,9 @@ pub struct RhelHost {
     pub name: String,
     /// See [`RhelNode::is_down`].
     pub is_down: bool,
+    /// Its boot ID, if its node is not ready: then that still shows an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<String>,
 }
 
 impl Activity for FindRhelHost {
@@ -325,6 +327,7 @@ impl Activity for FindRhelHost {
         Some(Some(RhelHost {
             name: self.node.name.to_string(),
             is_down: self.node.is_down,
+            boot: None,
         }))
     }
 
@@ -361,7 +364,13 @@ impl Activity for FindRhelHost {
             return Err(objection);
         }
         let name = host.get("host").to_owned();
-        Ok(Some(RhelHost { name, is_down }))
+        let boot = Some(host.get("boot").to_owned());
+        let boot = boot.filter(|it| !it.is_empty() && !found.state.is_ready);
+        Ok(Some(RhelHost {
+            name,
+            is_down,
+            boot,
+        }))
     }
 }
 

@@ -9,6 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::nodes::{LIST_NODES, Surroundings};
 use crate::card::{ClusterActivity, Planning, card};
+use crate::condition::moves;
 use crate::rbac::{Permission, on};
 use crate::update::canary::{OWNER, owner_of};
 
@@ -25,18 +26,26 @@ pub(super) const PATCH_NODE: Permission = on("patch", "", "nodes");
 pub(super) struct Mark<'a> {
     /// The idempotency key of the step that starts the playbook.
     pub(super) step: &'a str,
-    /// The node's boot ID before it.
+    /// The host's boot ID before it.
     pub(super) boot: &'a str,
+    /// The configuration that it applies.
+    pub(super) config: &'a str,
 }
 
 impl<'a> Mark<'a> {
+    /// One that was left before the daemon's latest update says nothing about that.
     pub(super) fn of(node: &'a Node) -> Option<Self> {
-        let (step, boot) = node.annotation(PLAYBOOK_MARK)?.split_once(' ')?;
-        Some(Self { step, boot })
+        Self::of_any_config(node).filter(|mark| mark.config == node.desired_config())
+    }
+
+    pub(super) fn of_any_config(node: &'a Node) -> Option<Self> {
+        let (step, rest) = node.annotation(PLAYBOOK_MARK)?.split_once(' ')?;
+        let (boot, config) = rest.split_once(' ')?;
+        Some(Self { step, boot, config })
     }
 
     pub(super) fn patch(self) -> Patch {
-        let value = format!("{} {}", self.step, self.boot);
+        let value = format!("{} {} {}", self.step, self.boot, self.config);
         Patch::Merge(json!({"metadata": {"annotations": {PLAYBOOK_MARK: value}}}))
     }
 }
@@ -71,7 +80,8 @@ impl Activity for ReturnRhelNode {
             return Ok(true);
         };
         let is_marked = found.state.is_marked;
-        if is_marked && !found.has_succeeded() {
+        let is_overtaken = Mark::of_any_config(&found.node).is_some() && moves(&found.node);
+        if (is_marked || is_overtaken) && !found.has_succeeded() {
             return Ok(false);
         }
         let owner = owner_of(cx.attempt().run);

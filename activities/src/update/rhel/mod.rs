@@ -8,6 +8,8 @@ mod mark;
 mod nodes;
 mod playbook;
 
+use std::ffi::OsString;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::{join, quote};
 
@@ -16,11 +18,20 @@ use crate::card::Spread;
 pub use hosts::{FindRhelHost, FindRhelProblems, RhelHost};
 pub use mark::{PLAYBOOK_MARK, ReturnRhelNode};
 pub use nodes::{AwaitPlaybook, FindRhelNodes, RhelNode};
-pub(crate) use nodes::{is_rhel, stalled};
+pub(crate) use nodes::{is_rhel, stalled, with_unfinished_playbook};
 pub use playbook::RunPlaybook;
 
 /// Where the RPM installs them.
 const PLAYBOOKS: &str = "/usr/share/ansible/openshift-ansible";
+
+/// For both programs. ssh would otherwise open the worker's terminal to ask for a password.
+fn variables() -> Vec<(&'static str, OsString)> {
+    vec![
+        ("ANSIBLE_NOCOLOR", "1".into()),
+        ("SSH_ASKPASS_REQUIRE", "force".into()),
+        ("SSH_ASKPASS", "false".into()),
+    ]
+}
 
 /// How a run gets the playbook to its RHEL nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

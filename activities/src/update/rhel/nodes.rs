@@ -1,5 +1,6 @@
 //! What the cluster shows of its RHEL nodes. Only this says whether a playbook has worked.
 
+use std::ops::Not;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,16 +32,25 @@ pub(crate) fn is_rhel(node: &Node) -> bool {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RhelNode {
     pub name: NodeName,
     pub pool: PoolName,
     pub kubelet: String,
     /// Its kubelet is older than the control plane's, or it is marked.
     pub is_behind: bool,
-    /// It has its pool's target, and is out of service until the playbook has run.
+    /// It has its pool's target, is drained, and is out of service until the playbook has run.
     pub is_down: bool,
     /// A run has started the playbook on it, and has not seen that succeed.
     pub is_marked: bool,
+    /// Its pool is paused, and has not given it its target.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_held_back: bool,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_ready: bool,
+    /// The boot ID that it has last reported.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub boot: String,
 }
 
 impl RhelNode {
@@ -53,6 +63,11 @@ impl RhelNode {
         all
     }
 
+    /// Whether a run without a hop gives it the playbook. A patch release may keep the kubelet.
+    pub fn is_left(&self) -> bool {
+        self.is_behind || self.is_held_back
+    }
+
     /// Its pool once these canary waves are formed.
     pub fn pool_among<'a>(&'a self, waves: &'a [Wave]) -> &'a PoolName {
         let has_it = |wave: &&Wave| wave.nodes.iter().any(|it| it.name == self.name);
@@ -63,7 +78,10 @@ impl RhelNode {
     fn of(node: &Node, pool: &MachineConfigPool, wanted: Option<&Version>) -> Option<Self> {
         is_rhel(node).then(|| {
             let is_marked = Mark::of(node).is_some();
-            let is_out = not_ready(node).is_some() || is_marked && node.spec.unschedulable;
+            let is_ready = not_ready(node).is_none();
+            // Any other node that is not ready may be full of pods.
+            let has_stalled = !is_ready && node.is_drained_by_operator();
+            let is_out = node.spec.unschedulable && (has_stalled || is_marked);
             let has_target = node.desired_config() == pool.spec.configuration.name;
             Self {
                 name: NodeName::new(node.name()),
@@ -72,6 +90,9 @@ impl RhelNode {
                 is_behind: is_marked || is_older(node, wanted),
                 is_down: has_target && is_out && !node.is_draining(),
                 is_marked,
+                is_held_back: pool.spec.paused && !has_target,
+                is_ready,
+                boot: node.status.node_info.boot_id.clone(),
             }
         })
     }
@@ -112,11 +133,19 @@ pub(crate) fn stalled(
     })
 }
 
+/// A node on which a playbook was started, and which does not show its success.
+pub(crate) fn with_unfinished_playbook(nodes: &[Node]) -> Option<&Node> {
+    let wanted = wanted_kubelet(nodes);
+    nodes.iter().find(|node| {
+        Mark::of(node).is_some_and(|it| !unfinished(node, wanted.as_ref(), it.boot).is_empty())
+    })
+}
+
 /// What is missing from a playbook's work on a node that had the boot ID `boot`.
-fn unfinished(node: &Node, wanted: Option<&Version>, boot: Option<&str>) -> Vec<Reason> {
+fn unfinished(node: &Node, wanted: Option<&Version>, boot: &str) -> Vec<Reason> {
     let info = &node.status.node_info;
     let mut missing = Vec::new();
-    if boot == Some(info.boot_id.as_str()) {
+    if boot == info.boot_id {
         missing.push("reports no reboot".to_owned());
     }
     // The playbook can only install the patch that the host's repositories have.
@@ -134,19 +163,18 @@ fn unfinished(node: &Node, wanted: Option<&Version>, boot: Option<&str>) -> Vec<
     not_ready(node).into_iter().chain(missing).collect()
 }
 
-/// Waits a while for the nodes to be updated. Returns what they still lack.
+/// Waits a while for the nodes, each with its former boot ID, to be updated. Returns what they still lack.
 pub(super) async fn settle(
     cx: &ActivityContext<Cluster>,
-    nodes: &[NodeName],
-    boot: Option<&str>,
+    nodes: &[(&NodeName, &str)],
 ) -> Result<Vec<String>, ActivityError> {
     let until = cx.now().plus(SETTLE);
     let missing = |snapshot: &Snapshot| -> Vec<Reason> {
         let wanted = wanted_kubelet(snapshot.nodes.values().map(Arc::as_ref));
         let found = nodes
             .iter()
-            .filter_map(|it| snapshot.nodes.get(it.as_str()));
-        let missing = found.flat_map(|node| unfinished(node, wanted.as_ref(), boot));
+            .filter_map(|(name, boot)| Some((snapshot.nodes.get(name.as_str())?, *boot)));
+        let missing = found.flat_map(|(node, boot)| unfinished(node, wanted.as_ref(), boot));
         missing.collect()
     };
     let seen = wait_for(cx, WaitOptions::default(), |snapshot| {
@@ -195,9 +223,8 @@ impl Surroundings {
 
     /// Whether the playbook that its mark stands for has done its work.
     pub(super) fn has_succeeded(&self) -> bool {
-        Mark::of(&self.node).is_some_and(|mark| {
-            unfinished(&self.node, self.wanted.as_ref(), Some(mark.boot)).is_empty()
-        })
+        Mark::of(&self.node)
+            .is_some_and(|mark| unfinished(&self.node, self.wanted.as_ref(), mark.boot).is_empty())
     }
 
     /// The control plane's kubelet, if the node's is older.
@@ -281,7 +308,8 @@ impl ClusterActivity for FindRhelNodes {
 /// Judges a playbook that a person has run. Returns what the nodes still lack.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitPlaybook {
-    pub nodes: Vec<NodeName>,
+    /// As they were before it.
+    pub nodes: Vec<RhelNode>,
 }
 
 impl Activity for AwaitPlaybook {
@@ -291,7 +319,8 @@ impl Activity for AwaitPlaybook {
     type Output = Vec<String>;
 
     fn summary(&self) -> String {
-        let nodes = crate::text::list::and_more(&self.nodes, 5);
+        let names: Vec<NodeName> = self.nodes.iter().map(|it| it.name.clone()).collect();
+        let nodes = crate::text::list::and_more(&names, 5);
         format!("check that the playbook has updated and rebooted {nodes}")
     }
 
@@ -300,7 +329,9 @@ impl Activity for AwaitPlaybook {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {
-        settle(&cx, &self.nodes, None).await
+        let nodes = self.nodes.iter().map(|it| (&it.name, it.boot.as_str()));
+        let nodes: Vec<_> = nodes.collect();
+        settle(&cx, &nodes).await
     }
 }
 
@@ -359,6 +390,31 @@ mod tests {
         node.status.conditions[0].status = Status::Unknown;
     }
 
+    /// It does not return from the daemon's reboot.
+    fn stall(node: &mut Node) {
+        go_down(node);
+        node.spec.unschedulable = true;
+        for key in ["desiredDrain", "lastAppliedDrain"] {
+            let key = format!("machineconfiguration.openshift.io/{key}");
+            annotate(node, &key, "drain-it");
+        }
+    }
+
+    /// Catches: the playbook's drain waits for ever for the pods of a kubelet that hangs.
+    #[test]
+    fn only_a_node_that_was_drained_is_down() {
+        let is_down = |edit: fn(&mut Node)| {
+            let found = surroundings(&|it| node(it, "worker-0", edit));
+            found.state.is_down
+        };
+        assert!(is_down(stall));
+        assert!(!is_down(go_down));
+        assert!(!is_down(|node| {
+            go_down(node);
+            node.spec.unschedulable = true;
+        }));
+    }
+
     /// upstream: rhel-playbook-steps
     #[test]
     fn the_playbook_starts_only_at_the_right_moment() {
@@ -382,7 +438,7 @@ mod tests {
         check(&|it| node(it, "master-1", go_down), "none");
         let stalls = |it: &mut Snapshot| {
             pause(it);
-            node(it, "worker-0", go_down);
+            node(it, "worker-0", stall);
             node(it, "worker-1", go_down);
         };
         check(&stalls, "none");
@@ -398,12 +454,15 @@ mod tests {
         let check = |edit: fn(&mut Node), expect: bool| {
             let found = surroundings(&|it| {
                 node(it, "worker-0", |node| {
-                    annotate(node, PLAYBOOK_MARK, "key first");
+                    let mark = format!("key first {}", node.desired_config());
+                    annotate(node, PLAYBOOK_MARK, &mark);
                     node.status.node_info.kubelet_version = "v1.29.11".to_owned();
                     edit(node);
                 });
             });
             assert_eq!(found.has_succeeded(), expect);
+            let nodes = [found.peers, vec![found.node]].concat();
+            assert!(!expect || with_unfinished_playbook(&nodes).is_none());
         };
         check(|_| {}, true);
         check(go_down, false);
@@ -431,7 +490,7 @@ mod tests {
     #[test]
     fn a_slow_reboot_is_no_stall() {
         let check = |name: &str, minute: i64, expect: bool| {
-            let mut snapshot = cluster(&|it| node(it, name, go_down));
+            let mut snapshot = cluster(&|it| node(it, name, stall));
             // The conditions are two hours older than minute 0.
             snapshot.now = at(minute - 120);
             let found = stalled(&snapshot, &"worker".into(), Some(12 * 60));

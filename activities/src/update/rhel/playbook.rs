@@ -5,21 +5,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::outside::{Program, ProgramEnd, RunningProgram};
 use windlass_cluster::views::Node;
-use windlass_cluster::{Cluster, NodeName};
+use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck,
 };
 
 use super::mark::{Mark, PATCH_NODE};
 use super::nodes::{Surroundings, settle};
-use super::{RhelTerms, playbook_time};
+use super::{RhelTerms, playbook_time, variables};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
-use crate::rbac::{Permission, WAIT};
+use crate::rbac::{Permission, WAIT, on};
 use crate::update::canary::owner_of;
 
 /// The playbook allows its packages an hour, and a reboot and the kubelet ten minutes each. Its
@@ -28,6 +29,9 @@ pub(super) const PLAYBOOK_LIMIT: Duration = minutes(3 * 60);
 
 const LOOK: Duration = Duration::from_secs(15);
 
+/// A pool's controller waits five seconds before it takes the next node.
+const LOOK_AT_CORDON: Duration = Duration::from_secs(2);
+
 /// Returns a remark if the node is updated, but the playbook has failed or found an older patch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RunPlaybook {
@@ -35,6 +39,9 @@ pub struct RunPlaybook {
     /// Its name in the inventory.
     pub host: String,
     pub terms: RhelTerms,
+    /// The host's boot ID, if the node can't report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<String>,
 }
 
 impl Activity for RunPlaybook {
@@ -65,9 +72,10 @@ impl Activity for RunPlaybook {
         if let Some(objection) = found.objection(&owner_of(cx.attempt().run)) {
             return Err(objection);
         }
-        let boot = &found.node.status.node_info.boot_id;
+        let boot = self.boot.as_deref().unwrap_or(&found.state.boot);
+        let config = found.node.desired_config();
         let step = &cx.idempotency_key();
-        let mark = Mark { step, boot };
+        let mark = Mark { step, boot, config };
         if Mark::of(&found.node) != Some(mark) {
             let patch = mark.patch();
             let marked = cx.world().patch::<Node>(None, self.node.as_str(), &patch);
@@ -76,9 +84,10 @@ impl Activity for RunPlaybook {
         let log = log_of(cx.world(), &self.node);
         let mut playbook = self.start(cx.world(), &log).await?;
         let ended = async {
-            let end = self.await_end(&cx, &mut playbook, &log).await?;
-            let nodes = std::slice::from_ref(&self.node);
-            let missing = settle(&cx, nodes, Some(boot)).await?;
+            cx.progress(running(&self.node, &log));
+            let guarded = found.node.is_drained_by_operator().then_some(boot);
+            let end = self.await_end(&cx, &mut playbook, guarded).await?;
+            let missing = settle(&cx, &[(&self.node, boot)]).await?;
             Ok((end, missing, self.lag(cx.world()).await?))
         };
         // Whatever fails now must not start it again.
@@ -99,12 +108,12 @@ impl Activity for RunPlaybook {
             return Ok(OutcomeCheck::CannotTell(gone));
         };
         let step = cx.idempotency_key();
-        let Some(mark) = Mark::of(&found.node).filter(|mark| mark.step == step) else {
+        let Some(mark) = Mark::of_any_config(&found.node).filter(|mark| mark.step == step) else {
             let evidence = format!("node {node} lacks the mark that precedes the playbook");
             return Ok(OutcomeCheck::DidNotHappen(evidence));
         };
         await_earlier_playbook(&cx, node).await?;
-        let missing = settle(&cx, std::slice::from_ref(node), Some(mark.boot)).await?;
+        let missing = settle(&cx, &[(node, mark.boot)]).await?;
         let log = log_of(cx.world(), node);
         Ok(if missing.is_empty() {
             OutcomeCheck::Happened {
@@ -134,7 +143,7 @@ impl RunPlaybook {
             name: "ansible-playbook",
             arguments: &self.terms.arguments(&self.host),
             dir: Some(Path::new(self.terms.dir())),
-            variables: &[("ANSIBLE_NOCOLOR", "1".into())],
+            variables: &variables(),
             log,
             effect: CommandEffect::Write,
             // To stop it would leave the node half updated.
@@ -148,18 +157,52 @@ impl RunPlaybook {
         Err(if is_idle { not_started(error) } else { error })
     }
 
+    /// `guarded` is the boot ID of a host whose update the daemon has not finished.
     async fn await_end(
         &self,
         cx: &ActivityContext<Cluster>,
         playbook: &mut RunningProgram<'_>,
-        log: &Path,
+        mut guarded: Option<&str>,
     ) -> Result<ProgramEnd, ActivityError> {
-        cx.progress(running(&self.node, log));
         loop {
-            if let Some(end) = playbook.ended_within(PLAYBOOK_LIMIT).await? {
+            let limit = guarded.map_or(PLAYBOOK_LIMIT, |_| LOOK_AT_CORDON);
+            if let Some(end) = playbook.ended_within(limit).await? {
                 return Ok(end);
             }
+            let Some(boot) = guarded else { continue };
+            match self.cordon_after_daemon(cx.world(), boot).await {
+                Ok(true) => guarded = None,
+                Ok(false) => {}
+                // The playbook goes on regardless, and so must the watch.
+                Err(error) => cx.progress(format!(
+                    "the playbook is running, but the cordon of node {} is in doubt: {}",
+                    self.node, error.message
+                )),
+            }
         }
+    }
+
+    /// The new kubelet may start minutes before the playbook's reboot. The daemon then finishes, and
+    /// has the node uncordoned. True once that has happened; a later uncordon is the playbook's own.
+    async fn cordon_after_daemon(
+        &self,
+        cluster: &Cluster,
+        boot: &str,
+    ) -> Result<bool, ActivityError> {
+        let node: Node = cluster.must_get(None, self.node.as_str()).await?;
+        if node.is_drained_by_operator() || node.has_pending_drain_request() {
+            return Ok(false);
+        }
+        if node.status.node_info.boot_id == boot && !node.spec.unschedulable {
+            let patch = Patch::Merge(json!({
+                "metadata": {"resourceVersion": node.metadata.resource_version},
+                "spec": {"unschedulable": true},
+            }));
+            cluster
+                .patch::<Node>(None, self.node.as_str(), &patch)
+                .await?;
+        }
+        Ok(true)
     }
 
     async fn lag(&self, cluster: &Cluster) -> Result<Option<String>, ActivityError> {
@@ -199,7 +242,7 @@ impl ClusterActivity for RunPlaybook {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[PATCH_NODE]].concat()
+        [WAIT, &[on("get", "", "nodes"), PATCH_NODE]].concat()
     }
 
     fn duration(&self, plan: &PlanState) -> Spread {
@@ -263,6 +306,7 @@ mod tests {
             node: "w-1".into(),
             host: "w-1.example.com".to_owned(),
             terms: RhelTerms::default(),
+            boot: None,
         };
         let judge = |code, missing: &[String]| {
             let output = "TASK [a] ***\nfatal: [h]: ignored\n\nTASK [r : Pull [1]] ***\nfatal: \

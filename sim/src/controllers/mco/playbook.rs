@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use serde_json::json;
 
 use super::drain::Drain;
 use super::update::{cordon, make_schedulable};
@@ -16,14 +17,17 @@ use crate::rng::Rng;
 use crate::store::resources::{CLUSTERVERSIONS, NODES};
 use crate::world::graph::Release;
 use crate::world::json::{annotation, node_ready, text};
+use crate::world::nodes::install;
 use crate::world::rhel::{is_rhel, pool_of};
 
 /// Gathering facts, and the first hook.
 const START_SECONDS: u64 = 30;
 const INSTALL_SECONDS: std::ops::Range<u64> = 240..420;
+const PULL_SECONDS: u64 = 240;
 const POLL_SECONDS: u64 = 20;
 /// How long the playbook waits for the host to boot, and then again for its node to be ready.
 const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+const NO_PACKAGES: PlaybookEnd = PlaybookEnd::Failed("Unable to install the packages");
 
 pub(in crate::controllers) struct Playbooks {
     rng: Rng,
@@ -43,6 +47,8 @@ enum PlaybookTask {
     Cordon,
     Drain(Drain),
     Install,
+    /// Between the packages and the reboot, with a kubelet that has started.
+    Pull,
     /// Until when the host may stay off.
     Boot(DateTime<Utc>),
     /// Until when its node may stay not ready.
@@ -92,11 +98,19 @@ impl Playbooks {
                 let pause = (drain.next - cx.now).num_seconds().unsigned_abs();
                 Ok((PlaybookTask::Drain(drain), pause))
             }
-            (PlaybookTask::Install, fault) => {
+            (PlaybookTask::Install, Some(PlaybookFault::EarlyKubelet | PlaybookFault::Pull)) => {
+                let release = self.newest_packages(cx, node);
+                start_kubelet(cx, node, release.ok_or(NO_PACKAGES)?);
+                Ok((PlaybookTask::Pull, PULL_SECONDS))
+            }
+            (PlaybookTask::Pull, Some(PlaybookFault::Pull)) => {
+                Err(PlaybookEnd::Failed("Unable to pull the image"))
+            }
+            (PlaybookTask::Install | PlaybookTask::Pull, fault) => {
                 let release = self
                     .newest_packages(cx, node)
                     .filter(|_| fault != Some(PlaybookFault::Packages))
-                    .ok_or(PlaybookEnd::Failed("Unable to install the packages"))?;
+                    .ok_or(NO_PACKAGES)?;
                 note(Kind::Reboot);
                 let packages = RhelPackages {
                     release: release.clone(),
@@ -139,6 +153,24 @@ impl Playbooks {
             .max_by_key(|release| release.semver())
             .cloned()
     }
+}
+
+/// systemd keeps restarting a kubelet that fails, so a new one runs without a reboot.
+fn start_kubelet(cx: &mut ReconcileContext<'_>, node: &str, release: Release) {
+    let boot = cx.shared.units.unreported_boot(node);
+    cx.modify(&NODES, None, node, |it| {
+        install(it, &release);
+        if let Some(boot) = &boot {
+            it["status"]["nodeInfo"]["bootID"] = json!(boot);
+        }
+    });
+    let packages = RhelPackages {
+        release,
+        kubelet_starts: true,
+    };
+    cx.shared.rhel.insert(node.to_owned(), packages);
+    let host = Host::Starting { ready_at: cx.now };
+    cx.shared.hosts.insert(node.to_owned(), host);
 }
 
 impl Controller for Playbooks {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_sim::check::rhel_updated;
+use windlass_sim::disruption::Cause;
 use windlass_sim::rhel::{PLAYBOOK, PlaybookFault};
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim};
@@ -111,11 +112,20 @@ async fn watch_workers(sim: &Sim) {
     }
 }
 
+fn node(sim: &Sim, name: &str) -> Value {
+    let node = sim.store().get(&NODES, None, name);
+    Value::clone(&node.expect("the node exists"))
+}
+
+fn annotate(sim: &Sim, name: &str, key: &str, value: &str) {
+    let set = |node: &mut Value| node["metadata"]["annotations"][key] = json!(value);
+    (sim.store().modify(&NODES, None, name, set)).expect("the node exists");
+}
+
 /// What a person does at the gate.
 async fn run_by_hand(sim: &Sim, node: &str) {
     let runs = sim.rhel().runs().len();
-    let run = |node: &mut Value| node["metadata"]["annotations"][PLAYBOOK] = json!("run");
-    (sim.store().modify(&NODES, None, node, run)).expect("the node exists");
+    annotate(sim, node, PLAYBOOK, "run");
     while (sim.rhel().runs().get(runs)).is_none_or(|run| run.exit.is_none()) {
         sim.clock().sleep(Duration::from_secs(30)).await;
     }
@@ -223,6 +233,100 @@ async fn a_patch_update_runs_the_playbook_too_and_its_plan_says_so() {
         () = watch_workers(&cluster.sim) => {}
     }
     assert_finished(&cluster, &["worker-0", "worker-2"]).await;
+}
+
+/// Catches: a mark that an earlier update has left starts the playbook under the daemon, or stands
+/// for it.
+#[tokio::test(start_paused = true)]
+async fn an_old_mark_counts_for_nothing_in_the_next_update() {
+    let cluster = TestCluster::new("cluster-update", shape(2, false), Scenario::calm());
+    let sim = &cluster.sim;
+    let annotations = &node(sim, "worker-0")["metadata"]["annotations"];
+    let config = annotations["machineconfiguration.openshift.io/desiredConfig"].as_str();
+    let mark = format!("step boot {}", config.unwrap());
+    annotate(sim, "worker-0", "windlass.dev/playbook", &mark);
+    let terms = json!({"rhel": {"inventory": "/hosts"}});
+    let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
+    start(&cluster, &input).await;
+    assert_finished(&cluster, &["worker-0"]).await;
+    let all = sim.disruptions();
+    let last = all.iter().rfind(|it| matches!(it.cause, Cause::Rollout(_)));
+    assert!(last.unwrap().at < sim.rhel().runs()[0].began);
+}
+
+/// Catches: the daemon uncordons the node, and the playbook reboots it with pods on it.
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_kubelet_starts_early_is_cordoned_again_before_its_reboot() {
+    let cluster = cluster(2, true);
+    let sim = &cluster.sim;
+    sim.rhel()
+        .fail_next("worker-0", PlaybookFault::EarlyKubelet);
+    let input = eus(json!({}));
+    let at_reboot = async {
+        while sim
+            .disruptions()
+            .iter()
+            .all(|it| it.cause != Cause::Playbook)
+        {
+            sim.clock().sleep(Duration::from_secs(20)).await;
+        }
+        node(sim, "worker-0")
+    };
+    let ((), worker) = tokio::join!(start(&cluster, &input), at_reboot);
+    let state = &worker["metadata"]["annotations"]["machineconfiguration.openshift.io/state"];
+    assert_eq!(state, "Done");
+    assert_eq!(worker["spec"]["unschedulable"], true);
+    assert_finished(&cluster, &["worker-0"]).await;
+}
+
+/// Catches: the daemon's reboot, reported late, is taken for the playbook's; the retry starts just
+/// before the close.
+#[tokio::test(start_paused = true)]
+async fn a_stalled_node_that_returns_without_a_reboot_is_not_updated() {
+    let slots = json!([{"days": ["mon", "wed"], "from": "00:00", "until": "23:00"}]);
+    let cluster = cluster(2, true);
+    let sim = &cluster.sim;
+    sim.rhel().fail_next("worker-0", PlaybookFault::Pull);
+    let input = eus(json!({"windows": {"zone": "UTC", "slots": slots}}));
+    start(&cluster, &input).await;
+    let gate = "retry-playbook-worker-0";
+    let text = at_gate(&cluster, gate);
+    assert!(text.contains("reports no reboot"), "{text}");
+    let now = sim.clock().now();
+    let late = now.date_naive().and_hms_opt(22, 55, 0).unwrap().and_utc();
+    sim.clock().sleep((late - now).to_std().unwrap()).await;
+    cluster.approve(gate).await.unwrap();
+    assert_finished(&cluster, &["worker-0", "worker-0"]).await;
+    assert!(sim.rhel().runs()[1].began.date_naive() > now.date_naive());
+}
+
+/// Catches: with no new kubelet to look for, the node is forgotten, or passes untouched.
+#[tokio::test(start_paused = true)]
+async fn a_patch_update_that_was_stopped_still_asks_for_the_playbook_and_checks_it() {
+    let cluster = TestCluster::new("cluster-update", shape(2, false), Scenario::calm());
+    let input = json!({"wanted": "newest", "pause_days": 14, "terms": {"rhel": {}}});
+    cluster.start(&input, &[], None, None).await.unwrap();
+    // As if the release had kept the kubelet.
+    let master = node(&cluster.sim, "master-0");
+    let kubelet = master["status"]["nodeInfo"]["kubeletVersion"].as_str();
+    let kubelet = kubelet.unwrap()[1..].split('+').next().unwrap();
+    annotate(
+        &cluster.sim,
+        "worker-0",
+        "windlass.dev/playbook-lacked",
+        kubelet,
+    );
+    let error = reject(&cluster, "release-pool-worker").await;
+    assert!(error.contains("need the playbook: worker-0"), "{error}");
+
+    let cluster = cluster.next_run("cluster-update");
+    start(&cluster, &input).await;
+    let gate = "playbook-pool-worker";
+    at_gate(&cluster, gate);
+    cluster.approve(gate).await.unwrap();
+    assert!(at_gate(&cluster, gate).contains("worker-0 reports no reboot"));
+    let error = reject(&cluster, gate).await;
+    assert!(error.contains("Run it yourself"), "{error}");
 }
 
 /// Catches: the exit code decides.

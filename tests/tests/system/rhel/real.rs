@@ -22,7 +22,7 @@ const STAND_IN: &str = "
   tasks:
     - name: Update the host
       ansible.builtin.raw: >
-        cd {{ inventory_dir }}; echo {{ inventory_hostname }} >>started;
+        cd {{ inventory_dir }}; echo {{ inventory_hostname }} $SSH_ASKPASS_REQUIRE $SSH_ASKPASS >>started;
         while [ -e started ] && [ ! -e updated ]; do sleep 0.2; done
 ";
 
@@ -53,7 +53,10 @@ async fn harness() -> CliHarness {
     let id = version.expect("a version")["spec"]["clusterID"].to_string();
     for (name, script) in [
         ("uname", "echo Worker-0"),
-        ("id", "echo 0"),
+        (
+            "id",
+            "[ \"$SSH_ASKPASS_REQUIRE $SSH_ASKPASS\" = 'force false' ] && echo 0",
+        ),
         ("dnf", "echo 4.17.0; echo 4.18.0"),
         ("rpm", "echo 4.18.0"),
         ("oc", &format!("echo {id}")),
@@ -157,6 +160,6 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
     let resumed = resumed.unwrap().unwrap();
     let said = String::from_utf8_lossy(&resumed.stderr);
     assert!(resumed.status.success(), "{said}");
-    assert_eq!(started(), "rhel.invalid\n");
+    assert_eq!(started(), "rhel.invalid force false\n");
     assert_updated(harness.sim());
 }

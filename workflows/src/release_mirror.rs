@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::mirror::{
     AddRules, AwaitEdges, AwaitRules, CheckCopy, CheckPush, CopyDestination, CopyRelease,
-    CopyReport, FindReleases, FindRules, HashDisk, InstallSignatures, MIRROR_CHECKS,
+    CopyReport, CreateDisk, FindReleases, FindRules, HashDisk, InstallSignatures, MIRROR_CHECKS,
     MirrorRegistry, MirroredRelease, PullRelease, REMOVE_PODS_BY_HAND, ReleaseChoice,
     RemovePullPods, RuleChange, SealDisk, SetGraphData, Transfer,
 };
@@ -54,7 +54,7 @@ pub(crate) const RELEASE_MIRROR: Declaration = Declaration {
         Activities::Always(cards! {
             mirror::{AddRules, AwaitEdges, AwaitRules, CheckCopy, CheckPush, CopyRelease},
             mirror::{FindReleases, FindRules, HashDisk, InstallSignatures, PullRelease},
-            mirror::{RemovePullPods, SealDisk},
+            mirror::{CreateDisk, RemovePullPods, SealDisk},
             windows::{FindWindow, MissedWindow},
         }),
         Activities::Conditional(cards! { mirror::{SetGraphData} }),
@@ -130,6 +130,10 @@ async fn write_disk(
             ReleaseChoice::Images(_) | ReleaseChoice::Disk(_) => None,
         },
     };
+    run.step(CreateDisk {
+        dir: dir.to_owned(),
+    })
+    .await?;
     let mut damaged = Vec::new();
     for _ in 0..DISK_TRIES {
         copy(run, input, releases).await?;
@@ -294,8 +298,15 @@ fn update_command(
     };
     let minors = here.path_to(here.next_eus());
     let eus: Option<Vec<_>> = minors.iter().copied().map(newest).collect();
-    let (workflow, hops) = match (eus, newest(here.next()).or_else(|| newest(here))) {
-        (Some(hops), _) if here.is_eus() && hops.len() > 1 => ("eus-update", hops),
+    // A path has a patch release only if the later ones need it.
+    let patch = newest(here).filter(|_| is_path);
+    let first = patch
+        .or_else(|| newest(here.next()))
+        .or_else(|| newest(here));
+    let (workflow, hops) = match (eus, first) {
+        (Some(hops), _) if patch.is_none() && here.is_eus() && hops.len() > 1 => {
+            ("eus-update", hops)
+        }
         (_, Some(hop)) => ("cluster-update", vec![hop]),
         (_, None) => return format!("{} has no update for {}", input.to, cluster.version),
     };
@@ -313,7 +324,10 @@ fn update_command(
         }
     }
     match &input.releases {
-        ReleaseChoice::Path(path) if offered.is_some() => {
+        ReleaseChoice::Path(path) if offered.is_some() || !path.graphs.is_empty() => {
+            for file in path.graphs.iter().filter(|_| offered.is_none()) {
+                add("--graph", file.clone());
+            }
             for risk in &path.accepted_risks {
                 add("--accept-risk", risk.clone());
             }
@@ -334,7 +348,7 @@ fn update_command(
 }
 
 impl ReleaseMirror {
-    pub fn transfer(&self) -> Transfer {
+    fn transfer(&self) -> Transfer {
         Transfer {
             from_disk: match &self.releases {
                 ReleaseChoice::Disk(dir) => Some(dir.clone()),

@@ -7,7 +7,7 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::copy::{BATCH_BYTES, gaps, outstanding};
-use super::disk::{AGAIN, free_space};
+use super::disk::{AGAIN, MirrorDisk, free_space};
 use super::gpg::GPGV;
 use super::inventory::{Files, ReleaseImages, Source, bytes, files_of};
 use super::oc::OC;
@@ -19,6 +19,7 @@ use crate::registry::{Digest, Image};
 use crate::text::bytes::bytes_text;
 use crate::text::list::and_more;
 
+pub(super) const OTHER_RELEASES: &str = "other-releases";
 pub(super) const FREE_SPACE: &str = "free-space";
 
 /// Reads each release at its source, and asks the destination what it lacks.
@@ -82,6 +83,10 @@ impl Activity for CheckCopy {
         let missing_bytes = bytes(&missing);
         let mut ids = CheckIds::new();
         if let CopyDestination::Disk(dir) = to {
+            if let Some(line) = self.dropped(dir) {
+                ids.insert(line.clone(), OTHER_RELEASES.to_owned());
+                blockers.push(line);
+            }
             let scratch = cluster.files().ok();
             let scratch = scratch.map(|dir| (dir, missing_bytes.min(BATCH_BYTES.max(largest))));
             for (dir, needed) in scratch.into_iter().chain([(Path::new(dir), missing_bytes)]) {
@@ -118,6 +123,23 @@ impl Activity for CheckCopy {
 }
 
 impl CheckCopy {
+    /// A disk has one index. Without a readable one, it has no release to lose.
+    fn dropped(&self, dir: &str) -> Option<String> {
+        let earlier = MirrorDisk::at(dir).index().ok()?.releases;
+        let is_kept = |old: &Image| self.releases.iter().any(|new| new.digest == old.digest);
+        let options: Vec<_> = earlier
+            .iter()
+            .map(|it| format!("--to-image {it}"))
+            .collect();
+        (!earlier.iter().all(is_kept)).then(|| {
+            format!(
+                "{dir} has other releases, which this run would take off its index; use another \
+                 directory, or repair this one with {}",
+                options.join(" ")
+            )
+        })
+    }
+
     async fn unverified(
         &self,
         cluster: &Cluster,

@@ -75,10 +75,19 @@ impl MirrorDisk {
         parsed.map_err(|why| bad_source(format!("{} {why}", path.display())))
     }
 
-    /// Marks the disk as unfinished.
-    pub(super) fn open(&self) -> Result<(), ActivityError> {
+    pub(super) fn create(&self) -> Result<(), ActivityError> {
         let blobs = self.0.join("blobs/sha256");
-        std::fs::create_dir_all(&blobs).map_err(|error| unwritable(&blobs, &error))?;
+        std::fs::create_dir_all(&blobs).map_err(|error| unwritable(&blobs, &error))
+    }
+
+    /// Marks the disk as unfinished. It creates nothing, or a run that resumes without its disk would
+    /// fill the file system of the mount point.
+    pub(super) fn open(&self) -> Result<(), ActivityError> {
+        if !self.0.join("blobs/sha256").is_dir() {
+            let dir = self.0.display();
+            let message = format!("{dir} no longer has this run's files; mount the disk");
+            return Err(ActivityError::permanent("no-disk", message));
+        }
         remove(&self.0.join(INDEX))
     }
 
@@ -238,7 +247,9 @@ mod tests {
         let digest = Digest::of(b"layer");
         let original = dir.path().join("original");
         std::fs::write(&original, "layer").unwrap();
-        disk.open().unwrap();
+        assert_eq!(disk.open().unwrap_err().code, "no-disk");
+        assert!(!disk.0.exists());
+        disk.create().unwrap();
         disk.store(&digest, &original).unwrap();
         assert!(disk.is_intact(&digest));
         assert_eq!(disk.read(&digest).unwrap(), b"layer");
@@ -263,7 +274,7 @@ mod tests {
             releases: vec![image.parse().unwrap()],
             ..DiskIndex::default()
         };
-        disk.open().unwrap();
+        disk.create().unwrap();
         disk.seal(&index).unwrap();
         assert_eq!(disk.index().unwrap(), index);
         disk.open().unwrap();

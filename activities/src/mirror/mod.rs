@@ -4,7 +4,6 @@
 mod check;
 mod copy;
 mod disk;
-mod goal;
 mod gpg;
 mod inventory;
 mod oc;
@@ -24,11 +23,10 @@ use windlass_engine::ActivityError;
 
 pub use check::{CheckCopy, CopyReport};
 pub use copy::{CheckPush, CopyRelease};
-pub use goal::FindMirrorGoal;
 pub use pull::{PullRelease, REMOVE_PODS_BY_HAND, RemovePullPods};
 pub use releases::{FindReleases, MirrorTarget, PathQuery, ReleaseChoice, ReleaseList};
 pub use rules::{AddRules, AwaitRules, FindRules, RuleChange};
-pub use seal::{HashDisk, SealDisk};
+pub use seal::{CreateDisk, HashDisk, SealDisk};
 pub use service::{AwaitEdges, SetGraphData};
 pub use signatures::InstallSignatures;
 
@@ -44,6 +42,8 @@ pub const MIRROR_CHECKS: CheckFamily = CheckFamily {
     others: &[
         PAUSED_POOLS,
         check::FREE_SPACE,
+        check::OTHER_RELEASES,
+        rules::TAG_MIRRORS,
         "budgets",
         "capacity",
         "evictable",

@@ -38,10 +38,12 @@ impl PullRelease {
     fn pod(&self) -> Value {
         let mut pod = manifest(&self.name(), &self.release.image.to_string());
         let spec = &mut pod["spec"];
-        // The cluster-version operator runs there.
-        spec["nodeSelector"] = json!({"node-role.kubernetes.io/master": ""});
-        spec["tolerations"] =
-            json!([{"key": "node-role.kubernetes.io/master", "operator": "Exists"}]);
+        // The cluster-version operator runs there, but a default node selector may rule them out.
+        let role = json!({"key": "node-role.kubernetes.io/master", "operator": "Exists"});
+        let preferred = json!([{"weight": 100, "preference": {"matchExpressions": [role]}}]);
+        spec["affinity"] =
+            json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}});
+        spec["tolerations"] = json!([role]);
         spec["activeDeadlineSeconds"] = (LIMIT * 2).as_secs().into();
         let sample = self.release.sample.iter().map(|it| ("component", it));
         let images = std::iter::once(("release", &self.release.image)).chain(sample);
@@ -98,6 +100,9 @@ impl Activity for PullRelease {
             let why = refusal.map(|it| format!("{}: {}", it.reason, it.message));
             refused_since = why.as_ref().and(refused_since.or(Some(cx.now())));
             let why = why.or_else(|| pod.status.message.clone());
+            let unplaced = (pod.status.conditions.iter()).find(|it| it.kind == "PodScheduled");
+            let unplaced = unplaced.filter(|_| pod.spec.node_name.is_none());
+            let why = why.or_else(|| unplaced.map(|it| it.explanation().to_owned()));
             let why = why.unwrap_or_else(|| "its pod has not run".to_owned());
             if pod.has_ended() && !is_leaving
                 || cx.now().since(began) >= LIMIT

@@ -119,11 +119,35 @@ impl PathQuery {
         })
     }
 
-    /// The start, and then each hop.
+    /// The start, and then each hop. An old release may need a patch update first.
     fn resolve(&self, read: &ChannelGraph) -> Result<Path, String> {
-        let ChannelGraph { graph, from, .. } = read;
+        self.resolve_from(read, &read.from, &self.to)
+            .or_else(|why| {
+                let patch = MirrorTarget::Minor(Minor::of(&read.from));
+                let first = self.resolve_from(read, &read.from, &patch)?.releases;
+                let [start, patch] = &first[..] else {
+                    return Err(why);
+                };
+                let rest = self.resolve_from(read, &patch.version, &self.to);
+                let mut path = rest.map_err(|_| why)?;
+                path.releases.insert(0, start.clone());
+                Ok(path)
+            })
+    }
+
+    fn resolve_from(
+        &self,
+        read: &ChannelGraph,
+        from: &Version,
+        to: &MirrorTarget,
+    ) -> Result<Path, String> {
+        let graph = &read.graph;
         let allowed = Allowed {
-            judged: &read.judged,
+            judged: if *from == read.from {
+                &read.judged
+            } else {
+                &[]
+            },
             accepted: &self.accepted_risks,
         };
         let Some(start) = graph.releases().find(|it| it.version == *from) else {
@@ -148,7 +172,7 @@ impl PathQuery {
             releases: Vec::new(),
             notes: Vec::new(),
         };
-        match &self.to {
+        match to {
             MirrorTarget::Minor(minor) if *minor != here => path = along(*minor)?,
             MirrorTarget::Minor(_) => path
                 .releases
@@ -285,10 +309,12 @@ mod tests {
     use super::*;
 
     fn resolve(to: &str, accepted: &[&str]) -> Result<String, String> {
-        let versions = ["4.16.1", "4.16.2", "4.17.1", "4.17.2", "4.18.1", "4.18.2"];
+        let versions = [
+            "4.16.1", "4.16.2", "4.17.1", "4.17.2", "4.18.1", "4.18.2", "4.17.3",
+        ];
         let graph = json!({
             "nodes": versions.map(|version| json!({"version": version, "payload": ""})),
-            "edges": [[0, 1], [0, 2], [2, 4], [2, 5], [3, 5]],
+            "edges": [[0, 1], [0, 2], [2, 4], [2, 5], [3, 5], [1, 6]],
             "conditionalEdges": [{"edges": [{"from": "4.16.1", "to": "4.17.2"}],
                 "risks": [{"name": "Slow"}]}],
         });
@@ -311,6 +337,7 @@ mod tests {
             ("4.18", &["Slow"], "4.16.1 4.17.2 4.18.2"),
             ("4.18.1", &[], "4.16.1 4.17.1 4.18.1"),
             ("4.17.2", &["Slow"], "4.16.1 4.17.2"),
+            ("4.17.3", &[], "4.16.1 4.16.2 4.17.3"),
             ("4.16", &[], "4.16.1 4.16.2"),
             ("4.16.1", &[], "4.16.1"),
             ("latest", &[], "4.16.1 4.17.1"),

@@ -24,6 +24,8 @@ use crate::registry::{MirrorRules, READ_RULES, Repository};
 use crate::update::pool::{AwaitPool, PoolState, rollout_limit};
 use crate::update::release::{Minor, present};
 
+pub(super) const TAG_MIRRORS: &str = "tag-mirrors";
+
 const NAME: &str = "windlass-releases";
 const NEVER: &str = "NeverContactSource";
 const SETS: &str = "imagedigestmirrorsets";
@@ -116,7 +118,24 @@ impl FindRules {
         routes.map(rule).collect()
     }
 
-    pub(super) async fn read(&self, cluster: &Cluster) -> Result<RuleChange, ActivityError> {
+    /// A source that gets its first rule no longer follows a wider one by tag.
+    fn hidden(&self, present: &MirrorRules, by_tag: &[MirrorRule]) -> Vec<String> {
+        let new = self.routes.iter().filter(|(source, to)| {
+            !present.mirrors(source).contains(to)
+                && (present.all().chain(by_tag)).all(|rule| rule.source != source.as_str())
+        });
+        let line = |(source, _): &Route| {
+            let wider = by_tag.iter().find(|rule| source.is_within(&rule.source))?;
+            Some(format!(
+                "a rule for {source} would hide the mirrors by tag of {}; first add {source} to \
+                 that ImageTagMirrorSet",
+                wider.source
+            ))
+        };
+        new.filter_map(line).collect()
+    }
+
+    async fn read(&self, cluster: &Cluster) -> Result<RuleChange, ActivityError> {
         let version = present(&cluster.must_get::<ClusterVersion>(None, "version").await?)?.version;
         let present = MirrorRules::read(cluster).await?;
         let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
@@ -141,13 +160,15 @@ impl FindRules {
                 Some(format!("MachineOSConfig {name} builds their image"))
             });
         }
+        let mut findings = judge_pools(&pools, !rules.is_empty());
+        findings.merge(MIRROR_CHECKS.blocked(TAG_MIRRORS, &self.hidden(&present, &by_tag)));
         let has_sets = Minor::of(&version) >= Minor::new(4, 13);
         let unpaused = pools.iter().filter(|pool| !pool.spec.paused);
         Ok(RuleChange {
             version,
             is_legacy: present.sets.is_empty() && (!has_sets || !present.policies.is_empty()),
             pools: unpaused.map(PoolState::of).collect(),
-            findings: judge_pools(&pools, !rules.is_empty()),
+            findings,
             rules,
             drains,
         })

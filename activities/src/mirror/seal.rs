@@ -46,6 +46,44 @@ fn hash_time(releases: &[MirroredRelease]) -> Spread {
     transfer_time(sizes.fold(0, u64::saturating_add), 100 << 20)
 }
 
+/// The only step that creates the directory.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CreateDisk {
+    pub dir: String,
+}
+
+impl Activity for CreateDisk {
+    const NAME: ActivityName = ActivityName::new("create-disk");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        format!("create the directory {}", self.dir)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![format!("CREATE {}, unless it exists", self.dir)]
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    async fn run(self, _: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        unblocked(move || MirrorDisk::at(&self.dir).create()).await?
+    }
+}
+
+impl ClusterActivity for CreateDisk {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+}
+
 /// Writes the index if every file is good. Otherwise removes the bad files, and returns their names.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SealDisk {

@@ -42,10 +42,7 @@ pub struct AwaitEdges {
 
 impl AwaitEdges {
     /// `None` without a service. Otherwise what it lacks.
-    pub(super) async fn lacking(
-        &self,
-        cluster: &Cluster,
-    ) -> Result<Option<Vec<String>>, ActivityError> {
+    async fn lacking(&self, cluster: &Cluster) -> Result<Option<Vec<String>>, ActivityError> {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let Some(upstream) = own_service(&version) else {
             return Ok(None);

@@ -1,7 +1,6 @@
 //! Where a cluster stands in relation to a workflow's goal: done, half-way, or at the start.
 
 use windlass_activities::hosted::update::{CheckHostedUpdate, HostedTarget};
-use windlass_activities::mirror::FindMirrorGoal;
 use windlass_activities::network::NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubernetes};
 use windlass_activities::network::goal::{FindMigration, MigrationStanding};
 use windlass_activities::update::goal::FindReached;
@@ -11,11 +10,10 @@ use windlass_workflows::hosted::config::HostedConfig;
 use windlass_workflows::hosted::update::HostedUpdate;
 use windlass_workflows::kuryr_to_ovn::UNFINISHED_KEY;
 use windlass_workflows::plan::PlanScope;
-use windlass_workflows::release_mirror::ReleaseMirror;
 use windlass_workflows::vsphere::VsphereHardware;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN,
-    RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
+    VSPHERE_HARDWARE,
 };
 
 use super::input::WorkflowInput;
@@ -69,7 +67,6 @@ impl Planner {
                     return survey.read(FindReached::Release(target)).await;
                 }
                 WorkflowInput::Hosted(HOSTED_UPDATE, _) => return self.hosted_reached(input).await,
-                WorkflowInput::Plain(RELEASE_MIRROR, _) => return mirrored(&survey, input).await,
                 WorkflowInput::Plain(VSPHERE_HARDWARE, _) => {
                     cluster.check_openshift()?;
                     return hardware_reached(&survey, input).await;
@@ -159,16 +156,6 @@ async fn hardware_reached(
     Ok(is_done.then(|| format!("no VM is below hardware version {version}")))
 }
 
-async fn mirrored(survey: &Survey<'_>, input: &WorkflowInput) -> Result<Option<String>, Failure> {
-    // The plan reports an unreadable input.
-    let Ok(input) = input.json()?.to::<ReleaseMirror>() else {
-        return Ok(None);
-    };
-    let transfer = input.transfer();
-    let choice = input.releases;
-    Box::pin(survey.read(FindMirrorGoal { choice, transfer })).await
-}
-
 /// Whether a cluster shows that the workflow has nothing left to do; see [`Planner::standing`].
 pub fn has_goal(workflow: &str) -> bool {
     [
@@ -178,7 +165,6 @@ pub fn has_goal(workflow: &str) -> bool {
         HOSTED_UPDATE,
         KURYR_TO_OVN,
         OVN_TO_SDN,
-        RELEASE_MIRROR,
         SDN_TO_OVN,
         VSPHERE_HARDWARE,
     ]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_activities::mirror::FindMirrorGoal;
 use windlass_engine::{Event, RunEnd};
 use windlass_sim::registry::{Access, MIRROR, MIRROR_RELEASES, Pruned, RELEASES, Registries};
 use windlass_sim::store::Preconditions;
@@ -159,17 +158,7 @@ async fn a_second_run_copies_only_what_was_lost() {
     start(&cluster, &input).await;
     report(&cluster);
     let before = registries(&cluster).copied().len();
-    let goal = json!({"choice": input["releases"], "transfer": {"to": input["to"]}});
-    let goal: FindMirrorGoal = serde_json::from_value(goal).unwrap();
-    assert!(
-        cluster
-            .run_alone(goal.clone(), drop)
-            .await
-            .unwrap()
-            .is_some()
-    );
     registries(&cluster).prune("4.17.11", Pruned::Blob);
-    assert_eq!(cluster.run_alone(goal, drop).await.unwrap(), None);
     registries(&cluster).prune("4.17.11", Pruned::Sigstore);
 
     let cluster = cluster.next_run(RELEASE_MIRROR);
@@ -268,6 +257,19 @@ async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
         [ELSEWHERE, "/third"].map(|it| json!(format!("{MIRROR}{it}/openshift/release-images")))
     );
     assert_eq!(cluster.sim.disruptions().len(), drained);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_that_would_hide_a_wider_one_by_tag_blocks() {
+    let cluster = stale("");
+    let store = cluster.sim.store();
+    let wider = json!([{"source": "quay.io", "mirrors": [MIRROR]}]);
+    let edit = |set: &mut Value| set["spec"]["imageTagMirrors"] = wider.clone();
+    (store.modify(&IMAGETAGMIRRORSETS, None, "itms-release-0", edit)).unwrap();
+    let any = Preconditions::default();
+    (store.delete(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", &any)).unwrap();
+    let blockers = cluster.blockers(&by_digest(&cluster, "")).await.unwrap();
+    assert_has(&blockers.concat(), "hide the mirrors by tag of quay.io");
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,8 +22,7 @@ use windlass_engine::{Effect, Json};
 use super::sources::{PlanSources, results};
 use super::{Plan, changed, short_digest};
 use crate::{
-    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN,
-    RELEASE_MIRROR, SDN_TO_OVN,
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
 };
 
 const RELEASE: &str = "release ";
@@ -61,7 +60,6 @@ pub fn has_goal(workflow: &str) -> bool {
         HOSTED_UPDATE,
         KURYR_TO_OVN,
         OVN_TO_SDN,
-        RELEASE_MIRROR,
         SDN_TO_OVN,
         crate::VSPHERE_HARDWARE,
     ]

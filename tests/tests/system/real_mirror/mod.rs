@@ -102,6 +102,11 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     site.succeed("outer", &start_line(&by_path)).await;
     let saved = std::fs::read_to_string(site.path("disk/graph.json")).unwrap();
     assert!(saved.contains(&digest), "{saved}");
+    let index = std::fs::read_to_string(site.path("disk/index.json")).unwrap();
+    site.write("disk/index.json", index.replace(&digest, &component));
+    let said = site.fail("outer", &outside).await;
+    assert!(said.contains("has other releases"), "{said}");
+    site.write("disk/index.json", index);
     let required = format!("{outside} --mirror-required");
     let said = site.fail("outer", &required).await;
     assert!(said.contains("no cluster that could keep"), "{said}");

@@ -94,10 +94,14 @@ impl fmt::Display for Disruption {
         match self.cause {
             Cause::HealthCheck => write!(f, " by a health check")?,
             Cause::Playbook => write!(f, " by the playbook")?,
-            _ => {}
-        }
-        if matches!(self.cause, Cause::MirrorRule(_)) {
-            write!(f, " for a mirror rule")?;
+            Cause::MirrorRule(_) => write!(f, " for a mirror rule")?,
+            Cause::Rollout(_)
+            | Cause::Client
+            | Cause::Automatic
+            | Cause::ScaleDown
+            | Cause::PoolDeleted
+            | Cause::ClusterDeleted
+            | Cause::Scenario => {}
         }
         write!(f, " at {}", self.at.format("%a %F %T UTC"))
     }

@@ -238,7 +238,8 @@ impl Activity for CheckPush {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let registries = Registries::new(cx.world(), &self.access)?;
         registries.try_push(&self.registry.components).await?;
-        Ok(registries.try_push(&self.registry.releases).await?)
+        registries.try_push(&self.registry.releases).await?;
+        Ok(())
     }
 }
 

@@ -186,16 +186,16 @@ fn read_small(path: &Path) -> io::Result<Vec<u8>> {
 /// The file appears whole or not at all.
 fn write_whole(
     path: &Path,
-    fill: impl FnOnce(&mut File) -> io::Result<()>,
+    produce: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<(), ActivityError> {
-    let part = path.with_extension("part");
+    let partial = path.with_extension("part");
     // A disk that comes back may have a link under this name.
-    remove(&part)?;
+    remove(&partial)?;
     let write = || {
-        let mut file = File::create_new(&part)?;
-        fill(&mut file)?;
+        let mut file = File::create_new(&partial)?;
+        produce(&mut file)?;
         file.sync_all()?;
-        std::fs::rename(&part, path)
+        std::fs::rename(&partial, path)
     };
     write().map_err(|error| unwritable(path, &error))
 }

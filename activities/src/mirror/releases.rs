@@ -129,9 +129,9 @@ impl PathQuery {
                     return Err(why);
                 };
                 let rest = self.resolve_from(read, &patch.version, &self.to);
-                let mut path = rest.map_err(|_| why)?;
-                path.releases.insert(0, start.clone());
-                Ok(path)
+                let mut whole = rest.map_err(|_| why)?;
+                whole.releases.insert(0, start.clone());
+                Ok(whole)
             })
     }
 

@@ -49,6 +49,7 @@ use crate::exit::Outcome;
 
 /// The commands. `help.rs` groups them.
 #[derive(Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum CliCommand {
     /// Check what could stop a workflow; change nothing
     Preflight(preflight::Args),

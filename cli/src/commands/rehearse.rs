@@ -89,7 +89,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     match workflow.name() {
         HOSTED_CONFIG | HOSTED_UPDATE => args.shape.pools = None,
         HOSTED_ETCD_RESTORE | HOSTED_RESTORE | windlass_workflows::RELEASE_MIRROR => {
-            args.shape.from = None
+            args.shape.from = None;
         }
         _ => {}
     }

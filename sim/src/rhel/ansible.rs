@@ -155,13 +155,14 @@ impl Play {
         }
         self.nodes.pop_front();
         let host = format!("{node}{DOMAIN}");
-        self.output += &match end {
+        let line = match end {
             PlaybookEnd::Succeeded => format!("ok: [{host}]\n"),
             PlaybookEnd::Failed(why) => {
                 format!("fatal: [{host}]: FAILED! => {{\"changed\": false, \"msg\": \"{why}\"}}\n")
             }
             PlaybookEnd::Unreachable => format!("fatal: [{host}]: {}", unreachable(node)),
         };
+        self.output += &line;
         let next = self.nodes.front().filter(|_| end == PlaybookEnd::Succeeded);
         match next {
             Some(next) => hosts.show(next, RUN),

@@ -132,7 +132,7 @@ pub(super) fn left_over(goal: &HardwareGoal, old: &[OldVm]) -> Option<String> {
 fn command(goal: &HardwareGoal) -> String {
     let mut command = format!("windlass start vsphere-hardware --to {}", goal.version);
     for vcenter in &goal.vcenters {
-        command.extend([" --vcenter ", &quote(&vcenter.to_string())]);
+        command.extend([" --vcenter ", &quote(vcenter)]);
     }
     command
 }

@@ -91,10 +91,10 @@ fn bad_input_is_refused_with_its_cause() {
 #[test]
 fn secrets_are_refused_in_each_encoding_and_not_repeated() {
     let key = "-----BEGIN EC PRIVATE KEY-----\nhunter2\n-----END EC PRIVATE KEY-----\n";
-    let mut packer = GzEncoder::new(Vec::new(), flate2::Compression::default());
-    packer.write_all(key.as_bytes()).unwrap();
+    let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::default());
+    gzip.write_all(key.as_bytes()).unwrap();
     let encoded = |bytes: &[u8]| format!("data:;base64,{}", STANDARD.encode(bytes));
-    let packed = with_file("/etc/a", &encoded(&packer.finish().unwrap()));
+    let packed = with_file("/etc/a", &encoded(&gzip.finish().unwrap()));
     let proxy = |url: &str| {
         hosted(&format!(
             "{{configuration: {{proxy: {{httpProxy: '{url}'}}}}}}"

@@ -127,7 +127,9 @@ pub(crate) fn stalled(
     let wanted = wanted_kubelet(snapshot.nodes.values().map(Arc::as_ref));
     snapshot.nodes_of(pool).find_map(|node| {
         let found = RhelNode::of(node, pool, wanted.as_ref())?;
-        let since = node.condition("Ready").and_then(|ready| ready.since());
+        let since = node
+            .condition("Ready")
+            .and_then(windlass_cluster::views::Condition::since);
         let is_late = found.is_marked || since.is_none_or(|it| snapshot.now.since(it) >= patience);
         (found.is_behind && found.is_down && is_late).then_some(found)
     })

@@ -19,6 +19,7 @@ use terms::HostedArgs;
     clippy::enum_variant_names,
     reason = "clap derives the commands' names from them"
 )]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum HostedProcedure {
     /// Update a hosted cluster: its control plane, then each node pool once
     HostedUpdate(update::HostedUpdateArgs),

@@ -7,6 +7,7 @@ mod vsphere;
 use terms::PlainArgs;
 
 #[derive(clap::Subcommand, Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum PlainProcedure {
     /// Copy the releases of an update into a mirror registry, directly or by disk
     ReleaseMirror(release_mirror::ReleaseMirrorArgs),

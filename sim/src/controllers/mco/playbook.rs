@@ -74,7 +74,8 @@ impl Playbooks {
         let object = cx.informer.nodes.get(node);
         let object = object.ok_or(PlaybookEnd::Unreachable)?;
         let is_off = matches!(cx.shared.hosts.get(node), Some(Host::Down(it)) if it.is_off());
-        let note = |kind| (cx.store).note_disruption(kind, node, pool_of(object), Cause::Playbook);
+        let record =
+            |kind| (cx.store).note_disruption(kind, node, pool_of(object), Cause::Playbook);
         match (upgrade.task, upgrade.fault) {
             (PlaybookTask::Cordon | PlaybookTask::Install, _) if is_off => {
                 Err(PlaybookEnd::Unreachable)
@@ -84,7 +85,7 @@ impl Playbooks {
             (PlaybookTask::Cordon, _) => {
                 // A node that is not ready is out of service already.
                 if node_ready(object) {
-                    note(Kind::Drain);
+                    record(Kind::Drain);
                 }
                 cordon(cx, node);
                 Ok((PlaybookTask::Drain(Drain::new(cx.now)), 1))
@@ -111,7 +112,7 @@ impl Playbooks {
                     .newest_packages(cx, node)
                     .filter(|_| fault != Some(PlaybookFault::Packages))
                     .ok_or(NO_PACKAGES)?;
-                note(Kind::Reboot);
+                record(Kind::Reboot);
                 let packages = RhelPackages {
                     release: release.clone(),
                     kubelet_starts: fault != Some(PlaybookFault::Ready),

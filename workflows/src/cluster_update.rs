@@ -121,7 +121,7 @@ impl ClusterUpdate {
         findings: PreflightOutcome,
         forecast: &'a Forecast,
     ) -> Update<'a> {
-        continued_by(run, continue_command(target));
+        continued_by(run, &self.terms, &continue_command(target));
         // A digest-only release is not in any update list.
         let offered = target.release.is_named() && !target.disconnected && !target.is_unlisted;
         Update {

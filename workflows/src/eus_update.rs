@@ -144,7 +144,8 @@ fn update_along<'a>(
     let images: String = images.flat_map(|it| [" --to-image ".into(), it]).collect();
     continued_by(
         run,
-        format!("windlass start eus-update --to {target}{images}"),
+        &input.terms,
+        &format!("windlass start eus-update --to {target}{images}"),
     );
     Update {
         run,

@@ -338,11 +338,8 @@ fn update_command(
         }
         ReleaseChoice::Path(_) | ReleaseChoice::Images(_) | ReleaseChoice::Disk(_) => {}
     }
-    let RegistryAccess { auth_file, ca_file } = &input.access;
-    for (option, file) in [("--registry-auth", auth_file), ("--registry-ca", ca_file)] {
-        if let Some(file) = file {
-            add(option, file.clone());
-        }
+    for [option, file] in input.access.options() {
+        add(option, file.to_owned());
     }
     format!("to update, run: windlass start {}", join(words))
 }

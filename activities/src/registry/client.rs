@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, StatusCode, header};
@@ -22,8 +23,9 @@ use crate::local::url::split_url;
 /// Requests in flight.
 pub(super) const AT_ONCE: usize = 8;
 const MOST_REDIRECTS: usize = 5;
-/// A check takes a thousand requests, so one lost answer must not end it.
-const TRIES: u32 = 3;
+/// A check takes a thousand requests, so one lost answer must not end it. There is one more try
+/// for each of these pauses.
+const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 
 /// All registries, for one attempt of an activity. It keeps connections and tokens.
 pub struct Registries<'a> {
@@ -339,7 +341,7 @@ impl<'a> Registries<'a> {
             if authorization.is_some() {
                 service.check_encrypted().map_err(RegistryError::denied)?;
             }
-            match send_patiently(&service, method, path, authorization).await {
+            match send_patiently(self.cluster, &service, method, path, authorization).await {
                 Ok(response) => {
                     self.known().services.insert(origin.to_owned(), service);
                     return Ok(response);
@@ -392,12 +394,13 @@ fn split(url: &str) -> Result<(String, String), RegistryError> {
 }
 
 async fn send_patiently(
+    cluster: &Cluster,
     service: &Service<'_>,
     method: &Method,
     path: &str,
     authorization: Option<&str>,
 ) -> Result<ServiceResponse, String> {
-    let mut tried = 0;
+    let mut pauses = PAUSES.into_iter();
     loop {
         let mut request = Request::builder().method(method.clone()).uri(path);
         request = request.header(header::ACCEPT, MEDIA_TYPES);
@@ -410,13 +413,13 @@ async fn send_patiently(
         let request = request.body(Vec::new());
         let request = request.map_err(|_| "it names an address that is not valid")?;
         let outcome = service.read(request).await;
-        let may_pass = match &outcome {
-            Ok(response) => response.status.is_server_error(),
-            Err(error) => matches!(error.failure, CallFailure::Lost(_)),
-        };
-        tried += 1;
-        if !may_pass || tried == TRIES {
-            return outcome.map_err(|error| why_unanswered(&error.failure));
+        let is_busy = |it: StatusCode| it.is_server_error() || it == StatusCode::TOO_MANY_REQUESTS;
+        match (outcome, pauses.next()) {
+            (Ok(response), Some(pause)) if is_busy(response.status) => {
+                tokio::time::sleep(pause.div_f64(cluster.clock_speed())).await;
+            }
+            (Err(error), Some(_)) if matches!(error.failure, CallFailure::Lost(_)) => {}
+            (outcome, _) => return outcome.map_err(|error| why_unanswered(&error.failure)),
         }
     }
 }

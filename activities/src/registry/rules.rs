@@ -11,6 +11,9 @@ pub const READ_RULES: &[Permission] = &[
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
 ];
 
+const VENDOR_HOST: &str = "quay.io";
+const VENDOR_RELEASES: &str = "quay.io/openshift-release-dev";
+
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct MirrorRules {
     pub sets: Vec<DigestMirrorSet>,
@@ -67,10 +70,14 @@ impl MirrorRules {
         })
     }
 
-    /// Whether some mirror is on the host of this repository.
-    pub fn is_on_mirror_host(&self, repository: &Repository) -> bool {
+    /// Whether this repository is on the host of some mirror. On the vendor's host, which is
+    /// public, it must be in the same organization.
+    pub fn is_in_mirror(&self, repository: &Repository) -> bool {
+        let depth = 1 + usize::from(repository.host() == VENDOR_HOST);
+        let owner = repository.as_str().split('/').take(depth);
         let mut mirrors = self.all().flat_map(|rule| &rule.mirrors);
-        mirrors.any(|mirror| mirror.split('/').next() == Some(repository.host()))
+        !repository.is_within(VENDOR_RELEASES)
+            && mirrors.any(|mirror| mirror.split('/').take(depth).eq(owner.clone()))
     }
 
     /// Only the rules with the longest matching source count.
@@ -88,6 +95,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_mirror_on_the_vendors_host_is_only_its_organization() {
+        let rules = json!([{"source": "r.example.com/acm", "mirrors": [
+            "quay.io/acme/acm", "quay.io/openshift-release-dev/acm", "m.example.com/acm",
+        ]}]);
+        let rules = MirrorRules::of(serde_json::from_value(rules).unwrap());
+        let has = |name: &str| rules.is_in_mirror(&name.parse().unwrap());
+        assert!(has("quay.io/acme/releases") && has("m.example.com/ocp/releases"));
+        assert!(!has("quay.io/okd/release") && !has("quay.io/openshift-release-dev/ocp-release"));
+    }
 
     #[test]
     fn the_longest_source_decides_and_its_mirrors_keep_the_rest_of_the_name() {

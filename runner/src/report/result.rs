@@ -60,7 +60,15 @@ fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
 /// Splits a run's error from the follow-up command, which workflows put on its own line.
 pub fn split_next_command(error: &str) -> (String, Option<&str>) {
     // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
-    let is_target = |pair: &[&str]| matches!(pair, ["--to" | "--to-image", it] if quote(it) == *it);
+    let known = [
+        "--to",
+        "--to-image",
+        "--graph",
+        "--registry-auth",
+        "--registry-ca",
+    ];
+    let is_target =
+        |pair: &[&str]| matches!(pair, [option, it] if known.contains(option) && quote(it) == *it);
     let is_start = |command: &&str| match &command.split(' ').collect::<Vec<_>>()[..] {
         [
             "windlass",

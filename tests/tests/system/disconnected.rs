@@ -2,14 +2,20 @@
 //! and what is pruned later is known before the step that needs it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 use windlass_activities::preflight::{Check, CheckVerdict};
+use windlass_activities::registry::RegistryAccess;
+use windlass_activities::update::mirrored::FindMirrored;
+use windlass_activities::update::path::Hop;
+use windlass_engine::control::Action;
+use windlass_sim::faults::FaultScript;
 use windlass_sim::graph::Release;
 use windlass_sim::outside::OutsideServer;
 use windlass_sim::registry::{Access, MIRROR, MIRROR_COMPONENTS, Pruned, Registries, eus_path};
-use windlass_sim::store::resources::{CLUSTERVERSIONS, IMAGEDIGESTMIRRORSETS};
+use windlass_sim::store::resources::{CLUSTERVERSIONS, IMAGEDIGESTMIRRORSETS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
@@ -138,7 +144,7 @@ async fn a_missing_part_of_the_last_hop_blocks_before_any_change() {
 /// upstream: sigstore-scopes, sigstore-of-instance, sigstore-gate
 #[tokio::test(start_paused = true)]
 async fn sigstore_signatures_are_needed_where_the_payload_says_so() {
-    let (cluster, input) = stage("4.20.8", "disconnected,multi-arch");
+    let (cluster, mut input) = stage("4.20.8", "disconnected,multi-arch");
     let hops = eus_path(&shape("4.20.8", "disconnected,multi-arch"));
     let [first, second] = [0, 1].map(|hop| hops[hop].version.as_str());
     for (version, pruned, verdict, part) in [
@@ -165,7 +171,11 @@ async fn sigstore_signatures_are_needed_where_the_payload_says_so() {
         assert_says(&check(&cluster, &input, "mirror").await, verdict, part);
         registries(&cluster).refill(version);
     }
+    registries(&cluster).prune(second, Pruned::Sigstore);
+    input["terms"] =
+        json!({"accepted_checks": [{"check": "mirror", "reason": "a test", "by": "ana"}]});
     start(&cluster, &input, &[]).await;
+    assert_at(&cluster, "ack-hop-1", &format!("{second}: NOT all of it"));
     let evidence = format!("Checked: {first}: every sigstore signature that nodes verify is in");
     assert_at(&cluster, "ack-hop-1", &evidence);
 }
@@ -357,5 +367,146 @@ async fn what_has_another_digest_is_refused() {
         (service.outside()).serve(host, Arc::new(Altering(honest.clone(), part)));
         let why = refusal(&cluster, &input).await;
         assert!(why.contains("is damaged: it has another digest"), "{why}");
+    }
+}
+
+/// Refuses the first two requests.
+struct Busy(Arc<dyn OutsideServer>, AtomicUsize);
+
+impl OutsideServer for Busy {
+    fn is_act(&self, request: &Request<String>) -> bool {
+        self.0.is_act(request)
+    }
+
+    fn answer(&self, request: &Request<String>) -> Option<Response<Vec<u8>>> {
+        let mut response = self.0.answer(request)?;
+        match self.1.fetch_add(1, Ordering::Relaxed) {
+            0 => *response.status_mut() = StatusCode::TOO_MANY_REQUESTS,
+            1 => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
+            _ => {}
+        }
+        Some(response)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_mirror_is_asked_again_after_a_pause() {
+    let (cluster, input) = usual();
+    let service = cluster.sim.service();
+    let host = MIRROR.split(':').next().unwrap();
+    let busy = Busy(service.outside().server(host).unwrap(), AtomicUsize::new(0));
+    service.outside().serve(host, Arc::new(busy));
+    let began = tokio::time::Instant::now();
+    let found = check(&cluster, &input, "mirror").await;
+    assert_says(&found, CheckVerdict::Pass, "can pull all");
+    assert!(began.elapsed().as_secs() >= 5);
+}
+
+/// upstream: payload-architecture
+#[tokio::test(start_paused = true)]
+async fn a_release_must_have_the_architecture_of_the_cluster() {
+    let (cluster, input) = usual();
+    let to_arm = |node: &mut Value| node["status"]["nodeInfo"]["architecture"] = json!("arm64");
+    (cluster.sim.store().modify(&NODES, None, "worker-1", to_arm)).unwrap();
+    let why = refusal(&cluster, &input).await;
+    assert!(why.contains("for amd64, but the cluster is multi"), "{why}");
+
+    let (cluster, mut input) = stage("4.16.21", "disconnected,multi-arch");
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+    let to_single = |it: &mut Value| {
+        let said = it["status"].to_string().replace("Multi", "amd64");
+        it["status"] = serde_json::from_str(&said).unwrap();
+    };
+    let store = cluster.sim.store();
+    (store.modify(&CLUSTERVERSIONS, None, "version", to_single)).unwrap();
+    let why = refusal(&cluster, &input).await;
+    assert!(why.contains("--accept-risk BecomesMultiArch"), "{why}");
+    input["terms"] = json!({"accepted_risks": ["BecomesMultiArch"]});
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+}
+
+fn forbid_list(cluster: &TestCluster, resource: &str, namespace: Option<&str>) {
+    let on = json!({"verbs": ["list"], "resource": resource, "namespace": namespace});
+    let script = json!({"api": [{"on": on, "effect": "forbidden"}]});
+    let script: FaultScript = serde_json::from_value(script).expect("it is a script");
+    cluster.sim.faults().add(script);
+}
+
+/// Keep the file while the input is used.
+fn add_graph(cluster: &TestCluster, input: &mut Value) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().expect("a file can be made");
+    let channel = input["channel"].as_str().expect("it has a channel");
+    let graph = cluster.sim.update_document(channel).to_string();
+    std::fs::write(&file, graph).expect("it can be written");
+    input["terms"]["graphs"] = json!([file.path()]);
+    file
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_role_that_cannot_list_config_maps_finds_the_usual_signatures() {
+    let (cluster, input) = usual();
+    forbid_list(&cluster, "configmaps", Some("openshift-config-managed"));
+    let found = check(&cluster, &input, "release-signature").await;
+    assert_says(&found, CheckVerdict::Pass, "mirrored-release-signatures");
+    registries(&cluster).prune("4.18.5", Pruned::Signature);
+    let found = check(&cluster, &input, "release-signature").await;
+    assert_says(&found, CheckVerdict::NotChecked, "signature of 4.18.5");
+}
+
+#[tokio::test(start_paused = true)]
+async fn rules_that_cannot_be_read_are_no_evidence() {
+    let (cluster, mut input) = stage("4.20.8", "disconnected");
+    let _graph = add_graph(&cluster, &mut input);
+    forbid_list(&cluster, "imagedigestmirrorsets*", None);
+    let found = check(&cluster, &input, "release-signature").await;
+    assert_says(&found, CheckVerdict::Pass, "mirrored-release-signatures");
+    start(&cluster, &input, &[]).await;
+    assert_at(&cluster, "ack-hop-1", "not check this: the mirror rules");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saved_graph_names_the_digests_and_stays_in_the_command_that_continues() {
+    let (cluster, mut input) = usual();
+    let graph = add_graph(&cluster, &mut input);
+    let mirror = registries(&cluster);
+    mirror.set_access(MIRROR, Access::Unreachable);
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+    let mut risky = input.clone();
+    risky["images"] = json!([mirror.release("4.17.10"), mirror.release("4.18.5")]);
+    let why = refusal(&cluster, &risky).await;
+    assert!(why.contains("--accept-risk MonitoringConfigReset"), "{why}");
+
+    mirror.set_access(MIRROR, Access::Open);
+    input["terms"]["registry"] = json!({"auth_file": "auth.json", "ca_file": "ca.pem"});
+    start(&cluster, &input, &["ack-hop-1"]).await;
+    let gate = "ack-hop-2".to_owned();
+    cluster.send(Action::Reject { gate }).unwrap().unwrap();
+    cluster.resume(None).await.unwrap();
+    let RunOutcome::Failed(why) = cluster.ending() else {
+        panic!("{:?}", cluster.ending());
+    };
+    let files = format!(
+        "--graph {} --registry-auth auth.json --registry-ca ca.pem",
+        graph.path().display()
+    );
+    let command = windlass_runner::report::result::split_next_command(&why).1;
+    assert!(command.is_some_and(|it| it.ends_with(&files)), "{why}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hop_that_is_not_pinned_does_not_pass() {
+    let (cluster, _) = usual();
+    let first = json!({"version": "4.17.11", "image": registries(&cluster).release("4.17.11")});
+    let hops = json!([{"minor": "4.17", "release": first}, {"minor": "4.18"}]);
+    let hops: Vec<Hop> = serde_json::from_value(hops).unwrap();
+    for (ca_file, verdict) in [
+        (None, CheckVerdict::NotChecked),
+        (Some("ca.pem".to_owned()), CheckVerdict::Block),
+    ] {
+        let auth_file = None;
+        let find = FindMirrored::of(&hops, &RegistryAccess { auth_file, ca_file });
+        let checks = cluster.run_alone(find, drop).await.unwrap().findings.checks;
+        assert_says(&checks[0], verdict, "4.18 is not pinned");
+        assert_says(&checks[1], CheckVerdict::NotChecked, "4.18 is not pinned");
     }
 }

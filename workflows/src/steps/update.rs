@@ -14,6 +14,7 @@ use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::SetUpstream;
 use windlass_activities::update::verify::{CheckHealth, FinalVerification};
+use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
@@ -124,7 +125,10 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
 }
 
 /// Names the command that continues the update, should the run end with pools still paused.
-pub(crate) fn continued_by(run: &Run, command: String) {
+pub(crate) fn continued_by(run: &Run, terms: &Terms, command: &str) {
+    let graphs = terms.graphs.iter().map(|file| ["--graph", file.as_str()]);
+    let files = graphs.chain(terms.registry.options()).flatten().map(quote);
+    let command = files.fold(command.to_owned(), |line, word| format!("{line} {word}"));
     run.on_end("continue", Rank::Advice, |run| async move {
         if run.has_left(Rank::Pool) {
             run.note(format!(

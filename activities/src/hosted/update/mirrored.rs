@@ -14,7 +14,7 @@ use crate::hosted::target::HostedRef;
 use crate::preflight::{AcceptedCheck, OptionalRead, PlanFindings};
 use crate::rbac::Permission;
 use crate::registry::{MirrorRules, READ_RULES, RegistryAccess};
-use crate::update::mirrored::{ImagePuller, MirrorFindings, MirrorSurvey, limits};
+use crate::update::mirrored::{ImagePuller, MirrorFindings, MirrorSurvey, limits, reaches_vendor};
 use crate::update::release::Release;
 
 /// `None` if no mirror has a part in the releases.
@@ -26,10 +26,11 @@ pub(super) async fn survey(
 ) -> Result<Option<MirrorFindings>, ActivityError> {
     let own = OptionalRead::of(MirrorRules::read(management).await)?;
     let of_nodes = MirrorRules::of(hosted.spec.image_content_sources.clone());
-    let mut rules = vec![("nodes", of_nodes)];
-    rules.extend(own.seen().map(|it| ("control plane", it.clone())));
+    // The nodes may be in a closed network although the management cluster is not.
+    let mut rules = vec![("nodes", of_nodes, false)];
+    rules.extend(own.seen().map(|it| ("control plane", it.clone(), true)));
     // What runs without any rule gets its images in another way.
-    rules.retain(|(_, it)| it.all().next().is_some());
+    rules.retain(|(_, it, _)| it.all().next().is_some());
     if rules.is_empty() {
         return Ok(None);
     }
@@ -37,8 +38,15 @@ pub(super) async fn survey(
     let version = version.seen().cloned().flatten().unwrap_or_default();
     let mut survey = MirrorSurvey::new(management, access);
     let mut is_mirrored = false;
-    for (who, rules) in rules {
-        let mut puller = ImagePuller::new(rules, &version, &hosted.spec.release.image);
+    let is_closed = reaches_vendor(&version) == Some(false);
+    let unknown = ClusterVersion::default();
+    for (who, rules, is_on_management) in rules {
+        let version = if is_on_management || is_closed {
+            &version
+        } else {
+            &unknown
+        };
+        let mut puller = ImagePuller::new(rules, version, &hosted.spec.release.image);
         puller.verifies = false;
         for release in releases {
             if puller.is_concerned(release) {

@@ -8,7 +8,7 @@ use windlass_cluster::views::ClusterVersion;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::path::Hop;
-use super::release::{Release, present};
+use super::release::{Minor, Release, present};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::preflight::{AcceptedCheck, Check, CheckFindings, OptionalRead, PlanFindings};
 use crate::rbac::{Permission, READ_VERSION};
@@ -16,8 +16,8 @@ use crate::registry::{
     Image, MirrorRules, READ_RULES, READ_SIGNATURES, RegistryAccess, SIGNATURE_NAMESPACE,
     find_signature,
 };
-use puller::reaches_vendor;
-pub(crate) use puller::{ImagePuller, MirrorSurvey};
+pub(crate) use puller::{ImagePuller, MirrorSurvey, reaches_vendor};
+use puller::{PIN, not_pinned};
 
 /// Asks the mirrors for every image, blob and sigstore signature, and the cluster for the GPG
 /// signatures.
@@ -25,6 +25,9 @@ pub(crate) use puller::{ImagePuller, MirrorSurvey};
 pub struct FindMirrored {
     /// None stands for the cluster's current release.
     pub releases: Vec<Release>,
+    /// The hops whose release is not known yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unpinned: Vec<Minor>,
     #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
     pub registry: RegistryAccess,
 }
@@ -35,19 +38,20 @@ pub struct MirrorFindings {
     pub findings: PlanFindings,
     /// Whether a mirror has a part in the releases.
     pub is_mirrored: bool,
-    /// Why the mirrors could not be read from this machine.
+    /// Why the mirrors, or the rules, could not be read from this machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unread: Option<String>,
-    /// For each release that is whole, where its sigstore signatures are.
+    /// For each release, what is known of its sigstore signatures.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub sigstore: Vec<String>,
 }
 
 impl FindMirrored {
-    /// For the hops that are pinned.
     pub fn of(hops: &[Hop], registry: &RegistryAccess) -> Self {
+        let unpinned = hops.iter().filter(|hop| hop.release.is_none());
         Self {
             releases: hops.iter().filter_map(|hop| hop.release.clone()).collect(),
+            unpinned: unpinned.map(|hop| hop.minor).collect(),
             registry: registry.clone(),
         }
     }
@@ -64,20 +68,25 @@ impl FindMirrored {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let current = present(&version)?;
         let rules = OptionalRead::of(MirrorRules::read(cluster).await)?;
-        let Some(rules) = rules.seen().cloned() else {
-            // The preflight says that they can't be read.
-            return Ok(MirrorFindings::default());
-        };
+        // The preflight reports that as well.
+        let unread = (rules.unreadable()).map(|why| format!("the mirror rules {why}"));
+        let rules = rules.seen().cloned().unwrap_or_default();
         let puller = ImagePuller::new(rules, &version, &current.image);
         let mut releases: Vec<&Release> = self.releases.iter().collect();
         releases.extend(self.releases.is_empty().then_some(&current));
-        releases.retain(|release| puller.is_concerned(release));
+        releases.retain(|release| unread.is_none() && puller.is_concerned(release));
         let mut survey = MirrorSurvey::new(cluster, &self.registry);
         for release in &releases {
             survey.ask(&puller, release, &release.title()).await;
         }
-        let mut found = MirrorFindings::default();
+        let mut found = MirrorFindings {
+            unread,
+            ..MirrorFindings::default()
+        };
         if !releases.is_empty() {
+            for minor in &self.unpinned {
+                survey.leave_out(*minor);
+            }
             found = MirrorFindings {
                 is_mirrored: true,
                 unread: survey.unread(),
@@ -92,7 +101,7 @@ impl FindMirrored {
             fine.fine("the cluster reaches the vendor, and gets the signatures from there");
             (found.findings.checks).extend(found.is_mirrored.then(|| signature_check(fine)));
         } else if !new.is_empty() {
-            let check = signatures(cluster, &new, puller.reaches_source).await?;
+            let check = signatures(cluster, &new, &self.unpinned, puller.reaches_source).await?;
             found.findings.checks.push(check);
         }
         Ok(found)
@@ -102,9 +111,13 @@ impl FindMirrored {
 async fn signatures(
     cluster: &Cluster,
     releases: &[&Release],
+    unpinned: &[Minor],
     reaches_store: bool,
 ) -> Result<Check, ActivityError> {
     let mut found = CheckFindings::default();
+    for minor in unpinned {
+        found.unknown(not_pinned(*minor), PIN);
+    }
     for release in releases {
         let Ok(image) = release.image.parse::<Image>() else {
             continue;

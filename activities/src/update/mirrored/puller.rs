@@ -10,11 +10,12 @@ use crate::registry::{
 };
 use crate::text::list::and_more;
 use crate::text::plural::count;
-use crate::update::release::Release;
+use crate::update::release::{Minor, Release};
 
 const MOST_NAMED: usize = 4;
 /// Stands beside the names of components.
 const RELEASE_IMAGE: &str = "the release image";
+pub(super) const PIN: &str = "pin every release now, with --graph FILE or --to-image";
 
 /// The nodes that pull a release, and where they can get it.
 pub(crate) struct ImagePuller {
@@ -35,7 +36,7 @@ pub(crate) struct MirrorSurvey<'a> {
 }
 
 /// Whether the cluster gets an answer from the vendor's update service, if it asks there.
-pub(super) fn reaches_vendor(version: &ClusterVersion) -> Option<bool> {
+pub(crate) fn reaches_vendor(version: &ClusterVersion) -> Option<bool> {
     let upstream = version.spec.upstream.as_deref().unwrap_or_default();
     if !upstream.is_empty() && !upstream.starts_with("https://api.openshift.com/") {
         return None;
@@ -49,6 +50,10 @@ pub(super) fn reaches_vendor(version: &ClusterVersion) -> Option<bool> {
     }
 }
 
+pub(super) fn not_pinned(minor: Minor) -> String {
+    format!("{minor} is not pinned, so its release is left out until its hop")
+}
+
 impl ImagePuller {
     /// `current` is the release image that the nodes run. Without a mirror, they got it from its
     /// source.
@@ -58,8 +63,11 @@ impl ImagePuller {
             reaches_source: true,
             verifies: true,
         };
-        let current = current.parse::<Image>().ok();
-        let is_direct = current.is_none_or(|it| puller.places(&it.repository).is_empty());
+        // A hosted cluster may name it by tag.
+        let name = current.split_once('@').map_or(current, |it| it.0);
+        let tagged = name.rsplit_once(':').filter(|it| !it.1.contains('/'));
+        let current = tagged.map_or(name, |it| it.0).parse::<Repository>().ok();
+        let is_direct = current.is_none_or(|it| puller.places(&it).is_empty());
         puller.reaches_source = reaches_vendor(version).unwrap_or(is_direct);
         puller
     }
@@ -79,7 +87,7 @@ impl ImagePuller {
     /// The mirrors of a repository. An update service names releases by their mirror.
     fn places(&self, repository: &Repository) -> Vec<Repository> {
         let mut places = self.rules.mirrors(repository);
-        if self.rules.is_on_mirror_host(repository) && !places.contains(repository) {
+        if self.rules.is_in_mirror(repository) && !places.contains(repository) {
             places.push(repository.clone());
         }
         places
@@ -157,6 +165,17 @@ impl<'a> MirrorSurvey<'a> {
         found
     }
 
+    /// For a hop whose release is not known.
+    pub(super) fn leave_out(&mut self, minor: Minor) {
+        let line = not_pinned(minor);
+        if self.is_required {
+            self.found.block([format!("{line}; {PIN}")]);
+        } else {
+            self.found.unknown(&line, PIN);
+        }
+        self.sigstore.push(line);
+    }
+
     /// `title` stands before each finding.
     pub(crate) async fn ask(&mut self, puller: &ImagePuller, release: &Release, title: &str) {
         let Ok(image) = release.image.parse::<Image>() else {
@@ -183,6 +202,9 @@ impl<'a> MirrorSurvey<'a> {
             let images = count(groups.iter().map(|it| it.images.len()).sum(), "image");
             (self.found).fine(format!("{title}: nodes can pull all {images}"));
             self.sigstore.push(sigstore_line(puller, title, &groups));
+        } else {
+            let line = format!("{title}: NOT all of it is in the mirror, see the check `mirror`");
+            self.sigstore.push(line);
         }
     }
 

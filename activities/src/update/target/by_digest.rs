@@ -1,7 +1,7 @@
 //! Releases that are given by digest, and that no list of updates has. Their payloads say what they
 //! are, and which releases may update to them.
 
-use windlass_cluster::views::{ClusterVersion, Node, Status};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, Status};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
@@ -17,6 +17,8 @@ use crate::update::release::{Minor, Release};
 
 /// The risk of an update that the vendor has not tested. upstream: release-payload
 const NO_PATH: &str = "NoUpdatePath";
+const TO_MULTI: &str = "BecomesMultiArch";
+const MULTI: &str = "multi";
 pub(super) const PAYLOADS: &str = "the release images";
 pub(super) const RISKS_UNKNOWN: &str = "a release image does not name the risks that were found \
      after it was built; to see them, save the update graph and add --graph FILE";
@@ -39,54 +41,95 @@ pub(super) async fn read_payload(
         Ok(registries) => Box::pin(puller.payload(&registries, &image)).await,
         Err(error) => Err(error),
     };
-    let payload = match read {
-        Ok(Some(payload)) => payload,
+    match read {
+        Ok(Some(payload)) => Ok(Ok(payload)),
         Ok(None) => {
             let places = puller.describe(&image.repository);
             let advice = "check the digest, or mirror it with `windlass start release-mirror`";
-            return Ok(Err(format!("it is not in {places}; {advice}")));
+            Ok(Err(format!("it is not in {places}; {advice}")))
         }
-        Err(error) if error.kind == RegistryErrorKind::Invalid => return Err(error.into()),
-        Err(error) => return Ok(Err(error.message)),
-    };
-    let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let own = architecture(version, &nodes);
-    if ![own.as_str(), "multi", ""].contains(&payload.architecture.as_str()) {
-        let message = format!(
-            "{} is {} for {}, but the cluster is {own}; name the release of its architecture",
-            image.digest, payload.version, payload.architecture
-        );
-        return Err(ActivityError::permanent("wrong-architecture", message));
+        Err(error) if error.kind == RegistryErrorKind::Invalid => Err(error.into()),
+        Err(error) => Ok(Err(error.message)),
     }
-    Ok(Ok(payload))
 }
 
-/// Adds the release, with a risk if its payload does not name `from`.
-pub(super) fn offer(market: &mut AvailableUpdates, from: &Release, image: &str, payload: &Payload) {
+/// That of the release that the cluster runs. upstream: payload-architecture
+pub(super) async fn own_architecture(
+    cluster: &Cluster,
+    version: &ClusterVersion,
+) -> Result<String, ActivityError> {
+    let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+    let own = architecture(version, &nodes);
+    let accepted = version.condition("ReleaseAccepted");
+    let said = accepted.map_or_else(String::new, |it| it.message.to_lowercase());
+    let mut of_nodes = nodes.iter().map(|it| &it.status.node_info.architecture);
+    let is_multi =
+        said.contains("architecture=\"multi\"") || of_nodes.any(|it| !it.is_empty() && *it != own);
+    Ok(if is_multi { MULTI.to_owned() } else { own })
+}
+
+/// Refuses a release that some nodes could not run. One for all architectures is a risk.
+fn change_of_architecture(own: &str, payload: &Payload) -> Result<Option<Risk>, ActivityError> {
+    let Payload {
+        version,
+        architecture,
+        ..
+    } = payload;
+    if architecture.is_empty() || architecture == own {
+        return Ok(None);
+    } else if architecture == MULTI {
+        let message = format!(
+            "This image of {version} is for all architectures, but the cluster is {own}. It would \
+             become a multi-architecture cluster, which can't be undone."
+        );
+        return Ok(Some(risk(TO_MULTI, message)));
+    }
+    let message = format!(
+        "this image of {version} is for {architecture}, but the cluster is {own}; name the release \
+         of its architecture"
+    );
+    Err(ActivityError::permanent("wrong-architecture", message))
+}
+
+/// One that applies.
+fn risk(name: &str, message: String) -> Risk {
+    Risk {
+        name: name.to_owned(),
+        message,
+        url: String::new(),
+        state: Status::False,
+        accepted: false,
+    }
+}
+
+/// Adds the release, with a risk if its payload does not name `from`, whose architecture is `own`.
+pub(super) fn offer(
+    market: &mut AvailableUpdates,
+    from: &Release,
+    own: &str,
+    image: &str,
+    payload: &Payload,
+) -> Result<(), ActivityError> {
     let here = Minor::of(&from.version);
     let nearest = payload.previous.iter().filter(|it| Minor::of(it) == here);
     let advice = (nearest.filter(|it| **it > from.version).min())
         .map(|next| format!("; it does from {next}, which cluster-update can install first"));
-    let untested = Risk {
-        name: NO_PATH.to_owned(),
-        message: format!(
-            "{} supports no update from {}{}.",
-            payload.version,
-            from.version,
-            advice.unwrap_or_default()
-        ),
-        url: String::new(),
-        state: Status::False,
-        accepted: false,
-    };
-    let is_untested = !payload.previous.contains(&from.version);
+    let untested = format!(
+        "{} supports no update from {}{}.",
+        payload.version,
+        from.version,
+        advice.unwrap_or_default()
+    );
+    let mut risks = Vec::from_iter(change_of_architecture(own, payload)?);
+    risks.extend((!payload.previous.contains(&from.version)).then(|| risk(NO_PATH, untested)));
     market.offers.push(Offer {
         release: Release {
             version: payload.version.clone(),
             image: image.to_owned(),
         },
-        risks: is_untested.then_some(untested).into_iter().collect(),
+        risks,
     });
+    Ok(())
 }
 
 impl AvailableUpdates {
@@ -120,6 +163,7 @@ impl ResolvePath {
             notes: Vec::new(),
         };
         let mut here = from;
+        let mut runs_on = own_architecture(cluster, version).await?;
         for (release, payload) in releases {
             let mut market = AvailableUpdates::default();
             if let Some((graph, source)) = &graph {
@@ -128,7 +172,10 @@ impl ResolvePath {
                 market.offers = of_cluster(version);
             }
             if let Some(payload) = payload.filter(|_| !market.knows(&release.image)) {
-                offer(&mut market, &here, &release.image, &payload);
+                offer(&mut market, &here, &runs_on, &release.image, &payload)?;
+                if payload.architecture == MULTI {
+                    runs_on = payload.architecture;
+                }
                 path.notes.push(RISKS_UNKNOWN.to_owned());
             }
             let own = (market.offers.iter()).filter(|it| it.release.digest() == release.digest());

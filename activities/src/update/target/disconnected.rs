@@ -46,6 +46,7 @@ impl Activity for CheckDisconnected {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Disconnected, ActivityError> {
         let find = FindMirrored {
             releases: vec![self.release],
+            unpinned: Vec::new(),
             registry: RegistryAccess::default(),
         };
         let report = find.run(cx).await?.findings.report(&[]);

@@ -9,7 +9,7 @@ use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::by_digest::{PAYLOADS, RISKS_UNKNOWN, offer, read_payload};
+use super::by_digest::{PAYLOADS, RISKS_UNKNOWN, offer, own_architecture, read_payload};
 use super::choose::choose;
 use super::offers::{self, AvailableUpdates};
 use crate::card::{ClusterActivity, Planning, card};
@@ -256,7 +256,8 @@ impl ResolveTarget {
         };
         let note = match read_payload(cluster, version, &self.registry, image).await? {
             Ok(payload) => {
-                offer(market, from, image, &payload);
+                let own = own_architecture(cluster, version).await?;
+                offer(market, from, &own, image, &payload)?;
                 PAYLOADS.clone_into(&mut market.source);
                 RISKS_UNKNOWN.to_owned()
             }

@@ -143,6 +143,18 @@ async fn the_mirrors_of_control_plane_and_nodes_are_asked_for_the_release() {
     assert_has(&question, &["for the nodes: no mirror rule covers"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn nodes_are_not_taken_to_reach_what_the_management_cluster_does() {
+    let trial = HostedTrial::new(UPDATE, only("shop")).await;
+    let source = windlass_sim::registry::RELEASES;
+    let rules = json!([{"source": source, "mirrors": ["mirror.example.com/releases"]}]);
+    trial.edit_shop(|shop| shop["spec"]["imageContentSources"] = rules.clone());
+    let checks = trial.cluster.checks(&input("shop", PATCH)).await.unwrap();
+    let evidence: Vec<String> = checks.into_iter().flat_map(|it| it.evidence).collect();
+    let words = ["for the nodes: no mirror rule covers"];
+    assert_has(&evidence.join("\n"), &words);
+}
+
 /// Older control planes copy the tag into the status.
 #[tokio::test(start_paused = true)]
 async fn a_release_that_is_named_by_tag_is_found_in_a_saved_graph() {

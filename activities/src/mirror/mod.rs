@@ -74,6 +74,11 @@ impl FromStr for MirrorRegistry {
     /// The error does not quote the text, which may have a login.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim().trim_end_matches('/');
+        if text.ends_with(RELEASES) || text.ends_with(COMPONENTS) {
+            return Err(format!(
+                "this is a repository; leave out {RELEASES} or {COMPONENTS}, which are added"
+            ));
+        }
         let below = |path: &str| {
             format!("{text}{path}").parse().map_err(|_| {
                 "the registry must be HOST[:PORT][/PATH], without a scheme, a login or a tag"

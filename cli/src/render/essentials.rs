@@ -37,6 +37,7 @@ pub(crate) fn summary(outline: &Outline) -> String {
     let updates =
         (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
     let nodes = match outline.nodes_rebooted {
+        0 if outline.drains_every_node => "every node drains and may reboot".to_owned(),
         0 => "no node reboots".to_owned(),
         1 => "1 node reboots".to_owned(),
         nodes => format!("{nodes} nodes reboot"),

@@ -538,6 +538,7 @@ mod tests {
             from: Some("4.16.21".to_owned()),
             updates: vec!["4.17.11".to_owned()],
             nodes_rebooted: 62,
+            drains_every_node: false,
             approvals: 1,
             p50_seconds: 81 * 60,
             p90_seconds: 243 * 60,

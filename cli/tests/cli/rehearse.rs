@@ -304,3 +304,12 @@ fn a_disconnected_cluster_is_updated_by_digest_with_no_further_option() {
         serde_json::from_str(&reported.out).expect("stdout is one JSON value");
     assert_eq!(report["reboots"]["worker-0"], 1);
 }
+
+#[test]
+fn a_repository_is_refused_as_a_registry() {
+    let repository = "mirror.example.com/openshift/release-images";
+    let refused =
+        CliHarness::new().windlass(&["rehearse", "release-mirror", "--registry", repository]);
+    assert_eq!(refused.code, 2, "{}", refused.transcript());
+    assert!(refused.err.contains("leave out"), "{}", refused.err);
+}

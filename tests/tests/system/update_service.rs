@@ -313,7 +313,7 @@ async fn a_served_simulator_plays_the_vendors_service() {
         .current_dir(scratch.path())
         .args(["--journal", "journal", "--kubeconfig", "sim/kubeconfig"])
         .args(["plan", "release-mirror", "--to", "4.18", "--registry"])
-        .arg(windlass_sim::registry::MIRROR)
+        .arg(format!("{}/other", windlass_sim::registry::MIRROR))
         .env("HTTPS_PROXY", proxy.local_addr().unwrap().to_string())
         .env("NO_PROXY", "127.0.0.1")
         .kill_on_drop(true)
@@ -325,4 +325,9 @@ async fn a_served_simulator_plays_the_vendors_service() {
     let output = output.expect("no request goes to the proxy");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success() && text.contains("4.18.5"), "{text}");
+    // The cluster has no rule for that path.
+    assert!(
+        text.contains("every node drains") && text.contains("KiB"),
+        "{text}"
+    );
 }

@@ -8,6 +8,7 @@ use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal};
 use windlass_activities::hosted::remediation::SetPoolHealthCheck;
 use windlass_activities::hosted::update::AwaitHostedControlPlane;
+use windlass_activities::mirror::AddRules;
 use windlass_activities::operators::act::AwaitOlm;
 use windlass_activities::preflight::PlanFindings;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
@@ -30,6 +31,7 @@ use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted};
 use super::waits::pause;
 use super::{Plan, PlannedStep};
+use crate::{CATALOGUE, Declaration};
 
 /// A plan's summary.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -48,6 +50,9 @@ pub struct Outline {
     pub updates: Vec<String>,
     /// How many nodes reboot, each counted once.
     pub nodes_rebooted: usize,
+    /// Whether a mirror rule drains every node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub drains_every_node: bool,
     /// How many approvals it takes.
     pub approvals: usize,
     /// Median working time, excluding the time between windows.
@@ -135,6 +140,8 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
             .filter_map(updated_to)
             .collect(),
         nodes_rebooted: nodes_rebooted(sources),
+        drains_every_node: activities::<AddRules>(sources)
+            .any(|asked| asked.input.to().is_ok_and(|add: AddRules| add.may_drain)),
         approvals: plan.gates().len(),
         p50_seconds,
         p90_seconds,
@@ -151,7 +158,12 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         ways,
         parts: parts(sources, &plan.steps),
     };
-    let mut outline = with_hosted_findings(outline, &sources.draft.findings);
+    let is_plain = |known: &&Declaration| known.name == sources.workflow && known.is_plain();
+    let mut outline = if outline.hosted_cluster.is_some() || CATALOGUE.iter().any(is_plain) {
+        with_findings(outline, &sources.draft.findings)
+    } else {
+        outline
+    };
     let answer = sources.draft.server_answer.clone();
     let answer = answer.map(|text| ("dry run".to_owned(), text));
     outline.facts.extend(answer);
@@ -159,10 +171,8 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     outline
 }
 
-fn with_hosted_findings(outline: Outline, findings: &PlanFindings) -> Outline {
-    if outline.hosted_cluster.is_none() {
-        return outline;
-    }
+/// For the workflows whose checks report what they will do.
+fn with_findings(outline: Outline, findings: &PlanFindings) -> Outline {
     Outline {
         from: findings.releases.first().cloned(),
         updates: findings.releases.iter().skip(1).cloned().collect(),

@@ -175,6 +175,11 @@ fn key_of(manifest: &Value) -> Result<&'static str, String> {
             "" if manifest["variant"].is_string() => {
                 "this is Butane's input; give the MachineConfig that `butane` makes of it".into()
             }
+            "List" => {
+                "this is a List; save each manifest that you want by its name, as in `oc get \
+                       KIND NAME -o yaml`"
+                    .into()
+            }
             "Secret" => "a Secret would be stored in the journal; create it yourself, and name it \
                          in the HostedCluster"
                 .into(),

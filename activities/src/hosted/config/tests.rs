@@ -67,6 +67,7 @@ fn bad_input_is_refused_with_its_cause() {
         (KUBELET.replace("apiVersion", "api"), "is incomplete"),
         (KUBELET.replace("KubeletConfig", "Pod"), "no kind \"Pod\""),
         ("variant: openshift\n".to_owned(), "Butane's input"),
+        ("kind: List\nitems: []\n".to_owned(), "save each manifest"),
         ("kind: NodePool\n".to_owned(), "--pools"),
         (wrapped("tuning", KUBELET), "wrong key; use config"),
         (wrapped("ca-bundle.crt", "x"), "must have one key"),

@@ -67,7 +67,27 @@ impl NodeConfigMap {
 
 /// Whether a pool's reference is to this ConfigMap, with any content.
 pub(super) fn is_version_of(reference: &str, name: &str) -> bool {
-    reference == name || (reference.rsplit_once(VERSION)).is_some_and(|(stem, _)| stem == name)
+    reference == name || stem(reference) == name
+}
+
+/// The name without the hash of a content.
+pub(super) fn stem(name: &str) -> &str {
+    name.rsplit_once(VERSION).map_or(name, |(stem, _)| stem)
+}
+
+/// `MachineConfig 50-chrony`, for each manifest that can be read.
+pub(super) fn manifest_names(data: &BTreeMap<String, String>) -> Vec<String> {
+    let all = data
+        .values()
+        .flat_map(|text| documents(text).unwrap_or_default());
+    let named = |(_, it): (String, Value)| {
+        Some(format!(
+            "{} {}",
+            it["kind"].as_str()?,
+            it["metadata"]["name"].as_str()?
+        ))
+    };
+    all.filter_map(named).collect()
 }
 
 pub(super) fn is_profile(tuning: &str) -> bool {

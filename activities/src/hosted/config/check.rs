@@ -59,6 +59,10 @@ impl Activity for CheckHostedConfig {
         let is_continued = |name: &str| {
             work.hold(name).is_none() || work.pool(name).is_some_and(PoolConfig::is_rolling)
         };
+        if self.pools == PoolChoice::All {
+            // A pool without nodes makes no canary.
+            chosen.sort_by_key(|pool| NodePoolSummary::of(pool).nodes == 0);
+        }
         chosen.sort_by_key(|pool| !is_continued(pool.name()));
         let names: Vec<&str> = chosen.iter().map(|pool| pool.name()).collect();
         let mut continued = names.clone();

@@ -131,6 +131,12 @@ fn a_config_map_takes_the_place_of_its_other_versions_only() {
     new.add(map, false);
     assert_eq!(new.config, ["pods-2", &map.stored_name()]);
     assert!(new.patch(&old)["spec"].get("tuningConfig").is_none());
+    let earlier = NodeConfigMap {
+        name: "pods-windlass-00000000".to_owned(),
+        data: [].into(),
+    };
+    new.add(&earlier, false);
+    assert_eq!(new.config, ["pods-2", &earlier.name]);
     new.remove("fast");
     new.remove("pods");
     let spec = json!({"config": [{"name": "pods-2"}], "tuningConfig": null});

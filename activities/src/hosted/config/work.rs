@@ -1,5 +1,7 @@
 //! What is left to do of the changes: on the HostedCluster, and in each pool.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
@@ -7,13 +9,15 @@ use windlass_cluster::views::hosted::{LocalReference, NodePool};
 use windlass_cluster::views::{ConfigMap, TlsSecret, View as _};
 use windlass_engine::ActivityError;
 
-use super::changes::{CONFIG, ConfigChanges, NodeConfigMap, TUNING, is_profile, is_version_of};
+use super::changes::{
+    CONFIG, ConfigChanges, NodeConfigMap, TUNING, is_profile, is_version_of, manifest_names, stem,
+};
 use super::maps::name_taken;
 use super::spec::{SpecPatch, fingerprint, read_spec};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::pools::hold::rolls_unless_paused;
 use crate::hosted::pools::observation::{
-    NodePoolObservation, is_held, is_held_for_config, rolled_out,
+    NodePoolObservation, PAUSED_AT, is_held, is_held_for_config, rolled_out,
 };
 use crate::hosted::pools::{HeldPool, NodePoolSummary};
 use crate::hosted::readiness::facts::{MachineFacts, optional};
@@ -61,7 +65,7 @@ impl ConfigLists {
     pub(super) fn add(&mut self, map: &NodeConfigMap, is_tuning: bool) {
         let stored = map.stored_name();
         if !self.all().any(|it| *it == stored) {
-            self.remove(&map.name);
+            self.remove(stem(&map.name));
             let list = if is_tuning {
                 &mut self.tuning
             } else {
@@ -98,9 +102,23 @@ pub struct PoolConfig {
     pub rolled_out: Option<String>,
     /// False if an update gives it a release too.
     pub keeps_release: bool,
+    /// The HostedCluster has changed since an earlier run paused the pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_backlog: bool,
 }
 
 impl PoolConfig {
+    /// The way back to its old ConfigMaps.
+    #[must_use]
+    pub fn reverse(&self) -> Self {
+        Self {
+            from: self.to.clone(),
+            to: self.from.clone(),
+            spec: SpecPatch::default(),
+            ..self.clone()
+        }
+    }
+
     pub fn is_rolling(&self) -> bool {
         self.rolled_out.is_none()
     }
@@ -118,6 +136,8 @@ impl PoolConfig {
         let mut new = only_in(&self.to, &self.from);
         let fields = self.spec.fields().into_iter();
         new.extend(fields.map(|field| format!("the cluster's {field}")));
+        let backlog = "all that the cluster has got since an earlier run paused it";
+        new.extend(self.has_backlog.then(|| backlog.to_owned()));
         let parts = [("gets", new), ("loses", only_in(&self.from, &self.to))];
         let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
         let parts: Vec<String> = parts
@@ -193,8 +213,8 @@ pub(crate) struct ConfigScope {
     found: CheckFindings,
 }
 
-/// A ConfigMap of the changes, with the manifest under its key `tuning`.
-type Source<'a> = (&'a NodeConfigMap, Option<String>);
+/// A ConfigMap of the changes, with its data.
+type Source<'a> = (&'a NodeConfigMap, BTreeMap<String, String>);
 
 impl ConfigScope {
     /// `image` is the release that the control plane has when the changes are made.
@@ -224,13 +244,18 @@ impl ConfigScope {
             .as_array()
             .into_iter()
             .flatten();
-        if disabled.any(|it| it == "NodeTuning") && sources.iter().any(|it| it.1.is_some()) {
+        if disabled.any(|it| it == "NodeTuning")
+            && sources.iter().any(|it| it.1.contains_key(TUNING))
+        {
             let line = "the capability NodeTuning is disabled, so no profile would be applied";
             scope.found.block([line.to_owned()]);
         }
         let is_managed = |pool: &&NodePool| pool.spec.platform.kind != "None";
         for pool in chosen.iter().copied().filter(is_managed) {
             let mut config = scope.pool_config(pool, changes, &sources);
+            scope
+                .check_twins(cluster, management, &config, &sources)
+                .await?;
             let seen = NodePoolObservation::read(cluster, management, pool.name()).await?;
             let is_new = config.from != config.to || scope.is_affected(pool);
             let is_rolling = seen.is_rolling() && !is_held(pool);
@@ -300,9 +325,40 @@ impl ConfigScope {
                 }
             };
             self.found.block(problem);
-            sources.push((map, data.and_then(|data| data.get(TUNING)).cloned()));
+            sources.push((map, data.cloned().unwrap_or_default()));
         }
         Ok(sources)
+    }
+
+    /// The operator joins a pool's manifests unchecked, and the old one of a name may win.
+    async fn check_twins(
+        &mut self,
+        cluster: &HostedRef,
+        management: &Cluster,
+        config: &PoolConfig,
+        sources: &[Source<'_>],
+    ) -> Result<(), ActivityError> {
+        let is_old = |name: &String| config.from.all().any(|it| it == name);
+        let new = sources
+            .iter()
+            .filter(|(map, _)| !is_old(&map.stored_name()));
+        let new: Vec<String> = new.flat_map(|(_, data)| manifest_names(data)).collect();
+        // Without the right to read ConfigMaps, the changes are blocked already.
+        if new.is_empty() || self.found.blocks() {
+            return Ok(());
+        }
+        for name in config.to.all().filter(|name| is_old(name)) {
+            let kept = management.get::<ConfigMap>(Some(&cluster.name.namespace), name);
+            let old = kept.await?.map(|it| manifest_names(&it.data));
+            let twins = old.into_iter().flatten().filter(|it| new.contains(it));
+            self.found.block(twins.map(|twin| {
+                format!(
+                    "node pool {} would have {twin} twice; add --remove-config {name}",
+                    config.name
+                )
+            }));
+        }
+        Ok(())
     }
 
     /// The operator stops at a reference to something that does not exist.
@@ -357,8 +413,8 @@ impl ConfigScope {
         for removed in &changes.removed {
             to.remove(removed);
         }
-        for (map, tuning) in sources {
-            to.add(map, tuning.is_some());
+        for (map, data) in sources {
+            to.add(map, data.contains_key(TUNING));
         }
         if to.config.len().max(to.tuning.len()) > MAX_REFERENCES {
             self.found.block([format!(
@@ -367,8 +423,9 @@ impl ConfigScope {
             )]);
         }
         // An older operator keeps its copy of a profile for as long as the pool has any.
-        let gets_profile = sources.iter().any(|(map, tuning)| {
-            tuning.as_deref().is_some_and(is_profile) && !from.tuning.contains(&map.stored_name())
+        let gets_profile = sources.iter().any(|(map, data)| {
+            data.get(TUNING).is_some_and(|it| is_profile(it))
+                && !from.tuning.contains(&map.stored_name())
         });
         let lost = from.tuning.iter().filter(|it| !to.tuning.contains(it));
         self.found.block(lost.filter(|_| gets_profile).map(|old| {
@@ -384,6 +441,8 @@ impl ConfigScope {
             spec: changes.spec.clone(),
             rolled_out: Some(rolled_out(pool).to_owned()),
             keeps_release: true,
+            has_backlog: is_held_for_config(pool)
+                && (pool.annotation(PAUSED_AT)).is_some_and(|it| !it.ends_with(&self.fingerprint)),
         }
     }
 

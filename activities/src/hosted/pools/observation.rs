@@ -172,7 +172,8 @@ pub(crate) fn unpause_advice(cluster: &HostedRef, pool: &NodePool) -> String {
     if is_held_for_config(pool) {
         return format!(
             "a change of its configuration waits, and unpausing it rolls its nodes; finish that \
-             with windlass start hosted-config --cluster {} --changes FILE --pools {}",
+             with windlass start hosted-config --cluster {} --changes FILE --pools {}, or with the \
+             same hosted-update if that has left it",
             cluster.name,
             pool.name()
         );

@@ -120,6 +120,32 @@ async fn each_pool_rolls_once_after_its_gate_and_then_nothing_is_left_to_do() {
     assert_eq!(rolled(&trial).await, ["shop-b", "shop-a", "shop-a"]);
     let blockers = trial.cluster.blockers(&input).await.unwrap();
     assert_has(&blockers.concat(), &["there is nothing to do"]);
+
+    let twin =
+        json!({"kind": "ConfigMap", "metadata": {"name": "own"}, "data": {"config": KUBELET}});
+    let twin = self::input(&[&twin.to_string()]);
+    let blockers = trial.cluster.blockers(&twin).await.unwrap();
+    assert_has(
+        &blockers.concat(),
+        &["KubeletConfig pods twice; add --remove-config pods-"],
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_while_a_profile_is_rendered_keeps_the_pause_until_that_is_over() {
+    let trial = trial().await;
+    let input = input(&[&tuned("[bootloader]\ncmdline_ours=hugepages=50")]);
+    let cancel = async || trial.cancel().await;
+    trial
+        .start_until((&input, &GATES), "gives the Node Tuning", cancel)
+        .await;
+    let history = format!("{:?}", trial.cluster.history());
+    let (_, back) = history.split_once("its old ConfigMaps").unwrap();
+    let (before_unpause, _) = back.split_once("unless its nodes would roll").unwrap();
+    assert_has(before_unpause, &["is found valid"]);
+    assert!(spec_of(&trial.cluster, "shop-b")["tuningConfig"].is_null());
+    assert_eq!(paused(&trial.cluster), NONE);
+    assert_eq!(rolled(&trial).await, NONE);
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,6 +167,8 @@ async fn an_early_end_leaves_the_pools_paused_and_a_second_run_continues() {
     assert_eq!(rolled(&trial).await, ["shop-b"]);
 
     let trial = trial.next(CONFIG);
+    let unrelated = trial.cluster.plan(&self::input(&[KUBELET])).await.unwrap();
+    assert_has(&unrelated.facts.concat(), &["since an earlier run paused"]);
     trial.start(&input, &GATES).await;
     trial.completed();
     assert_eq!(

@@ -4,11 +4,11 @@ use windlass_activities::hosted::config::{
     AwaitHostedConfig, AwaitPoolConfigValid, CONFIG_TIME, ChangeHostedConfig, ConfigChanges,
     CreateNodeConfigMap, PoolConfig, SetPoolConfig,
 };
-use windlass_engine::WorkflowResult;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::PoolRollout;
 use crate::hosted::steps::p90;
-use crate::run::{Change, Rank, Reverted};
+use crate::run::{Change, Rank, Reverted, Run};
 
 impl PoolRollout<'_> {
     pub(crate) fn config_of(&self, pool: &str) -> Option<&PoolConfig> {
@@ -95,19 +95,30 @@ impl PoolRollout<'_> {
                 back.command()
             );
             let change = Change::new(&key, text, Rank::PoolConfig).with_prior(&config.from);
-            run.change(change, |run| async move {
-                let pool = back.pool.clone();
-                if !run.step(back).await? {
-                    run.note(format!(
-                        "Node pool {pool} keeps what another client left it with."
-                    ));
-                }
-                Ok(Reverted::Done)
-            })?;
+            let old = config.reverse();
+            run.change(change, |run| unstage(run, back, old))?;
             run.step(set).await?;
         }
         let config = config.clone();
         let wait = AwaitPoolConfigValid { cluster, config };
         run.step(wait).await.map(drop)
     }
+}
+
+/// If it is left, so is the pool's hold.
+async fn unstage(run: Run, back: SetPoolConfig, config: PoolConfig) -> WorkflowResult<Reverted> {
+    let cluster = back.cluster.clone();
+    if !run.step(back).await? {
+        let pool = &config.name;
+        run.note(format!(
+            "Node pool {pool} keeps what another client left it with."
+        ));
+    } else if config.is_tuned() {
+        // The MachineConfig of the withdrawn profile may still come, and go again.
+        match run.step(AwaitPoolConfigValid { cluster, config }).await {
+            Err(WorkflowError::Activity { .. }) => return Ok(Reverted::Left),
+            outcome => outcome?,
+        };
+    }
+    Ok(Reverted::Done)
 }

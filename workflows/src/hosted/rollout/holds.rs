@@ -66,7 +66,11 @@ impl PoolRollout<'_> {
     /// Whether there are holds, and the control plane's release `from` is the one they are from.
     pub(crate) fn holds_can_end(&self, from: &str) -> bool {
         let held = self.held;
-        !held.is_empty() && held.iter().all(|pool| pool.paused_at == from)
+        let is_from = |pool: &HeldPool| {
+            let release = pool.paused_at.split('#').next();
+            release == Some(from) && !(pool.is_inherited && pool.is_for_config())
+        };
+        !held.is_empty() && held.iter().all(is_from)
     }
 
     pub(crate) async fn hold(&self, pool: &HeldPool) -> WorkflowResult<()> {

@@ -77,7 +77,15 @@ impl PoolRollout<'_> {
         };
         let name = format!("pool-{}", pool.name);
         let what = format!("update node pool {}", pool.name);
-        let pause = || self.pause_health_checks(Some(&pool.name));
+        // While it waits for another window, the pool has its old ConfigMaps.
+        let prepare = || async {
+            self.pause_health_checks(Some(&pool.name)).await?;
+            // Between two machines of an OnDelete pool, it is unpaused already.
+            if change.held.iter().any(|held| self.is_holding(held)) {
+                Box::pin(self.stage(Some(&pool.name))).await?;
+            }
+            Ok(())
+        };
         let tuning = TUNING_TIME * u32::from(config.is_some_and(PoolConfig::is_tuned));
         let disruption = self
             .run
@@ -89,7 +97,7 @@ impl PoolRollout<'_> {
                 self.check_mirror(&name, releases).await?;
                 self.healthy_before(&name, health()).await
             })
-            .relying_on(&[Rank::HostedNode], pause);
+            .relying_on(&[Rank::PoolConfig, Rank::HostedNode], prepare);
         // A rollout that an earlier run started does not wait, and its nodes are not at rest.
         let ahead = (is_new || on_delete).then_some(&disruption);
         self.start(&name, &change, Some(approval), ahead).await?;
@@ -187,6 +195,9 @@ impl PoolRollout<'_> {
         }];
         let config = self.config_of(&pool.name);
         lines.extend(config.map(|config| format!("It {}.", config.describe())));
+        if config.is_some_and(PoolConfig::is_rolling) && change.held.is_some() {
+            lines.push("It is still rolling out another change: some nodes roll again.".to_owned());
+        }
         let about = Duration::from_secs(pool.rollout_time(self.pace.node_time).p50_seconds);
         lines.push(format!(
             "It has {}; this takes about {}.",

@@ -440,8 +440,8 @@ mod tests {
         );
         check(
             "windlass plan --to 4.18",
-            "--to is an option of eus-update, cluster-update, hosted-update; name one of them \
-             first",
+            "--to is an option of eus-update, cluster-update, release-mirror, vsphere-hardware, \
+             hosted-update; name one of them first",
             "windlass plan eus-update --help",
         );
         check(

@@ -7,7 +7,7 @@ use std::path::Path;
 use clap::{Arg, Command, FromArgMatches as _, Subcommand as _};
 use windlass_runner::Failure;
 
-use super::yaml::{FilePlace, YamlNode, suggestion};
+use super::yaml::{FilePlace, YamlNode, correction, suggestion};
 use crate::args::config::Config;
 use crate::args::usage;
 use crate::procedure::Procedure;
@@ -86,7 +86,9 @@ impl FileProcedure {
         let Some(argument) = arguments().find(|one| one.get_long() == Some(name)) else {
             let names: Vec<&str> = arguments().filter_map(Arg::get_long).collect();
             let fault = format!("{} has no option {name}", self.name());
-            return Err(entry.place.refuse(fault, suggestion(name, &names)));
+            let help = || format!("windlass plan {} --help", self.name());
+            let next = correction(name, &names).unwrap_or_else(help);
+            return Err(entry.place.refuse(fault, next));
         };
         let words = if argument.get_action().takes_values() {
             let word = |item| Ok(format!("--{name}={}", value(argument, item)?));

@@ -179,13 +179,18 @@ impl YamlNode {
 
 /// What to type instead of `word`.
 pub(crate) fn suggestion(word: &str, known: &[&str]) -> String {
+    correction(word, known).unwrap_or_else(|| match known.len() {
+        ..=40 => format!("use one of: {}", known.join(", ")),
+        _ => "correct the name".to_owned(),
+    })
+}
+
+/// Asks about the known word that this one is a slip away from.
+pub(crate) fn correction(word: &str, known: &[&str]) -> Option<String> {
     let plain = |text: &str| text.to_lowercase().replace(['-', '_'], "");
     let slips = |name: &str| strsim::damerau_levenshtein(&plain(word), &plain(name));
-    match known.iter().min_by_key(|name| slips(name)) {
-        Some(name) if slips(name) * 3 <= word.len() => format!("did you mean {name}?"),
-        _ if known.len() > 40 => "correct the name".to_owned(),
-        _ => format!("use one of: {}", known.join(", ")),
-    }
+    let nearest = known.iter().min_by_key(|name| slips(name))?;
+    (slips(nearest) * 3 <= word.len()).then(|| format!("did you mean {nearest}?"))
 }
 
 fn word_at(lines: &[&str], line: u64, column: u64) -> Option<String> {

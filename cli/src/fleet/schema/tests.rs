@@ -75,7 +75,14 @@ fn editors_accept(schema: &Value, text: &str) -> bool {
 }
 
 fn parsed(text: &str) -> Result<crate::procedure::Procedure, windlass_runner::Failure> {
-    let file = FleetFile::parse(Path::new("update.yaml"), text, None)?;
+    parsed_in(Path::new(""), text)
+}
+
+fn parsed_in(
+    directory: &Path,
+    text: &str,
+) -> Result<crate::procedure::Procedure, windlass_runner::Failure> {
+    let file = FleetFile::parse(&directory.join("update.yaml"), text, None)?;
     file.procedure.parse(&file.options, &Config::default())
 }
 
@@ -90,6 +97,10 @@ fn the_committed_schema_is_current() {
 #[test]
 fn every_example_is_valid_as_printed_and_with_its_settings_uncommented() {
     let schema = committed();
+    let directory = tempfile::tempdir().unwrap();
+    let change = "apiVersion: machineconfiguration.openshift.io/v1\nkind: KubeletConfig\n\
+                  metadata: {name: max-pods}\nspec: {kubeletConfig: {maxPods: 500}}\n";
+    std::fs::write(directory.path().join("chrony.yaml"), change).unwrap();
     for workflow in workflows().get_subcommands().map(Command::get_name) {
         let printed = example(workflow).unwrap();
         let is_setting = |rest: &&str| !rest.starts_with(' ') || rest.starts_with("  ");
@@ -97,7 +108,8 @@ fn every_example_is_valid_as_printed_and_with_its_settings_uncommented() {
         let whole = lines.map(|line| line.strip_prefix('#').filter(is_setting).unwrap_or(line));
         let whole = whole.collect::<Vec<_>>().join("\n");
         assert!(whole.contains("\nclusters:") && whole.contains("\n  hooks:"));
-        assert_eq!(parsed(&printed).unwrap().input().err(), None, "{printed}");
+        let procedure = parsed_in(directory.path(), &printed).unwrap();
+        assert_eq!(procedure.input().err(), None, "{printed}");
         assert_eq!(parsed(&whole).err(), None, "{whole}");
         assert!(editors_accept(&schema, &printed), "{printed}");
         assert!(editors_accept(&schema, &whole), "{whole}");

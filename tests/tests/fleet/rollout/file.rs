@@ -52,7 +52,7 @@ const MISTAKES: [(&str, &str, &str); 17] = [
     (
         "options: {journal: elsewhere}",
         "line 4: eus-update has no option journal",
-        "use one of",
+        "windlass plan eus-update --help",
     ),
     (
         "reason: x\noptions: {to: 4.18, accept-check: P12}",

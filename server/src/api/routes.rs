@@ -41,7 +41,7 @@ const ACTIONS: [(&str, &[&str]); 9] = [
     ("note", &["text"]),
 ];
 
-const SEE_DOCS: &str = "docs/api.md lists the routes and their fields";
+const SEE_DOCS: &str = "docs/serve.md lists the routes and their fields";
 
 pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
     let answer = route(tracker, call).await;

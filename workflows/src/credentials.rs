@@ -1,5 +1,5 @@
 //! Manual credentials: prepared once per minor release, before the control plane updates. Source:
-//! the vendor's "Updating clusters", chapter 7; docs/credentials.md lists the manual and automated
+//! the vendor's "Updating clusters", chapter 7; docs/eus-update.md lists the manual and automated
 //! steps.
 
 use windlass_activities::update::credentials::{

@@ -233,8 +233,8 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     found.judge(
         "credentials",
         "cloud credentials are ready for each release",
-        "prepare them as described in docs/credentials.md; the run asks before each update that \
-         needs it",
+        "prepare them as described under \"Cloud credentials\" in docs/eus-update.md; the run asks \
+         before each update that needs it",
     )
 }
 

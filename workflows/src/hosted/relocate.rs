@@ -1,7 +1,7 @@
 //! Moves a hosted cluster's control plane to another management cluster, while its nodes keep
 //! running. The source is stopped before its last backup, and never runs again once the target has
-//! started. Source: the vendor's "Hosted control planes", disaster recovery; docs/hosted-move.md
-//! explains the deviations.
+//! started. Source: the vendor's "Hosted control planes", disaster recovery; docs/hosted-backup.md
+//! has the details.
 
 use std::time::Duration;
 
@@ -200,7 +200,7 @@ impl Move {
         run.step(synced).await?;
         let text = format!(
             "{target} is a paused copy that shares its machines with the source. Do not unpause \
-             it, and delete it only as docs/hosted-move.md describes"
+             it, and delete it only as docs/hosted-backup.md describes"
         );
         let first = self.clone();
         let last = self.clone();
@@ -339,7 +339,7 @@ impl Move {
     fn retire_source(&self) -> WorkflowResult<()> {
         let text = format!(
             "the stopped control plane of {} is still on the source, and shares its machines with \
-             the one on the target. Do not unpause it, and delete it only as docs/hosted-move.md \
+             the one on the target. Do not unpause it, and delete it only as docs/hosted-backup.md \
              describes",
             self.run.cluster
         );

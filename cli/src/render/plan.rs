@@ -78,14 +78,9 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     } else {
         draw_steps(&mut text, plan, outline, layout.width);
     }
-    if let Some(calendar) = &plan.calendar {
-        let begins = plan
-            .steps
-            .first()
-            .and_then(|step| step.expected_at)
-            .unwrap_or_default();
+    if let Some(windows) = windows(plan) {
         text.push('\n');
-        text.push_str(&calendar::text(calendar, begins, 1, &placed(plan)));
+        text.push_str(&windows);
     }
     if !plan.restores.is_empty() {
         draw_temporary_changes(&mut text, plan, layout);
@@ -249,6 +244,14 @@ fn draw_resolved(text: &mut String, plan: &Plan) {
     for (pool, nodes) in &plan.nodes {
         text.line(format!("  nodes of {pool}: {}", names(nodes)));
     }
+}
+
+/// The plan's calendar: each window, and the steps that fall into it.
+pub(crate) fn windows(plan: &Plan) -> Option<String> {
+    let calendar = plan.calendar.as_ref()?;
+    let begins = plan.steps.first().and_then(|step| step.expected_at);
+    let begins = begins.unwrap_or_default();
+    Some(calendar::text(calendar, begins, 1, &placed(plan)))
 }
 
 fn placed(plan: &Plan) -> Vec<calendar::Planned> {

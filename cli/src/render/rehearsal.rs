@@ -40,6 +40,8 @@ pub(crate) struct Rehearsal {
     simulated_seconds: u64,
     steps: Vec<RehearsedStep>,
     planned: Comparison,
+    #[serde(skip)]
+    windows: Option<String>,
     reboots: BTreeMap<String, usize>,
     writes: BTreeMap<String, usize>,
     updates_asked_for: Vec<String>,
@@ -251,6 +253,7 @@ impl Rehearsal {
             simulated_seconds: end.since(view.state.started_at).as_secs(),
             steps: steps(view),
             planned: Comparison::of(plan, view),
+            windows: crate::render::plan::windows(plan),
             reboots,
             writes: grouped(writes),
             cloud_writes,
@@ -312,6 +315,10 @@ impl Rehearsal {
             ));
         }
         text.push_str(&self.planned.text(columns));
+        if let Some(windows) = &self.windows {
+            text.push_str("\nplanned ");
+            text.push_str(windows);
+        }
         if self.kind != RehearsalKind::Membership && !self.reboots.is_empty() {
             self.add_reboots(&mut text);
         }

@@ -40,6 +40,7 @@ mod kill;
 mod kubectl;
 mod kuryr;
 mod leases;
+mod manual;
 mod many_clusters;
 mod mirrors;
 mod network_away;

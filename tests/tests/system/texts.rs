@@ -332,20 +332,3 @@ mod tests {
         expect(&[(3, "Help of a command."), (7, "Help of an option")])
     );
 }
-
-#[test]
-fn the_readme_begins_with_two_commands_for_a_fresh_checkout() {
-    let first = include_str!("../../../README.md")
-        .split("```")
-        .nth(1)
-        .unwrap();
-    let commands: Vec<&str> = first
-        .trim()
-        .lines()
-        .map(|line| line.split('#').next().unwrap().trim())
-        .collect();
-    assert_eq!(
-        commands,
-        ["cargo run --release -- rehearse eus-update", "tests/run"]
-    );
-}

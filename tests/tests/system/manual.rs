@@ -1,0 +1,155 @@
+//! Checks the links, the index and the README of the manual.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// The text files under a directory. Recorded histories keep the texts of their release.
+fn texts(dir: &Path) -> Result<Vec<(PathBuf, String)>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        let is_output = dir.join("Cargo.toml").exists()
+            && ["target", "dist"].iter().any(|name| path.ends_with(name));
+        let is_recorded = dir.ends_with("histories") && path.is_dir();
+        if is_output || is_recorded || path.ends_with(".git") {
+            continue;
+        }
+        if path.is_dir() {
+            found.extend(texts(&path)?);
+        } else if path.is_file()
+            && let Ok(text) = String::from_utf8(fs::read(&path)?)
+        {
+            found.push((path, text));
+        }
+    }
+    Ok(found)
+}
+
+fn is_page(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "md")
+}
+
+/// The lines outside code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    let mut is_code = false;
+    page.lines().filter(move |line| {
+        let is_fence = line.trim_start().starts_with("```");
+        is_code ^= is_fence;
+        !is_code && !is_fence
+    })
+}
+
+/// The targets of a page's relative links.
+fn links(page: &str) -> impl Iterator<Item = &str> {
+    prose(page)
+        .flat_map(|line| line.split("](").skip(1))
+        .filter_map(|rest| rest.split(')').next())
+        .filter(|target| !target.contains("://"))
+}
+
+/// The anchors that GitHub gives to a page's headings.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for heading in prose(page).filter(|line| line.starts_with('#')) {
+        let words = heading.trim_start_matches('#').trim().to_lowercase();
+        let mut name = words.replace(' ', "-");
+        name.retain(|letter| letter.is_alphanumeric() || matches!(letter, '-' | '_'));
+        let mut anchor = name.clone();
+        let mut repeats = 0;
+        while !found.insert(anchor) {
+            repeats += 1;
+            anchor = format!("{name}-{repeats}");
+        }
+    }
+    found
+}
+
+/// Whether a link in the file `from` leads to a file, and to its heading if it names one.
+fn resolves(from: &Path, link: &str) -> bool {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = match file {
+        "" => from.to_owned(),
+        _ => from.with_file_name(file),
+    };
+    match anchor {
+        "" => target.exists(),
+        _ => fs::read_to_string(target).is_ok_and(|page| anchors(&page).contains(anchor)),
+    }
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_its_heading() -> Result<()> {
+    let readme = root().join("README.md");
+    assert!(resolves(&readme, "docs/install.md#with-cargo"));
+    assert!(!resolves(&readme, "docs/install.md#without-cargo"));
+    assert!(!resolves(&readme, "install.md"));
+    let mut broken = Vec::new();
+    for (path, page) in texts(&root())?.iter().filter(|(path, _)| is_page(path)) {
+        let name = path.strip_prefix(root())?.display();
+        let wrong = links(page).filter(|link| !resolves(path, link));
+        broken.extend(wrong.map(|link| format!("{name}: {link}")));
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn every_page_that_the_code_names_exists() -> Result<()> {
+    let mut missing = Vec::new();
+    for (path, text) in texts(&root())?.iter().filter(|(path, _)| !is_page(path)) {
+        let name = path.strip_prefix(root())?.display();
+        let pages = text.split("docs/").skip(1).filter_map(|rest| {
+            let stem = rest.find(|letter: char| !letter.is_alphanumeric() && letter != '-')?;
+            rest[stem..].starts_with(".md").then(|| &rest[..stem + 3])
+        });
+        let wrong = pages.filter(|page| !root().join("docs").join(page).exists());
+        missing.extend(wrong.map(|page| format!("{name}: {page}")));
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn the_index_lists_every_page() -> Result<()> {
+    let index = fs::read_to_string(root().join("docs/README.md"))?;
+    let files = links(&index).filter_map(|link| link.split('#').next());
+    let listed: Vec<&str> = files.chain(["README.md"]).collect();
+    let mut unlisted = texts(&root().join("docs"))?;
+    unlisted.retain(|(path, _)| is_page(path) && !listed.iter().any(|page| path.ends_with(page)));
+    let unlisted: Vec<&PathBuf> = unlisted.iter().map(|(path, _)| path).collect();
+    assert!(unlisted.is_empty(), "{unlisted:?}");
+    Ok(())
+}
+
+#[test]
+fn the_readme_begins_with_two_commands_for_a_fresh_checkout() -> Result<()> {
+    let readme = fs::read_to_string(root().join("README.md"))?;
+    let lines = readme.split("```").nth(1).unwrap().trim().lines();
+    let commands: Vec<&str> = lines
+        .map(|line| line.split('#').next().unwrap().trim())
+        .collect();
+    assert_eq!(
+        commands,
+        ["cargo run --release -- rehearse eus-update", "tests/run"]
+    );
+    Ok(())
+}
+
+#[test]
+fn the_readme_shows_what_a_rehearsal_prints() -> Result<()> {
+    let check = Command::new(root().join("scripts/readme"))
+        .arg("--check")
+        .arg(windlass_tests::windlass())
+        .output()?;
+    let why = String::from_utf8_lossy(&check.stderr);
+    assert!(check.status.success(), "{why}");
+    Ok(())
+}

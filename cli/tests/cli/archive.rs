@@ -160,7 +160,7 @@ fn tampering_is_reported_and_not_trusted() {
                 .collect()
         }),
         broken(|text| text[..text.len() - 100].to_owned()),
-        broken(|text| text.replacen("\"build\":\"0.1.0\"", "\"build\":\"0.2.0\"", 1)),
+        broken(|text| text.replacen("\"build\":\"", "\"build\":\"1", 1)),
         broken(|_| {
             "{\"windlass\":\"history\",\"format\":9,\"build\":\"9\",\"run\":\"019a48ba-e800-7000-8000-000011111111\"}\n"
                 .to_owned()

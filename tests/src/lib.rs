@@ -26,7 +26,7 @@ pub use bytes::{FuzzBudget, fuzz_reader};
 pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
 pub use dying::DyingJournal;
 pub use proof::{
-    Hooks, Proof, assert_rule, cancel_after_every_rejection, cancel_at_every_append,
+    Baseline, Hooks, Proof, assert_rule, cancel_after_every_rejection, cancel_at_every_append,
     crash_at_every_append, crash_before_every_effect, delay_every_step, fail_every_activity,
     lose_every_reply, on_paused_time, repeat_every_activity, undo_every_change,
 };

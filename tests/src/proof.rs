@@ -10,7 +10,7 @@ mod meddler;
 use std::future::Future;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -58,6 +58,8 @@ pub struct Hooks {
     /// Part of the error with which the run may give up when a change is undone, and the check of
     /// the cluster then.
     pub gives_up: Option<(&'static str, Check)>,
+    /// Where the proofs of one `proofs!` keep the undisturbed run, so that it runs once.
+    pub baseline: Option<&'static OnceLock<Baseline>>,
 }
 
 type Check = for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>;
@@ -71,12 +73,14 @@ impl Default for Hooks {
             away: Duration::ZERO,
             since: None,
             gives_up: None,
+            baseline: None,
         }
     }
 }
 
 /// An undisturbed run: the baseline for all others.
-struct Baseline {
+#[derive(Clone)]
+pub struct Baseline {
     effects: Vec<String>,
     /// Number of writes, including repeatable ones.
     writes: usize,
@@ -148,6 +152,13 @@ impl Proof {
     }
 
     fn baseline(&self) -> Baseline {
+        match self.hooks.baseline {
+            Some(shared) => shared.get_or_init(|| self.undisturbed()).clone(),
+            None => self.undisturbed(),
+        }
+    }
+
+    fn undisturbed(&self) -> Baseline {
         on_paused_time(async {
             let cluster = self.test_cluster(Vec::new());
             let attempts = Arc::new(Attempts {
@@ -267,10 +278,13 @@ macro_rules! proofs {
     (@tests $name:ident, $proof:expr, $($which:ident($($check:expr)?)),+) => {
         mod $name {
             use super::*;
+            static BASELINE: ::std::sync::OnceLock<$crate::Baseline> = ::std::sync::OnceLock::new();
             $(
                 #[test]
                 fn $which() {
-                    $crate::$which(&$proof $(, $check)?);
+                    let mut proof = $proof;
+                    proof.hooks.baseline = Some(&BASELINE);
+                    $crate::$which(&proof $(, $check)?);
                 }
             )+
         }

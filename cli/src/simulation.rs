@@ -344,7 +344,7 @@ fn network(text: &str) -> Result<NetworkPlugin, String> {
 
 /// Simulator errors have the form `problem: advice`.
 fn instructed(text: &str) -> Failure {
-    match text.split_once(": ") {
+    match text.rsplit_once("; ").or_else(|| text.split_once(": ")) {
         Some((what, advice)) => Failure::usage(format!("can't {what}"), advice),
         None => Failure::usage(text, "see `windlass sim --help`"),
     }

@@ -40,7 +40,6 @@ mod connect;
 pub mod copies;
 mod dry_run;
 mod dynamic;
-pub mod encoding;
 mod error;
 pub mod exec;
 mod external;

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
-use rustls::pki_types::pem::{Error as PemError, PemObject as _};
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio_rustls::TlsConnector;
+use windlass_input::limits::CERTIFICATES;
 
 use crate::error::{EtcdError, EtcdResult};
 use crate::options::EtcdTls;
@@ -21,6 +22,9 @@ const SYSTEM_BUNDLES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
+
+/// The parser's errors can quote the file, which may be a key.
+const NOT_PEM: &str = "it is not the expected kind of PEM file";
 
 pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
     let provider = Arc::new(crypto::ring::default_provider());
@@ -40,8 +44,8 @@ pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
         None => builder.with_no_client_auth(),
         Some((certificate, key)) => {
             let chain = certificates("ETCDCTL_CERT", certificate)?;
-            let secret = PrivateKeyDer::from_pem_file(key)
-                .map_err(|error| unreadable("ETCDCTL_KEY", key, &error))?;
+            let secret = PrivateKeyDer::from_pem_slice(&read("ETCDCTL_KEY", key)?)
+                .map_err(|_| unusable("ETCDCTL_KEY", key, NOT_PEM))?;
             builder
                 .with_client_auth_cert(chain, secret)
                 .map_err(|error| unusable("ETCDCTL_KEY", key, error))?
@@ -67,21 +71,19 @@ fn authorities(named: Option<&Path>) -> EtcdResult<RootCertStore> {
 }
 
 fn certificates(variable: &str, file: &Path) -> EtcdResult<Vec<CertificateDer<'static>>> {
-    let found: Vec<_> = CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect)
-        .map_err(|error| unreadable(variable, file, &error))?;
+    let found: Vec<_> = CertificateDer::pem_slice_iter(&read(variable, file)?)
+        .collect::<Result<_, _>>()
+        .map_err(|_| unusable(variable, file, NOT_PEM))?;
     if found.is_empty() {
         return Err(unusable(variable, file, "it contains no certificate"));
     }
     Ok(found)
 }
 
-/// The parser's errors can quote the file, which may be a key.
-fn unreadable(variable: &str, file: &Path, error: &PemError) -> EtcdError {
-    if let PemError::Io(error) = error {
-        return unusable(variable, file, error);
-    }
-    unusable(variable, file, "it is not the expected kind of PEM file")
+fn read(variable: &str, file: &Path) -> EtcdResult<Vec<u8>> {
+    CERTIFICATES
+        .read(file)
+        .map_err(|error| unusable(variable, file, error))
 }
 
 fn unusable(variable: &str, file: &Path, why: impl Display) -> EtcdError {

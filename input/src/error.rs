@@ -1,5 +1,6 @@
 //! Why an input is refused.
 
+use std::path::Path;
 use std::{fmt, io};
 
 use crate::spelling::close_to;
@@ -38,6 +39,12 @@ impl InputError {
     pub fn below(self, lines: u64) -> Self {
         let line = lines + self.line.unwrap_or(1);
         self.at(line)
+    }
+
+    /// `FILE line 3: FAULT`, or `FILE: FAULT`.
+    pub fn of_file(&self, path: &Path) -> String {
+        let colon = if self.line.is_some() { "" } else { ":" };
+        format!("{}{colon} {self}", path.display())
     }
 
     /// The refusal in a failed read, unless the system caused the failure.

@@ -8,6 +8,7 @@ use windlass_engine::control::{RESTORE_CHECK, Refusal};
 use windlass_engine::journal::{JournalError, private};
 use windlass_engine::remote::RemoteError;
 use windlass_etcd::EtcdError;
+use windlass_input::InputError;
 
 use crate::local_time;
 
@@ -57,6 +58,11 @@ impl Failure {
         }
     }
 
+    /// A file that is above its limit, or malformed.
+    pub fn input(path: &Path, error: &InputError) -> Self {
+        Self::usage(error.of_file(path), &error.advice)
+    }
+
     pub fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(FailureClass::Usage, message, next)
     }
@@ -67,6 +73,9 @@ impl Failure {
 
     /// An I/O error on a file or stream.
     pub fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
+        if let Some(refusal) = InputError::inside(error) {
+            return Self::input(path, refusal);
+        }
         let next = format!(
             "check that {} exists and that you have access to it, then retry",
             path.display()
@@ -292,6 +301,7 @@ impl From<ConnectError> for Failure {
         let kind = match &error {
             ConnectError::NoKubeconfig { .. }
             | ConnectError::BadKubeconfig { .. }
+            | ConnectError::MalformedKubeconfig { .. }
             | ConnectError::NoContext { .. }
             | ConnectError::UnknownContext { .. }
             | ConnectError::Nameless { .. }

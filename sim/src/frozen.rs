@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use windlass_input::InputError;
 
 use crate::api::ApiService;
 use crate::clock::SimClock;
@@ -31,18 +32,16 @@ pub struct FrozenCluster {
 
 /// A file whose objects can't be served.
 #[derive(Debug, thiserror::Error)]
-#[error("{}{}: {message}", path.display(), line.map(|line| format!(", line {line}")).unwrap_or_default())]
+#[error("{}", error.of_file(path))]
 pub struct FrozenError {
     path: PathBuf,
-    line: Option<u64>,
-    message: String,
-    advice: &'static str,
+    error: InputError,
 }
 
 impl FrozenError {
     /// The suggested fix.
-    pub fn advice(&self) -> &'static str {
-        self.advice
+    pub fn advice(&self) -> &str {
+        &self.error.advice
     }
 }
 
@@ -50,7 +49,10 @@ impl FrozenCluster {
     /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a
     /// snapshot, as YAML or JSON.
     pub fn load(path: &Path) -> Result<Self, FrozenError> {
-        let mut cluster = read::read(path)?;
+        let mut cluster = read::read(path).map_err(|error| FrozenError {
+            path: path.into(),
+            error,
+        })?;
         cluster.identify();
         Ok(cluster)
     }
@@ -69,16 +71,19 @@ impl FrozenCluster {
     }
 
     /// An API server with exactly these objects.
-    pub fn serve(&self, clock: SimClock) -> ApiService {
+    pub fn serve(self, clock: SimClock) -> ApiService {
+        let version = self.kubernetes();
+        let is_usual = |r: &ResourceType| ALL.iter().any(|usual| usual.same(r));
+        let is_all_usual = self.objects.iter().all(|(resource, _)| is_usual(resource));
         let store = Store::new(clock, 0);
-        for (resource, object) in &self.objects {
-            store.restore(resource, object.clone());
+        for (resource, object) in self.objects {
+            store.restore(resource, object);
         }
-        if (self.objects.iter()).any(|(r, _)| !ALL.iter().any(|usual| usual.same(r))) {
+        if !is_all_usual {
             store.serve(every());
         }
         let service = ApiService::new(store);
-        if let Some(version) = self.kubernetes() {
+        if let Some(version) = version {
             service.set_version(&version);
         }
         service

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
+use windlass_input::limits::HOOKS;
 
 use super::command::HookCommand;
 use super::context::{HOOK, HookPoint};
@@ -15,7 +16,6 @@ use super::wait::HookWait;
 use crate::parse::{duration, number, one_or_many, read_yaml};
 
 /// A plan has a limited number of steps.
-const MAX_HOOKS: usize = 50;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -82,8 +82,8 @@ impl Hooks {
         for entry in entries {
             let line = entry.referenced.line();
             let hook = entry.value.hook(folder).and_then(|hook| {
-                if hooks.all.len() == MAX_HOOKS {
-                    return Err(format!("there are more than {MAX_HOOKS} hooks; join some"));
+                if hooks.all.len() == HOOKS {
+                    return Err(format!("there are more than {HOOKS} hooks; join some"));
                 }
                 hook.check(&hooks.all).map(|()| hook)
             });

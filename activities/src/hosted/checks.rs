@@ -1,7 +1,8 @@
 //! The catalogue of checks for hosted clusters.
 
+use windlass_input::spelling::close_to;
+
 use crate::preflight::{Check, CheckFindings, NotAcceptable};
-use crate::text::spelling::close_to;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HostedCheck {

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Channel;
 use windlass_engine::ActivityError;
+use windlass_input::limits::{MIRROR_FILE, MIRROR_RELEASES};
+use windlass_input::{InputError, decode};
 
 use super::bad_source;
 use crate::registry::{Digest, Image};
@@ -16,10 +18,6 @@ use crate::registry::{Digest, Image};
 const FORMAT: u32 = 1;
 const INDEX: &str = "index.json";
 pub(super) const GRAPH: &str = "graph.json";
-
-/// For a file that is read into memory: the index, a manifest, or a layer with a payload.
-const MAX_READ_BYTES: u64 = 64 << 20;
-const MAX_RELEASES: usize = 32;
 
 /// Written last. It names no file, tag or component: those follow from a release's digest, which its
 /// signature covers.
@@ -147,17 +145,18 @@ pub(super) const AGAIN: &str = "run the command with --to-disk on this directory
      replaces only the bad files";
 
 fn parse_index(bytes: &[u8]) -> Result<DiskIndex, String> {
-    let invalid = |error| format!("is not an index of releases: {error}; {AGAIN}");
-    let value: serde_json::Value = serde_json::from_slice(bytes).map_err(invalid)?;
+    let invalid = |error: InputError| format!("is not an index of releases: {error}; {AGAIN}");
+    let text = decode(bytes.to_vec()).map_err(invalid)?;
+    let value: serde_json::Value = MIRROR_FILE.json(&text).map_err(invalid)?;
     if value["format"]
         .as_u64()
         .is_some_and(|it| it > FORMAT.into())
     {
         return Err("was written by a newer windlass; use that one".to_owned());
     }
-    let index: DiskIndex = serde_json::from_value(value).map_err(invalid)?;
-    if !(1..=MAX_RELEASES).contains(&index.releases.len()) {
-        return Err(format!("must name 1 to {MAX_RELEASES} releases"));
+    let index: DiskIndex = MIRROR_FILE.json(&text).map_err(invalid)?;
+    if !(1..=MIRROR_RELEASES).contains(&index.releases.len()) {
+        return Err(format!("must name 1 to {MIRROR_RELEASES} releases"));
     }
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if (index.channel.iter()).any(|channel| !channel.as_str().chars().all(is_plain)) {
@@ -175,12 +174,7 @@ fn open_regular(path: &Path) -> io::Result<File> {
 }
 
 fn read_small(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let count = (open_regular(path)?.take(MAX_READ_BYTES + 1)).read_to_end(&mut bytes)?;
-    if count as u64 > MAX_READ_BYTES {
-        return Err(io::Error::other("it is too large"));
-    }
-    Ok(bytes)
+    MIRROR_FILE.read_from(&mut open_regular(path)?)
 }
 
 /// The file appears whole or not at all.

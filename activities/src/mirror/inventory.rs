@@ -6,6 +6,7 @@ use futures::future::try_join_all;
 use serde_json::Value;
 use windlass_cluster::Cluster;
 use windlass_engine::ActivityError;
+use windlass_input::limits::MIRROR_FILE;
 
 use super::disk::{DiskIndex, MirrorDisk};
 use super::{MirrorRegistry, MirroredRelease, Transfer, bad_source};
@@ -97,7 +98,7 @@ impl<'a> Source<'a> {
         let [config, .., last] = &manifest.blobs[..] else {
             return Err(invalid("it has no layer"));
         };
-        let config = serde_json::from_slice(&disk.read(&config.digest)?);
+        let config = MIRROR_FILE.json(&String::from_utf8_lossy(&disk.read(&config.digest)?));
         let config: Value = config.map_err(|_| invalid("its config is not JSON"))?;
         let own = config["architecture"].as_str().unwrap_or_default();
         Ok(Payload {

@@ -3,21 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{BufRead, Read as _};
+use std::io::BufRead;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use windlass_cluster::views::nullable;
+use windlass_input::limits::{CATALOG, CATALOG_KEPT_BYTES, CATALOG_OBJECT, size_text};
+use windlass_input::{Document, Documents, InputError};
 
 use super::limit::{Limit, PROPERTY};
 use super::offer::{Bundle, Entry, PackageOffer};
-use crate::parse::read_yaml;
 use crate::update::release::Minor;
 
-const MIB: u64 = 1024 * 1024;
-const LARGEST_FILE: u64 = 4096 * MIB;
-const LARGEST_DOCUMENT: u64 = 64 * MIB;
+/// What a kept object or entry takes besides its texts.
+const ENTRY_BYTES: usize = 256;
 
 const RENDER_AGAIN: &str = "write it again with: opm render IMAGE > FILE";
 
@@ -36,13 +36,13 @@ pub struct Catalog {
 impl Catalog {
     /// The error starts with the line, if it has one.
     pub fn read(file: String, release: Minor, from: impl BufRead) -> Result<Self, String> {
-        let mut from = from.take(LARGEST_FILE);
+        let mut from = from.take(CATALOG.bytes + 1);
         let mut parts = Parts::default();
         let read = parts.read(&mut from);
         if from.limit() == 0 {
-            return Err("it has more than 4 GiB; check that this is the file you meant".to_owned());
+            return Err(CATALOG.too_large().into());
         }
-        read?;
+        read.map_err(|error| format!("{error}; {RENDER_AGAIN}"))?;
         Ok(Self {
             file,
             release,
@@ -81,6 +81,19 @@ struct ChannelEntry {
     skip_range: String,
 }
 
+impl ChannelEntry {
+    fn bytes(&self) -> usize {
+        let texts = [&self.name, &self.replaces, &self.skip_range];
+        let bytes = |text: &String| size_of::<String>() + text.len();
+        ENTRY_BYTES
+            + texts
+                .into_iter()
+                .chain(&self.skips)
+                .map(bytes)
+                .sum::<usize>()
+    }
+}
+
 #[derive(Deserialize)]
 struct BundleProperty<V> {
     #[serde(rename = "type")]
@@ -88,130 +101,96 @@ struct BundleProperty<V> {
     value: V,
 }
 
-/// What has been read so far. Channels and bundles are keyed by package and name.
+/// What has been read so far. Channels and bundles are keyed by package and name. A bundle has
+/// its size, because each entry gets a copy.
 #[derive(Default)]
 struct Parts {
     packages: BTreeMap<String, PackageOffer>,
     channels: BTreeMap<(String, String), Vec<ChannelEntry>>,
-    bundles: BTreeMap<(String, String), (Bundle, Limit)>,
+    bundles: BTreeMap<(String, String), (Bundle, Limit, usize)>,
+    kept_bytes: u64,
 }
 
 impl Parts {
-    fn read(&mut self, from: &mut impl BufRead) -> Result<(), String> {
-        let start = from.fill_buf().map_err(|error| error.to_string())?;
-        let text = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start);
-        let is_json = text.trim_ascii_start().starts_with(b"{");
-        let mark = start.len() - text.len();
-        from.consume(mark);
-        if is_json {
-            self.read_json(from)
-        } else {
-            self.read_yaml(from)
-        }
-    }
-
-    fn read_json(&mut self, from: &mut impl BufRead) -> Result<(), String> {
-        // Only this type of reader gives single bytes quickly.
-        let from = std::io::BufReader::new(from);
-        for object in serde_json::Deserializer::from_reader(from).into_iter() {
-            let object: CatalogObject<Box<RawValue>> = object.map_err(|error| {
-                let text = error.to_string();
-                let cause = match text.split(" at line ").next() {
-                    Some(cause) if !error.is_eof() => cause,
-                    Some(_) | None => "the file is cut off",
-                };
-                format!("line {}: {cause}; {RENDER_AGAIN}", error.line())
-            })?;
-            self.add(object);
+    fn read(&mut self, from: &mut dyn BufRead) -> Result<(), InputError> {
+        let mut documents = Documents::new(from, CATALOG_OBJECT)?;
+        while let Some(Document { text, lines_before }) = documents.read()? {
+            let located = |error: InputError| error.below(lines_before);
+            if documents.is_json {
+                self.add::<&RawValue>(CATALOG_OBJECT.json(&text).map_err(located)?)?;
+            } else {
+                self.add::<Value>(CATALOG_OBJECT.yaml(&text).map_err(located)?)?;
+            }
         }
         Ok(())
     }
 
-    fn read_yaml(&mut self, from: &mut impl BufRead) -> Result<(), String> {
-        let mut document = String::new();
-        let mut lines_before = 0;
-        let mut number = 0;
-        loop {
-            number += 1;
-            let start = document.len();
-            let room = LARGEST_DOCUMENT.saturating_sub(start as u64);
-            let read = from.by_ref().take(room).read_line(&mut document);
-            let read = read.map_err(|error| format!("line {number}: {error}; {RENDER_AGAIN}"))?;
-            if read as u64 == room {
-                return Err(format!(
-                    "line {number}: a document has more than 64 MiB; {RENDER_AGAIN}"
-                ));
-            }
-            if read == 0 || document[start..].trim_end() == "---" {
-                self.add_yaml(&document[..start], lines_before)?;
-                document.clear();
-                lines_before = number;
-            }
-            if read == 0 {
-                return Ok(());
-            }
+    fn keep(&mut self, bytes: usize) -> Result<(), InputError> {
+        self.kept_bytes += bytes as u64;
+        if self.kept_bytes > CATALOG_KEPT_BYTES {
+            let most = format!("{} of names and edges", size_text(CATALOG_KEPT_BYTES));
+            return Err(CATALOG.exceeded(&most));
         }
-    }
-
-    fn add_yaml(&mut self, document: &str, lines_before: usize) -> Result<(), String> {
-        let is_blank = |line: &str| line.trim().is_empty() || line.starts_with('#');
-        if document.lines().all(is_blank) {
-            return Ok(());
-        }
-        let object: CatalogObject<Value> = read_yaml(document).map_err(|error| {
-            let located = error
-                .strip_prefix("line ")
-                .and_then(|it| it.split_once(": "));
-            let (line, cause) = located.unwrap_or(("1", &error));
-            let line = lines_before + line.parse().unwrap_or(1);
-            let cause = cause.rsplit_once("; ").map_or(cause, |(cause, _)| cause);
-            format!("line {line}: {cause}; {RENDER_AGAIN}")
-        })?;
-        self.add(object);
         Ok(())
     }
 
-    fn add<V: Display>(&mut self, object: CatalogObject<V>) {
+    fn add<V: Display>(&mut self, object: CatalogObject<V>) -> Result<(), InputError> {
+        let own = ENTRY_BYTES + object.package.len() + object.name.len();
         let property = |kind: &str| {
             let found = object.properties.iter().find(|it| it.kind == kind);
             found.map(|it| it.value.to_string())
         };
         match object.schema.as_str() {
             "olm.package" => {
+                self.keep(own + object.default_channel.len())?;
                 let offer = self.packages.entry(object.name).or_default();
                 offer.default_channel = object.default_channel;
             }
             "olm.channel" => {
+                self.keep(
+                    own + object
+                        .entries
+                        .iter()
+                        .map(ChannelEntry::bytes)
+                        .sum::<usize>(),
+                )?;
                 let key = (object.package, object.name);
                 self.channels.insert(key, object.entries);
             }
             "olm.bundle" => {
-                let package = property("olm.package").and_then(|it| it.parse::<Value>().ok());
+                let package =
+                    property("olm.package").and_then(|it| CATALOG_OBJECT.json::<Value>(&it).ok());
                 let version = package.as_ref().and_then(|it| it["version"].as_str());
-                let limit = property(PROPERTY).map_or(Limit::None, |text| Limit::parse(&text));
+                let limit = property(PROPERTY);
+                let bytes =
+                    own + version.map_or(0, str::len) + limit.as_ref().map_or(0, String::len);
+                self.keep(bytes)?;
+                let limit = limit.map_or(Limit::None, |text| Limit::parse(&text));
                 if let Some(bundle) = Bundle::new(&object.name, version.unwrap_or_default()) {
                     let key = (object.package, object.name);
-                    self.bundles.insert(key, (bundle, limit));
+                    self.bundles.insert(key, (bundle, limit, bytes));
                 }
             }
             _ => {}
         }
+        Ok(())
     }
 
     fn join(mut self) -> Result<BTreeMap<String, PackageOffer>, String> {
         if self.channels.is_empty() {
             return Err(format!("it has no channel of any operator; {RENDER_AGAIN}"));
         }
-        for ((package, channel), listed) in self.channels {
+        for ((package, channel), listed) in std::mem::take(&mut self.channels) {
             let entry = |listed: ChannelEntry| {
                 let key = (package.clone(), listed.name);
-                let (bundle, limit) = self.bundles.get(&key).cloned().ok_or_else(|| {
+                let (bundle, limit, bytes) = self.bundles.get(&key).cloned().ok_or_else(|| {
                     format!(
                         "channel {channel} of {package} lists {}, but no bundle gives its version; \
                          {RENDER_AGAIN}",
                         key.1
                     )
                 })?;
+                self.keep(bytes)?;
                 Ok(Entry {
                     bundle,
                     replaces: listed.replaces,

@@ -1,6 +1,6 @@
 //! Lenient matching and natural sorting of node names.
 
-use crate::text::spelling::close_to;
+use windlass_input::spelling::close_to;
 
 /// Maximum names listed; the rest are counted.
 const MAX_LISTED: usize = 8;

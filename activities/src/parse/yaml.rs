@@ -1,4 +1,4 @@
-//! Parses YAML, with errors phrased in the file's terms.
+//! Lenient forms of values in YAML.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -8,142 +8,12 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{
     DeserializeOwned, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor,
 };
-use serde_saphyr::{Error, Options};
-
-use crate::text::spelling::close_to;
+use windlass_input::limits::HAND_WRITTEN;
 
 /// Parses a YAML file. The error gives the line, the field and, after the last semicolon, a
 /// suggestion.
 pub(crate) fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    let mut options = Options::default();
-    options.with_snippet = false;
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
-        let line = error.location().map_or(1, |at| at.line());
-        let error = error.without_snippet();
-        if matches!(error, Error::Eof { .. }) {
-            return "it is empty; write something into it, or leave it out".to_owned();
-        }
-        format!(
-            "line {line}: {}",
-            describe(error, &YamlLocation::of(error, text))
-        )
-    })
-}
-
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the library has sixty kinds of errors, and words for the others"
-)]
-fn describe(error: &Error, place: &YamlLocation) -> String {
-    let YamlLocation { field, value } = place;
-    match error {
-        Error::SerdeUnknownField {
-            field, expected, ..
-        } => {
-            format!(
-                "there is no field `{field}` here; {}",
-                instead(field, expected)
-            )
-        }
-        Error::SerdeUnknownVariant {
-            variant, expected, ..
-        } => {
-            format!(
-                "{variant:?} is not known here; {}",
-                instead(variant, expected)
-            )
-        }
-        Error::SerdeMissingField { field, .. } => format!("`{field}` is missing; add it"),
-        Error::NullIntoString { .. } => format!("{field} is empty; fill it in, or remove the line"),
-        Error::InvalidScalar { .. } => {
-            format!("{field} can't be {value}; write a whole number that makes sense there")
-        }
-        Error::DuplicateMappingKey { .. } => format!("{field} is there twice; keep one of them"),
-        Error::MultipleDocuments { .. } => "a second document begins here; keep one".to_owned(),
-        Error::Unexpected {
-            expected: "sequence start",
-            ..
-        } => format!("{field} must be a list; begin each entry with a dash"),
-        Error::Unexpected {
-            expected: "mapping start",
-            ..
-        } => {
-            format!("{field} must have fields of its own; write them as in `name: value`")
-        }
-        Error::Unexpected {
-            expected: "string scalar",
-            ..
-        } => format!("{field} must be one text; write it without brackets"),
-        Error::SerdeInvalidType { .. } | Error::SerdeInvalidValue { .. } => {
-            format!("{field} can't be {value}; the pages in docs/ show how it is written")
-        }
-        Error::Message { msg, .. } if msg.contains("; ") => msg.clone(),
-        Error::Message { msg, .. } => format!("{msg}; correct that"),
-        other => {
-            let text = other.to_string();
-            let cause = text.split(" at line ").next().unwrap_or_default();
-            format!("this is not YAML: {cause}; check the indentation, the quotes and the colons")
-        }
-    }
-}
-
-/// Suggests the closest known name, or all if none is close.
-fn instead(name: &str, known: &[&str]) -> String {
-    match close_to(name, known.iter().copied()).first() {
-        Some(close) => format!("did you mean `{close}`?"),
-        None => format!("known are {}", known.join(", ")),
-    }
-}
-
-/// An error location for display.
-struct YamlLocation {
-    /// The quoted field name, or a generic term.
-    field: String,
-    value: String,
-}
-
-impl YamlLocation {
-    fn of(error: &Error, text: &str) -> Self {
-        let (line, column) = error
-            .location()
-            .map_or((1, 1), |at| (at.line(), at.column()));
-        let line = text
-            .lines()
-            .nth(usize::try_from(line).unwrap_or(1).saturating_sub(1))
-            .unwrap_or_default();
-        let split = line
-            .char_indices()
-            .nth(usize::try_from(column).unwrap_or(1).saturating_sub(1))
-            .map_or(line.len(), |(at, _)| at);
-        let (before, at) = line.split_at(split);
-        // The error points at either a field or its value.
-        let named = |text: &str| {
-            let name = text
-                .trim_end()
-                .strip_suffix(':')?
-                .rsplit([' ', '{', ',', '-'])
-                .next()?
-                .trim_matches(['"', '\'']);
-            (!name.is_empty()).then(|| format!("`{name}`"))
-        };
-        // A missing value is located at its colon.
-        let own = at
-            .find(':')
-            .and_then(|colon| named(&line[..=split + colon]));
-        let field = named(before).or(own).unwrap_or_else(|| "this".to_owned());
-        let value = at
-            .split([',', '}', ']', '#'])
-            .next()
-            .unwrap_or_default()
-            .trim();
-        let value = value
-            .split_once(": ")
-            .map_or(value, |(_, value)| value.trim());
-        Self {
-            field,
-            value: value.to_owned(),
-        }
-    }
+    Ok(HAND_WRITTEN.yaml(text)?)
 }
 
 /// Reads a list, or one entry without its dash.
@@ -214,8 +84,6 @@ mod tests {
         days: Vec<String>,
         #[serde(default)]
         doors: u8,
-        #[serde(default)]
-        shelves: Vec<String>,
     }
 
     #[test]
@@ -235,59 +103,10 @@ mod tests {
     }
 
     #[test]
-    fn errors_use_the_files_own_terms() {
-        let check = |text: &str, expect: &str| {
-            assert_eq!(read_yaml::<Shop>(text).unwrap_err(), expect, "{text}");
-        };
-        check(
-            "days: sat\nname:\n",
-            "line 2: `name` is empty; fill it in, or remove the line",
-        );
-        check("days: sat\n", "line 1: `name` is missing; add it");
-        check(
-            "name: x\ndoor: 2\n",
-            "line 2: there is no field `door` here; did you mean `doors`?",
-        );
-        check(
-            "name: x\nroof: 2\n",
-            "line 2: there is no field `roof` here; known are name, days, doors, shelves",
-        );
-        check(
-            "name: x\ndoors: two # or so\n",
-            "line 2: `doors` can't be two; write a whole number that makes sense there",
-        );
-        check(
-            "{name: x, doors: 300}",
-            "line 1: `doors` can't be 300; write a whole number that makes sense there",
-        );
-        check(
-            "name: x\nshelves: 5\n",
-            "line 2: `shelves` must be a list; begin each entry with a dash",
-        );
-        check(
-            "name: x\ndays: 1.5\n",
-            "line 2: `days` can't be 1.5; the pages in docs/ show how it is written",
-        );
-        check(
-            "name: [x]\n",
-            "line 1: `name` must be one text; write it without brackets",
-        );
-        check(
-            "name: x\nname: y\n",
-            "line 2: `name` is there twice; keep one of them",
-        );
-        check(
-            "- x\n",
-            "line 1: this must have fields of its own; write them as in `name: value`",
-        );
-        check(
-            "# nothing\n",
-            "it is empty; write something into it, or leave it out",
-        );
-        let said = read_yaml::<Shop>("name: x\n\tdoors: 2\n").unwrap_err();
-        assert!(
-            said.contains(": this is not YAML: ") && said.contains("tab"),
-            "{said}"
+    fn an_entry_of_another_kind_is_named() {
+        assert_eq!(
+            read_yaml::<Shop>("name: x\ndays: 1.5\n").unwrap_err(),
+            "line 2: `days` can't be 1.5; the pages in docs/ show how it is written"
         );
     }
 }

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use windlass_cluster::views::hosted::HostedCluster;
+use windlass_input::spelling::close_to;
 
 use super::{AcceptedCheck, Check, CheckVerdict, Facts, OptionalRead, Preflight, judge};
 use crate::hosted::checks::HostedCheck;
 use crate::network::check::NETWORK_CHECKS;
 use crate::ovn::check::CENTRAL_CHECKS;
-use crate::text::spelling::close_to;
 use crate::vsphere::VSPHERE_CHECKS;
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use windlass_input::spelling::close_to;
+
 use super::{Check, CheckVerdict, NotAcceptable, PlanFindings};
-use crate::text::spelling::close_to;
 
 /// The check ID of each blocker that can be accepted, by its line. Older reports have none.
 pub type CheckIds = BTreeMap<String, String>;

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::shell::quote;
+use windlass_input::limits::LOGIN;
 
 use super::Repository;
 
@@ -77,11 +78,10 @@ struct AuthEntry {
 impl Logins {
     /// Earlier files win. The error quotes nothing of the text.
     pub(super) fn add(&mut self, path: &str, text: &str) -> Result<(), String> {
-        let file: AuthFile = serde_json::from_str(text).map_err(|error| {
+        let file: AuthFile = LOGIN.json(text).map_err(|error| {
             format!(
-                "the auth file {path} is not valid at line {}; `podman login --authfile FILE HOST` \
-                 writes one",
-                error.line()
+                "the auth file {path} is not valid at {error}; `podman login --authfile FILE HOST` \
+                 writes one"
             )
         })?;
         for (key, entry) in file.auths {

@@ -1,6 +1,7 @@
 //! Image manifests and lists of them, in Docker's format and in OCI's.
 
 use serde::Deserialize;
+use windlass_input::limits::MIRROR_FILE;
 
 use super::Digest;
 
@@ -35,8 +36,9 @@ struct Document {
 
 impl Manifest {
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let document: Document = serde_json::from_slice(bytes)
-            .map_err(|error| format!("it is not a manifest (line {})", error.line()))?;
+        let document: Document = MIRROR_FILE
+            .json(&String::from_utf8_lossy(bytes))
+            .map_err(|error| format!("it is not a manifest ({error})"))?;
         let children = document.manifests.into_iter().flatten();
         let layers = document.layers.into_iter().flatten();
         let manifest = Self {

@@ -7,7 +7,7 @@ use flate2::read::MultiGzDecoder;
 use semver::Version;
 use serde::Deserialize;
 use serde_json::Value;
-use serde_saphyr::{DuplicateKeyPolicy, Options};
+use windlass_input::limits::{MANIFEST, MIRROR_FILE};
 
 use super::{Image, Registries, RegistryError, Repository};
 
@@ -101,7 +101,8 @@ impl Payload {
             text.ok_or_else(|| format!("it has no {DIRECTORY}{name}"))
         };
         let references = take("image-references")?;
-        let metadata: Metadata = serde_json::from_str(&take("release-metadata")?)
+        let metadata: Metadata = MIRROR_FILE
+            .json(&take("release-metadata")?)
             .map_err(|error| format!("its release-metadata is not valid: {error}"))?;
         let version = (metadata.version.parse())
             .map_err(|_| format!("its version {:?} is not valid", metadata.version))?;
@@ -109,9 +110,7 @@ impl Payload {
         let mut objects: Vec<Value> = Vec::new();
         for (name, text) in &files {
             // The vendor's ConfigMap of keys names its namespace twice.
-            let mut options = Options::default();
-            options.duplicate_keys = DuplicateKeyPolicy::LastWins;
-            let documents = serde_saphyr::from_multiple_with_options::<Value>(text, options);
+            let documents = MANIFEST.lenient_yaml_documents::<Value>(text);
             objects.extend(documents.map_err(|_| format!("its {name:?} is not valid YAML"))?);
         }
         Ok(Self {
@@ -156,7 +155,8 @@ fn relevant_files(layer: &[u8]) -> std::io::Result<BTreeMap<String, String>> {
 }
 
 fn components(references: &str) -> Result<BTreeMap<String, Image>, String> {
-    let stream: Value = serde_json::from_str(references)
+    let stream: Value = MIRROR_FILE
+        .json(references)
         .map_err(|error| format!("its image-references is not valid: {error}"))?;
     let component = |tag: &Value| {
         let name = tag["name"].as_str().unwrap_or_default();

@@ -4,4 +4,3 @@ pub(crate) mod bytes;
 pub(crate) mod list;
 pub(crate) mod plural;
 pub(crate) mod requests;
-pub(crate) mod spelling;

@@ -9,6 +9,8 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Channel;
 use windlass_cluster::views::ConditionalRisk;
+use windlass_input::InputError;
+use windlass_input::limits::{self, GRAPH_RELEASES, count_text};
 
 use crate::update::release::{Minor, Release};
 
@@ -37,7 +39,7 @@ struct ConditionalEdges {
     risks: Vec<ConditionalRisk>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 struct NamedEdge {
     from: String,
     to: String,
@@ -94,6 +96,15 @@ fn advice_text(advice: &[String]) -> String {
 }
 
 impl UpdateGraph {
+    fn parse(json: &str) -> Result<Self, InputError> {
+        let graph: Self = limits::GRAPH.json(json)?;
+        if graph.nodes.len() > GRAPH_RELEASES {
+            let most = format!("{} releases", count_text(GRAPH_RELEASES));
+            return Err(limits::GRAPH.exceeded(&most));
+        }
+        Ok(graph)
+    }
+
     /// Finds a path through each intermediate minor, choosing the newest release that leads on. The
     /// cluster's recommendations apply only to the first hop.
     pub fn path(
@@ -106,7 +117,7 @@ impl UpdateGraph {
             .index_of(from)
             .ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
         let minors = Minor::of(from).path_to(target);
-        let Some(found) = self.way(start, &minors, allowed) else {
+        let Some(found) = self.way(start, &minors, allowed, &mut BTreeSet::new()) else {
             return Err(NoPath::NoEdges {
                 from: from.clone(),
                 target,
@@ -166,7 +177,14 @@ impl UpdateGraph {
     }
 
     /// One release per minor, each reachable from the previous one; `None` if `minors` is empty.
-    fn way(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Option<Vec<usize>> {
+    /// The releases in `tried` have led nowhere.
+    fn way(
+        &self,
+        start: usize,
+        minors: &[Minor],
+        allowed: Allowed<'_>,
+        tried: &mut BTreeSet<usize>,
+    ) -> Option<Vec<usize>> {
         let (first, rest) = minors.split_first()?;
         let later = Allowed {
             judged: &[],
@@ -177,8 +195,10 @@ impl UpdateGraph {
             .find_map(|next| {
                 let onward = if rest.is_empty() {
                     Vec::new()
+                } else if tried.insert(next) {
+                    self.way(next, rest, later, tried)?
                 } else {
-                    self.way(next, rest, later)?
+                    return None;
                 };
                 Some([vec![next], onward].concat())
             })
@@ -292,10 +312,11 @@ impl UpdateGraph {
             judged: &[],
             ..allowed
         };
+        let mut tried = BTreeSet::new();
         let nearer = self
             .next(start, here, allowed)
             .into_iter()
-            .find(|near| self.way(*near, minors, later).is_some());
+            .find(|near| self.way(*near, minors, later, &mut tried).is_some());
         let update = nearer.map(|near| {
             format!(
                 "update to {} first; there is a path from there",

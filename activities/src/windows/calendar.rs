@@ -1,6 +1,7 @@
 //! Parses, validates and queries calendars.
 
 use serde::{Deserialize, Serialize};
+use windlass_input::limits::{CALENDAR_DATES, CALENDAR_SLOTS};
 
 use super::flags::refuse_more_days;
 use super::text::{TimeOfDay, days_ahead};
@@ -36,11 +37,6 @@ pub struct Calendar {
     )]
     pub blackouts: Vec<Blackout>,
 }
-
-/// More would be unmanageable. Searching two years of this many hourly slots takes a second.
-const SLOTS: usize = 30;
-/// One per day for two years, with a margin.
-const SINGLE: usize = 1000;
 
 /// Maximum one-off windows listed; more are counted.
 const MAX_LISTED: usize = 5;
@@ -118,9 +114,9 @@ impl Calendar {
             return Err(CalendarError::Empty);
         }
         let counts = [
-            ("slots", self.slots.len(), SLOTS),
-            ("single windows", self.once.len(), SINGLE),
-            ("blackouts", self.blackouts.len(), SINGLE),
+            ("slots", self.slots.len(), CALENDAR_SLOTS),
+            ("single windows", self.once.len(), CALENDAR_DATES),
+            ("blackouts", self.blackouts.len(), CALENDAR_DATES),
         ];
         match counts.into_iter().find(|(_, count, limit)| count > limit) {
             Some((what, count, limit)) => Err(CalendarError::TooMany { what, count, limit }),

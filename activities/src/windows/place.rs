@@ -30,8 +30,11 @@ impl Placement {
 impl Calendar {
     /// The earliest start at or after `at` where `need` fits in one window.
     pub fn place(&self, at: Timestamp, need: Duration) -> Result<Placement, CalendarError> {
-        self.first_from(at)?;
+        let mut longest = self.first_from(at)?;
         let fits = |window: Window| {
+            if usable(window, at) > usable(longest, at) {
+                longest = window;
+            }
             let begin_at = at.max(window.begins);
             let latest_start = Timestamp::from_micros(
                 window
@@ -45,9 +48,13 @@ impl Calendar {
                 latest_start,
             })
         };
-        self.windows_from(at)
-            .find_map(fits)
-            .map_or_else(|| Err(self.too_short(at, need)), Ok)
+        let placement = self.windows_from(at).find_map(fits);
+        placement.ok_or_else(|| CalendarError::NeverFits {
+            needed: need,
+            longest: usable(longest, at),
+            opens: self.local_text(at.max(longest.begins)),
+            window: longest,
+        })
     }
 
     /// The window that is open at `at` or the first to open later; if there is none, why.
@@ -84,23 +91,6 @@ impl Calendar {
             .map(|window| usable(window, at))
             .max()
             .unwrap_or_default()
-    }
-
-    fn too_short(&self, at: Timestamp, needed: Duration) -> CalendarError {
-        let window = self
-            .windows_from(at)
-            .reduce(|a, b| if usable(b, at) > usable(a, at) { b } else { a });
-        let window = window.unwrap_or(Window {
-            begins: at,
-            ends: at,
-        });
-        let opens = self.local_text(at.max(window.begins));
-        CalendarError::NeverFits {
-            needed,
-            longest: usable(window, at),
-            opens,
-            window,
-        }
     }
 
     /// Converts to the calendar's zone, or UTC if the zone is unknown.

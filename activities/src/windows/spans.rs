@@ -1,8 +1,10 @@
 //! Expands a calendar into concrete windows.
 
-use std::iter::Peekable;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
 
-use chrono::{Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
+use chrono::{Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike as _};
 use chrono_tz::Tz;
 use croner::Direction;
 use serde::{Deserialize, Serialize};
@@ -51,7 +53,15 @@ impl Calendar {
         let zone = zone(&self.zone).ok();
         let closed = zone.map(|zone| self.closed(zone)).unwrap_or_default();
         let open = zone.into_iter().flat_map(move |zone| self.open(zone, at));
-        open.flat_map(move |window| cut(window, &closed))
+        let mut over = 0;
+        let parts = move |window: Window| {
+            let is_over = |(span, _): &(Window, _)| span.ends <= window.begins;
+            while closed.get(over).is_some_and(is_over) {
+                over += 1;
+            }
+            cut(window, &closed[over..])
+        };
+        open.flat_map(parts)
             .filter(move |entry| entry.window.ends > at)
     }
 
@@ -132,26 +142,42 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
         RecurringWindow::Cron { cron, length } => {
             let length = TimeDelta::from_std(*length).unwrap_or_default();
             // The expression uses wall-clock time, so evaluate it in a zone without DST.
-            let opens = cron
-                .pattern
-                .iter_from(first.and_time(NaiveTime::MIN).and_utc(), Direction::Forward);
-            let opens = opens
-                .map(|at| at.naive_utc())
-                .take_while(move |at| at.date() <= last);
+            let is_open = move |at: &NaiveDateTime| {
+                matches!(cron.pattern.is_time_matching(&at.and_utc()), Ok(true))
+            };
+            let start = first.and_time(NaiveTime::MIN).and_utc();
+            let next = cron.pattern.iter_from(start, Direction::Forward).next();
+            // It opens at the same times on each of its days, so only days need to be searched.
+            let hours = (0..24).filter_map(|hour| next?.naive_utc().with_hour(hour));
+            let times: Vec<NaiveTime> = hours.filter(is_open).map(|at| at.time()).collect();
+            let days = first.iter_days().take_while(move |day| *day <= last);
+            let opens = days.flat_map(move |day| {
+                let all: Vec<_> = times.iter().map(|time| day.and_time(*time)).collect();
+                if all.first().is_some_and(is_open) {
+                    all
+                } else {
+                    Vec::new()
+                }
+            });
             Box::new(opens.filter_map(move |from| Some((from, from.checked_add_signed(length)?))))
         }
     }
 }
 
 /// The spans of sorted sources, in the order in which they begin.
-fn in_order(sources: Vec<Spans<'_>>) -> impl Iterator<Item = Span<NaiveDateTime>> {
-    let mut sources: Vec<Peekable<Spans>> = sources.into_iter().map(Iterator::peekable).collect();
+fn in_order(mut sources: Vec<Spans<'_>>) -> impl Iterator<Item = Span<NaiveDateTime>> {
+    let firsts = sources.iter_mut().enumerate();
+    let mut heads: BinaryHeap<_> = firsts
+        .filter_map(|(index, source)| Some(Reverse((source.next()?, index))))
+        .collect();
     std::iter::from_fn(move || {
-        let next = sources
-            .iter_mut()
-            .filter_map(|source| Some((*source.peek()?, source)));
-        next.min_by_key(|(span, _)| *span)
-            .and_then(|(_, source)| source.next())
+        let mut head = heads.peek_mut()?;
+        let Reverse((span, index)) = *head;
+        match sources[index].next() {
+            Some(next) => *head = Reverse((next, index)),
+            None => drop(PeekMut::pop(head)),
+        }
+        Some(span)
     })
 }
 
@@ -189,7 +215,8 @@ fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry
     };
     for (span, blackout) in closed
         .iter()
-        .filter(|(span, _)| span.begins < window.ends && span.ends > window.begins)
+        .take_while(|(span, _)| span.begins < window.ends)
+        .filter(|(span, _)| span.ends > window.begins)
     {
         add(from, span.begins, None);
         add(
@@ -198,6 +225,9 @@ fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry
             Some(*blackout),
         );
         from = from.max(span.ends);
+        if from >= window.ends {
+            break;
+        }
     }
     add(from, window.ends, None);
     entries

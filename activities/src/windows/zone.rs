@@ -2,9 +2,9 @@
 
 use chrono::{DateTime, LocalResult, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _, Utc};
 use chrono_tz::{TZ_VARIANTS, Tz};
+use windlass_input::spelling::distance;
 
 use super::CalendarError;
-use crate::text::spelling::distance;
 
 pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {
     name.parse().map_err(|_| CalendarError::UnknownZone {

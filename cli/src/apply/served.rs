@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use futures::future::LocalBoxFuture;
 use windlass_engine::RunId;
 use windlass_engine::control::{Action, Request};
+use windlass_input::files_in;
 use windlass_runner::{Failure, ReplicaOptions, Started};
 use windlass_server::{
     ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
@@ -227,15 +228,10 @@ impl MaintenanceFiles for FilesOnDisk {
 
 /// The files of a mounted `ConfigMap` are links into a hidden directory.
 fn yaml_files(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    for entry in std::fs::read_dir(directory)? {
-        let entry = entry?;
-        let path = entry.path();
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+    files_in(directory, &|path| {
+        let name = path.file_name().unwrap_or_default();
+        let is_hidden = name.as_encoded_bytes().starts_with(b".");
         let ending = path.extension().unwrap_or_default().to_ascii_lowercase();
-        if !is_hidden && (ending == "yaml" || ending == "yml") && path.is_file() {
-            paths.push(path);
-        }
-    }
-    Ok(paths)
+        !is_hidden && (ending == "yaml" || ending == "yml") && path.is_file()
+    })
 }

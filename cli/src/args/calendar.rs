@@ -30,7 +30,7 @@ impl CalendarArgs {
             return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name())
                 .map_err(|error| refuse(&error));
         };
-        let text = text_file::read_yaml(path, "the maintenance windows")?;
+        let text = text_file::read(path, "the maintenance windows")?;
         let calendar =
             Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
         calendar
@@ -133,7 +133,7 @@ mod tests {
             &["--windows", &path(&large)],
             FailureClass::Usage,
             &format!(
-                "{} is too large for the maintenance windows: it has more than 256 KiB",
+                "{}: it has more than 256 KiB, the limit for hand-written files",
                 path(&large)
             ),
             "check that this is the file you meant",

@@ -10,6 +10,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, ValueEnum as _};
 use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
+use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, local_time};
 
@@ -162,7 +163,7 @@ impl Config {
                 ..Self::default()
             });
         }
-        Self::parse(&path, &text_file::read_yaml(&path, "the settings")?)
+        Self::parse(&path, &text_file::read(&path, "the settings")?)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
@@ -432,9 +433,9 @@ fn top_level(path: &Path, text: &str) -> Result<Map<String, Value>, Failure> {
     let file = if text.lines().all(is_comment) {
         Ok(Value::Null)
     } else {
-        serde_saphyr::from_str(text)
+        HAND_WRITTEN.yaml(text)
     };
-    let file = file.map_err(|error| text_file::not_yaml(path, text, &error))?;
+    let file = file.map_err(|error| Failure::input(path, &error))?;
     match file {
         Value::Null => Ok(Map::new()),
         Value::Object(file) => Ok(file),

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use windlass_cluster::PlainHttp;
+use windlass_input::limits::LOGIN;
 use windlass_runner::Failure;
 use windlass_runner::report::format;
 use windlass_server::notify::{
     Destination, NotifyEvent, NotifyTarget, SEND_LIMIT, WebhookAddress, WebhookKeys,
 };
-
-use crate::files::text_file;
 
 pub(crate) const KEY: &str = "notify.targets";
 
@@ -173,9 +172,9 @@ impl SecretSource {
     fn read(&self) -> Result<String, String> {
         let text = match self {
             Self::Inline(text) => text.clone(),
-            Self::File(path) => {
-                text_file::read(path, "the secret").map_err(|failure| failure.message)?
-            }
+            Self::File(path) => LOGIN
+                .text(path)
+                .map_err(|error| Failure::io("reading the secret in", path, &error).message)?,
             Self::Variable(name) => std::env::var(name)
                 .map_err(|_| format!("the environment variable {name} is not set"))?,
         };

@@ -2,6 +2,7 @@
 
 use windlass_engine::Json;
 use windlass_engine::control::Action;
+use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::Failure;
 
 use crate::app::App;
@@ -46,9 +47,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
 }
 
 fn json(text: &str) -> Result<Json, Failure> {
-    serde_json::from_str(text).map_err(|e| {
+    HAND_WRITTEN.json(text).map_err(|e| {
         Failure::usage(
-            format!("--result is not valid JSON: {e}"),
+            format!("--result is not valid JSON: {}", e.fault),
             "quote it as one word, as in: --result '{}'",
         )
     })

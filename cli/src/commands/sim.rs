@@ -209,13 +209,13 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
         ));
     }
     let _claim = claim(&args.dir)?;
+    let count = cluster.len();
     let service = cluster.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
     let server = SimServer::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
     let what = format!(
-        "serving {} objects, without controllers, at https://{}",
-        cluster.len(),
+        "serving {count} objects, without controllers, at https://{}",
         server.address()
     );
     introduce(app, server.kubeconfig(), &what)?;

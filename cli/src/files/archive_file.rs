@@ -1,12 +1,13 @@
 //! Reads exported histories and checks who signed them.
 
-use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Read as _};
 use std::path::Path;
 
 use windlass_cluster::shell::quote;
 use windlass_engine::Record;
 use windlass_engine::archive::{self, Archive, ReadError};
+use windlass_input::Limit;
+use windlass_input::limits::EXPORT;
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
@@ -75,19 +76,33 @@ const NO_EXPORT: &str = "name a file that `windlass export RUN FILE` has written
 
 /// Streams an export's events. They are valid only if the whole read succeeds.
 pub(crate) fn read(path: &Path, each: &mut dyn FnMut(Record)) -> Result<Archive, Failure> {
-    let file = File::open(path).map_err(|e| {
+    let mut endless = EXPORT;
+    endless.bytes = u64::MAX;
+    read_within(endless, path, each)
+}
+
+fn read_within(
+    limit: Limit,
+    path: &Path,
+    each: &mut dyn FnMut(Record),
+) -> Result<Archive, Failure> {
+    let file = limit.open(path).map_err(|e| {
         if e.kind() == std::io::ErrorKind::NotFound {
             return Failure::not_found(format!("there is no file {}", path.display()), NO_EXPORT);
         }
         Failure::io("opening", path, &e)
     })?;
-    archive::read(&mut BufReader::new(file), each).map_err(|e| refused(path, &e))
+    let mut lines = BufReader::new(file.take(limit.bytes));
+    archive::read(&mut lines, each).map_err(|error| match lines.get_ref().limit() {
+        0 => Failure::input(path, &limit.too_large()),
+        _ => refused(path, &error),
+    })
 }
 
 /// Reads an export to its end and keeps its events.
 pub(crate) fn read_all(path: &Path) -> Result<(Archive, Vec<Record>), Failure> {
     let mut records = Vec::new();
-    let archive = read(path, &mut |record| records.push(record))?;
+    let archive = read_within(EXPORT, path, &mut |record| records.push(record))?;
     Ok((archive, records))
 }
 

@@ -1,7 +1,7 @@
 //! Plan files on disk and their signing key. For the format, see `workflows/src/plan/file.rs`.
 
-use std::fs::{File, OpenOptions};
-use std::io::{Read as _, Write as _};
+use std::fs::OpenOptions;
+use std::io::Write as _;
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
@@ -9,17 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
-use windlass_cluster::encoding::decode;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
 use windlass_engine::{Json, Timestamp};
+use windlass_input::limits::{LOGIN, PLAN};
 use windlass_runner::{Failure, FailureClass, local_time};
 use windlass_runner::{PlanFile, PlanFileError};
-
-use crate::files::text_file;
-
-/// Maximum size of a plan file.
-const MOST_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The plan signing key, in the journal directory.
 const KEY_FILE: &str = "signing.key";
@@ -52,24 +47,8 @@ pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(),
 /// Reads a plan file. It must be unmodified, signed by a trusted key, and not expired.
 pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<PlanFile, Failure> {
     let failed = |e| Failure::io("reading the plan in", path, &e);
-    let mut text = Vec::new();
-    // A special file reports no length and may be endless.
-    File::open(path)
-        .map_err(failed)?
-        .take(MOST_BYTES + 1)
-        .read_to_end(&mut text)
-        .map_err(failed)?;
-    if text.len() as u64 > MOST_BYTES {
-        return Err(Failure::usage(
-            format!(
-                "{} is not a plan file: it has more than {MOST_BYTES} bytes",
-                path.display()
-            ),
-            NEXT,
-        ));
-    }
-    let text = decode(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
-    PlanFile::read(text.as_bytes(), now, trusted).map_err(|error| refused(path, &error))
+    let text = PLAN.read(path).map_err(failed)?;
+    PlanFile::read(&text, now, trusted).map_err(|error| refused(path, &error))
 }
 
 /// The plan's workflow input as JSON.
@@ -122,9 +101,8 @@ impl SigningKey {
     /// Reads the journal's key, if any.
     pub(crate) fn known(journal: &Path) -> Result<Option<Self>, Failure> {
         let path = journal.join(KEY_FILE);
-        let mut bytes = Vec::new();
-        match private::open_key(&path).and_then(|mut file| file.read_to_end(&mut bytes)) {
-            Ok(_) => Self::parse(&bytes, journal).map(Some),
+        match private::open_key(&path).and_then(|mut file| LOGIN.read_from(&mut file)) {
+            Ok(bytes) => Self::parse(&bytes, journal).map(Some),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(e) => {
                 let name = quote(path.display());

@@ -46,11 +46,7 @@ pub(crate) struct FleetFile {
 impl FleetFile {
     /// `kubeconfig` is for the sources that name none.
     pub(crate) fn read(path: &Path, kubeconfig: Option<&Path>) -> Result<Self, Failure> {
-        Self::parse(
-            path,
-            &text_file::read_yaml(path, "the maintenance")?,
-            kubeconfig,
-        )
+        Self::parse(path, &text_file::read(path, "the maintenance")?, kubeconfig)
     }
 
     pub(crate) fn parse(path: &Path, text: &str, own: Option<&Path>) -> Result<Self, Failure> {
@@ -89,8 +85,6 @@ impl FleetFile {
         })?;
         let name = name.map_or_else(|| Ok(procedure.name().to_owned()), title)?;
         let mut file = Self {
-            applied: statement(&name, &root),
-            name,
             approve: each(approve, |n| Ok((n.place.clone(), n.text()?.to_owned())))?,
             reason: reason.map(YamlNode::text).transpose()?.map(str::to_owned),
             options: procedure.options(options)?,
@@ -100,6 +94,9 @@ impl FleetFile {
             waves: wave_rules(waves)?,
             strategy: strategy.map_or_else(|| Ok(RolloutStrategy::default()), rollout_strategy)?,
             procedure,
+            // Last, so that only a valid file is written out.
+            applied: statement(&name, &root),
+            name,
         };
         file.explain_accepted_checks(reason)?;
         Ok(file)

@@ -6,10 +6,13 @@ use std::rc::Rc;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Spanned;
+use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::Failure;
 
 use super::keys::FileKey;
-use crate::files::text_file;
+
+/// How much of its key each item of a list keeps for messages.
+const LONGEST_KEY: usize = 64;
 
 /// A line of a file.
 #[derive(Clone, Debug)]
@@ -76,17 +79,17 @@ impl YamlNode {
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
         // Non-breaking spaces get pasted from web pages and email.
         let text = text.replace("\r\n", "\n").replace('\u{a0}', " ");
-        let raw = serde_saphyr::from_str::<Spanned<RawYaml>>(&text)
-            .map_err(|error| text_file::not_yaml(path, &text, &error))?;
+        let raw = HAND_WRITTEN
+            .yaml::<Spanned<RawYaml>>(&text)
+            .map_err(|error| Failure::input(path, &error))?;
         let place = FilePlace {
             file: path.into(),
             line: 1,
         };
-        let lines: Vec<&str> = text.lines().collect();
-        Ok(Self::of("the file".to_owned(), place, raw, &lines))
+        Ok(Self::of("the file".to_owned(), place, raw, &text))
     }
 
-    fn of(key: String, place: FilePlace, raw: Spanned<RawYaml>, lines: &[&str]) -> Self {
+    fn of(key: String, place: FilePlace, raw: Spanned<RawYaml>, file: &str) -> Self {
         let at = |line| FilePlace {
             file: place.file.clone(),
             line,
@@ -95,18 +98,19 @@ impl YamlNode {
             RawYaml::Empty => YamlValue::Empty,
             RawYaml::Text(text) => YamlValue::Text(text),
             RawYaml::Typed(read) => {
-                let typed = word_at(lines, raw.defined.line(), raw.defined.column());
+                let typed = word_at(file, raw.defined.span().byte_offset());
                 YamlValue::Text(typed.unwrap_or(read))
             }
             RawYaml::List(items) => {
                 let node = |item: Spanned<RawYaml>| {
-                    Self::of(key.clone(), at(item.referenced.line()), item, lines)
+                    let key = key.chars().take(LONGEST_KEY).collect();
+                    Self::of(key, at(item.referenced.line()), item, file)
                 };
                 YamlValue::List(items.into_iter().map(node).collect())
             }
             RawYaml::Map(entries) => {
                 let node = |(key, value): (Spanned<String>, _)| {
-                    Self::of(key.value, at(key.referenced.line()), value, lines)
+                    Self::of(key.value, at(key.referenced.line()), value, file)
                 };
                 YamlValue::Map(entries.into_iter().map(node).collect())
             }
@@ -193,9 +197,8 @@ pub(crate) fn correction(word: &str, known: &[&str]) -> Option<String> {
     (slips(nearest) * 3 <= word.len()).then(|| format!("did you mean {nearest}?"))
 }
 
-fn word_at(lines: &[&str], line: u64, column: u64) -> Option<String> {
-    let index = |number: u64| usize::try_from(number.checked_sub(1)?).ok();
-    let rest = lines.get(index(line)?)?.chars().skip(index(column)?);
+fn word_at(file: &str, offset: Option<u64>) -> Option<String> {
+    let rest = file.get(usize::try_from(offset?).ok()?..)?.chars();
     let is_part = |c: &char| c.is_ascii_alphanumeric() || "+-._".contains(*c);
     Some(rest.take_while(is_part).collect::<String>()).filter(|word| !word.is_empty())
 }

@@ -2,6 +2,7 @@
 
 use tokio::task::JoinHandle;
 use windlass_engine::RunId;
+use windlass_input::read_answer;
 
 /// Reads answers from the terminal off the event loop. A paused clock does not advance during a
 /// prompt.
@@ -32,7 +33,7 @@ impl GatePrompt {
     pub(crate) fn ask(&mut self, run: RunId, gate: &str) {
         self.question = Some((run, gate.to_owned()));
         self.reading
-            .get_or_insert_with(|| tokio::task::spawn_blocking(read_line));
+            .get_or_insert_with(|| tokio::task::spawn_blocking(read_answer));
     }
 
     /// The question is moot, or answered.
@@ -49,14 +50,6 @@ impl GatePrompt {
         self.reading = None;
         // A closed terminal is not a decision.
         line.map_or(GateReply::Later, |line| understand(&line))
-    }
-}
-
-fn read_line() -> Option<String> {
-    let mut line = String::new();
-    match std::io::stdin().read_line(&mut line) {
-        Ok(0) | Err(_) => None,
-        Ok(_) => Some(line),
     }
 }
 

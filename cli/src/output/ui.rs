@@ -6,6 +6,7 @@ use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
 use windlass_engine::secrets::scrub;
+use windlass_input::read_answer;
 use windlass_runner::report::hints::Hints;
 use windlass_runner::report::printable::{Printable, TextStyle, visible};
 use windlass_runner::report::wrap::wrap;
@@ -217,12 +218,8 @@ impl Ui {
     /// works.
     pub(crate) async fn confirm(&self, question: &str) -> bool {
         self.notice(question);
-        let read = tokio::task::spawn_blocking(|| {
-            let mut line = String::new();
-            let read = std::io::stdin().read_line(&mut line);
-            read.is_ok() && matches!(line.trim(), "y" | "Y" | "yes")
-        });
-        read.await.unwrap_or(false)
+        let answer = tokio::task::spawn_blocking(read_answer).await;
+        matches!(answer, Ok(Some(line)) if matches!(line.trim(), "y" | "Y" | "yes"))
     }
 
     /// Prints an error and its suggested fix.

@@ -23,7 +23,7 @@ impl HookArgs {
 }
 
 pub(crate) fn read_hooks(path: &Path) -> Result<Hooks, Failure> {
-    let text = text_file::read_yaml(path, "the hooks")?;
+    let text = text_file::read(path, "the hooks")?;
     // A run may be resumed from another directory.
     let whole = std::path::absolute(path).map_err(|error| Failure::io("finding", path, &error))?;
     let folder = whole.parent().unwrap_or(&whole);

@@ -1,13 +1,13 @@
 //! `--operators` and its files.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use windlass_activities::operators::{Catalog, OperatorTerms, Rules};
 use windlass_activities::update::release::Minor;
+use windlass_input::limits::CATALOG;
 use windlass_runner::Failure;
 
 use crate::files::text_file;
@@ -52,7 +52,7 @@ impl OperatorArgs {
 }
 
 fn read_rules(path: &Path) -> Result<Rules, Failure> {
-    let text = text_file::read_yaml(path, "the operators' rules")?;
+    let text = text_file::read(path, "the operators' rules")?;
     Rules::from_yaml(&text).map_err(|cause| text_file::wrong(path, &cause))
 }
 
@@ -62,7 +62,9 @@ fn read_catalog(typed: &str) -> Result<Catalog, Failure> {
         return Ok(catalog.clone());
     }
     let (name, release, path) = parts(typed);
-    let file = File::open(path).map_err(|e| Failure::io("reading the catalog in", path, &e))?;
+    let file = CATALOG
+        .open(path)
+        .map_err(|e| Failure::io("reading the catalog in", path, &e))?;
     let release = release.or_else(|| release_in(path)).ok_or_else(|| {
         Failure::usage(
             format!(

@@ -256,7 +256,7 @@ fn service(text: &str) -> Result<String, Failure> {
 fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
     let path = Path::new(text);
     if path.exists() {
-        let yaml = text_file::read_yaml(path, "the canary waves")?;
+        let yaml = text_file::read(path, "the canary waves")?;
         let spec = CanarySpec::parse(&yaml);
         let mut spec = spec.map_err(|error| text_file::wrong(path, &error.to_string()))?;
         spec.probes = beside(path, spec.probes);
@@ -279,7 +279,7 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
 }
 
 pub(super) fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
-    let yaml = text_file::read_yaml(path, "the probes")?;
+    let yaml = text_file::read(path, "the probes")?;
     let probes = HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))?;
     Ok(beside(path, probes))
 }

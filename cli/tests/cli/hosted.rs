@@ -100,7 +100,7 @@ fn changes_with_a_secret_are_refused() {
         assert!(
             refused
                 .err
-                .contains("proxy.yaml: line 2 has a proxy's login")
+                .contains("proxy.yaml line 2 has a proxy's login")
         );
         assert!(!refused.err.contains("hunter2"));
     }

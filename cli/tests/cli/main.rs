@@ -14,6 +14,7 @@ mod hosted;
 mod inherit;
 mod journal;
 mod kube_ovn;
+mod limits;
 mod newer;
 mod nights;
 mod operators;

@@ -6,6 +6,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use kube::client::AuthError;
+use windlass_input::InputError;
 
 use crate::connect::certificate;
 use crate::error::{CallError, CallFailure};
@@ -19,6 +20,9 @@ pub enum ConnectError {
     /// The kubeconfig is invalid.
     #[error("the kubeconfig is not usable: {cause}; check it with `oc config view`")]
     BadKubeconfig { cause: String },
+    /// The file is not a kubeconfig.
+    #[error("the kubeconfig is not usable: {}; {}", error.of_file(path), error.advice)]
+    MalformedKubeconfig { path: PathBuf, error: InputError },
     /// No context was named and none is current.
     #[error("the kubeconfig has no current context; {}", choices(there))]
     NoContext {

@@ -3,7 +3,7 @@
 //! The kube crate rejects much that kubectl accepts, so it gets the parsed result instead of the
 //! files.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -11,9 +11,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 use serde_json::Value;
+use windlass_input::decode;
+use windlass_input::limits::{CERTIFICATES, KUBECONFIG};
 
 use crate::connect::error::ConnectError;
-use crate::encoding::decode;
 
 /// A kubeconfig, merged from its files.
 #[derive(Default)]
@@ -152,7 +153,7 @@ impl Kubeconfig {
             return Self::merged(&connection.files());
         };
         let mut whole = Self::default();
-        whole.add(Path::new("kubeconfig"), of_pod.to_string().as_bytes())?;
+        whole.add(Path::new("kubeconfig"), of_pod.to_string().into_bytes())?;
         Ok(whole)
     }
 
@@ -167,10 +168,10 @@ impl Kubeconfig {
         let mut missing = None;
         let mut found = false;
         for path in paths {
-            match std::fs::read(path) {
+            match KUBECONFIG.read(path) {
                 Ok(bytes) => {
                     found = true;
-                    whole.add(path, &bytes)?;
+                    whole.add(path, bytes)?;
                 }
                 Err(error) if error.kind() == ErrorKind::NotFound => {
                     missing.get_or_insert((path, error));
@@ -196,7 +197,7 @@ impl Kubeconfig {
     /// or a proxy: only inline certificates and tokens count.
     pub(super) fn foreign(bytes: &[u8]) -> Result<ResolvedContext, ConnectError> {
         let mut whole = Self::default();
-        whole.add(Path::new("kubeconfig"), bytes)?;
+        whole.add(Path::new("kubeconfig"), bytes.to_vec())?;
         let ResolvedContext { cluster, user, .. } = whole.target(None)?;
         Ok(ResolvedContext {
             cluster: ClusterEntry {
@@ -215,29 +216,15 @@ impl Kubeconfig {
         })
     }
 
-    fn add(&mut self, path: &Path, bytes: &[u8]) -> Result<(), ConnectError> {
-        let fault = |cause: &str| {
-            // Parser errors span several lines and quote the input.
-            let cause = cause
-                .lines()
-                .map(str::trim)
-                .find(|line| !line.is_empty())
-                .unwrap_or_default();
-            ConnectError::BadKubeconfig {
-                cause: format!("{}: {cause}", path.display()),
-            }
-        };
-        let text = decode(bytes).map_err(|error| fault(&error.to_string()))?;
-        let options =
-            serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
-        let documents =
-            serde_saphyr::from_multiple_with_options::<Option<KubeconfigFile>>(&text, options);
+    fn add(&mut self, path: &Path, bytes: Vec<u8>) -> Result<(), ConnectError> {
+        let documents: Vec<KubeconfigFile> = decode(bytes)
+            .and_then(|text| KUBECONFIG.lenient_yaml_documents(&text))
+            .map_err(|error| ConnectError::MalformedKubeconfig {
+                path: path.to_owned(),
+                error,
+            })?;
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
-        for file in documents
-            .map_err(|error| fault(&error.to_string()))?
-            .into_iter()
-            .flatten()
-        {
+        for file in documents {
             let clusters = file
                 .clusters
                 .into_iter()
@@ -316,9 +303,10 @@ fn append<T: Default>(
     folder: &Path,
     entries: impl Iterator<Item = (Option<String>, Option<T>)>,
 ) {
+    let mut names: HashSet<String> = to.iter().map(|entry| entry.name.clone()).collect();
     for (name, value) in entries {
         let name = name.unwrap_or_default();
-        if to.iter().all(|entry| entry.name != name) {
+        if names.insert(name.clone()) {
             to.push(KubeconfigEntry {
                 name,
                 folder: folder.to_owned(),
@@ -436,10 +424,11 @@ pub(super) fn content(
         return BASE64
             .decode(dense)
             .map(Some)
-            .map_err(|error| fault(format!("{field}-data is not valid base64: {error}")));
+            .map_err(|_| fault(format!("{field}-data is not valid base64")));
     }
     let Some(file) = file else { return Ok(None) };
-    std::fs::read(file)
+    CERTIFICATES
+        .read(file)
         .map(Some)
         .map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
 }

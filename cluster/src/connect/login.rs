@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use secrecy::SecretString;
+use windlass_input::limits::LOGIN;
 
 use crate::connect::error::{ConnectError, LoginError};
 use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
@@ -81,7 +82,7 @@ impl TokenFile {
             path: self.path.clone(),
             fault,
         };
-        let read = match std::fs::read_to_string(&self.path) {
+        let read = match LOGIN.text(&self.path) {
             // Editors and `oc whoami -t > FILE` end it with a newline.
             Ok(text) if !text.trim().is_empty() => Ok(SecretString::from(text.trim())),
             Ok(_) => Err(fault("is empty".to_owned())),

@@ -12,9 +12,11 @@ use std::time::Duration;
 use secrecy::SecretString;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::{ChildStderr, Command};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::process::{Child, ChildStderr, Command};
 use windlass_engine::{Clock as _, SystemClock, Timestamp};
+use windlass_input::decode;
+use windlass_input::limits::LOGIN;
 
 use crate::connect::error::{ConnectError, PluginError, UNATTENDED_LIMIT};
 use crate::connect::kubeconfig::{ClusterEntry, ExecEntry};
@@ -169,7 +171,7 @@ impl PluginSettings {
             .stderr
             .take()
             .map(|stderr| tokio::spawn(relay(stderr)));
-        let ended = started.wait_with_output();
+        let ended = output_of(started);
         let ended = if attended {
             ended.await
         } else {
@@ -190,6 +192,12 @@ impl PluginSettings {
                 .flatten(),
             None => None,
         };
+        if output.stdout.len() as u64 > LOGIN.bytes {
+            return Err(PluginError::Unusable {
+                program: program(),
+                fault: "its output is far longer than a login",
+            });
+        }
         if !output.status.success() {
             let message = last
                 .as_deref()
@@ -241,6 +249,22 @@ impl PluginSettings {
         }
         json!({"apiVersion": self.api_version, "kind": "ExecCredential", "spec": spec}).to_string()
     }
+}
+
+/// Waits for a plugin, or ends it once its output is above the limit.
+async fn output_of(mut plugin: Child) -> std::io::Result<Output> {
+    let mut stdout = Vec::new();
+    if let Some(pipe) = plugin.stdout.take() {
+        pipe.take(LOGIN.bytes + 1).read_to_end(&mut stdout).await?;
+    }
+    if stdout.len() as u64 > LOGIN.bytes {
+        plugin.start_kill()?;
+    }
+    Ok(Output {
+        status: plugin.wait().await?,
+        stdout,
+        stderr: Vec::new(),
+    })
 }
 
 /// Streams a plugin's stderr. Each line is held back briefly, because an error would repeat the
@@ -295,9 +319,10 @@ struct ExecCredentialStatus {
     client_key_data: Option<String>,
 }
 
-/// Parses a plugin's JSON or YAML output. Parser errors quote it, so they are dropped.
+/// Parses a plugin's JSON or YAML output.
 fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
-    let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout)
+    let answer: ExecCredential = decode(output.stdout.clone())
+        .and_then(|text| LOGIN.yaml(&text))
         .map_err(|_| "its output is not an ExecCredential")?;
     let status = answer.status.ok_or("its output has no status")?;
     let expires = match status.expiration_timestamp {

@@ -10,11 +10,11 @@ use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use windlass_engine::ActivityError;
+use windlass_input::limits::{CERTIFICATES, LOGIN};
 
 use super::{HostTransport, HttpTransport, SSH_FAILED, SSH_MISSING, SshCommand};
 use crate::command::{CommandOutput, find, output};
 use crate::connect::error::root_cause;
-use crate::encoding::read_secret;
 use crate::error::CallFailure;
 use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
@@ -172,7 +172,7 @@ impl HttpTransport for DirectHttp {
     }
 
     fn check_ca_file(&self, path: &str) -> Result<(), String> {
-        match std::fs::metadata(path).map(|file| file.len()) {
+        match CERTIFICATES.read(path).map(|bytes| bytes.len()) {
             Err(error) => Err(format!(
                 "the certificates file {path} cannot be read: {error}"
             )),
@@ -182,7 +182,7 @@ impl HttpTransport for DirectHttp {
     }
 
     fn read_token(&self, path: &str) -> Result<Option<String>, String> {
-        read_secret(path, "token").map(Some)
+        LOGIN.value(path, "token").map(Some)
     }
 
     fn cloud_access<'a>(&self, name: &'a str) -> BoxFuture<'a, Result<CloudAccess, ActivityError>> {

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use windlass_engine::ActivityError;
-
-use crate::encoding::decode;
+use windlass_input::limits::LOGIN;
 
 /// OpenStack's standard variable for the file's path.
 const VARIABLE: &str = "OS_CLIENT_CONFIG_FILE";
@@ -172,20 +171,16 @@ pub(crate) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
 
 /// Passwords may be in an adjacent `secure.yaml`.
 async fn read(path: &Path, name: &str) -> Result<CloudAccess, ActivityError> {
-    let text = |path: &Path, bytes: Vec<u8>| {
-        decode(&bytes).map_err(|error| unusable(path, &error.to_string()))
-    };
-    let clouds = tokio::fs::read(path)
-        .await
-        .map_err(|error| unusable(path, &error.to_string()))?;
+    let clouds = LOGIN.text_async(path).await;
+    let clouds = clouds.map_err(|error| unusable(path, &error.to_string()))?;
     let secure = path.with_file_name("secure.yaml");
-    let secrets = match tokio::fs::read(&secure).await {
-        Ok(bytes) => Some(text(&secure, bytes)?),
+    let secrets = match LOGIN.text_async(&secure).await {
+        Ok(text) => Some(text),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(unusable(&secure, &error.to_string())),
     };
     let base = path.parent().unwrap_or(Path::new("."));
-    parse(&text(path, clouds)?, secrets.as_deref(), name, base).map_err(|why| unusable(path, &why))
+    parse(&clouds, secrets.as_deref(), name, base).map_err(|why| unusable(path, &why))
 }
 
 fn unusable(path: &Path, why: &str) -> ActivityError {
@@ -200,21 +195,13 @@ fn unusable(path: &Path, why: &str) -> ActivityError {
     )
 }
 
-/// The error gives the location but never quotes the input, which may be a password.
-fn clouds_in(text: &str) -> Result<CloudsFile, String> {
-    serde_saphyr::from_str(text).map_err(|error| {
-        let line = error.location().map_or(1, |at| at.line());
-        format!("line {line} is not valid in a clouds.yaml")
-    })
-}
-
 fn parse(
     text: &str,
     secrets: Option<&str>,
     name: &str,
     base: &Path,
 ) -> Result<CloudAccess, String> {
-    let file = clouds_in(text)?;
+    let file: CloudsFile = LOGIN.yaml(text)?;
     let there: Vec<&str> = file.clouds.keys().map(String::as_str).collect();
     let there = if there.is_empty() {
         "none".to_owned()
@@ -226,7 +213,9 @@ fn parse(
         .remove(name)
         .ok_or_else(|| format!("it has no cloud {name:?}, only: {there}; choose one of these"))?;
     if let Some(secrets) = secrets {
-        let file = clouds_in(secrets).map_err(|why| format!("secure.yaml: {why}"))?;
+        let file: CloudsFile = LOGIN
+            .yaml(secrets)
+            .map_err(|error| format!("secure.yaml {}", String::from(error)))?;
         if let Some(more) = { file.clouds }.remove(name) {
             entry.auth.password = entry.auth.password.or(more.auth.password);
             let secret = entry
@@ -459,7 +448,7 @@ mod tests {
         check(
             "clouds:\n  prod:\n    auth: hunter2\n",
             None,
-            Err("line 3 is not valid in a clouds.yaml"),
+            Err("line 3: `auth` must have fields of its own; write them as in `name: value`"),
         );
     }
 }

@@ -12,6 +12,8 @@ use std::path::Path;
 pub use program::{Program, ProgramEnd, RunningProgram};
 pub use service::{Service, ServiceResponse, ServiceTrust};
 
+use windlass_input::limits::LOGIN;
+
 use crate::client::Cluster;
 
 /// What the simulator's services accept as a user name and as a password.
@@ -54,7 +56,7 @@ impl Outside<'_> {
         if self.is_simulated() || !path.exists() {
             return Ok(None);
         }
-        crate::encoding::read_secret(&path.to_string_lossy(), "login").map(Some)
+        LOGIN.value(&path.to_string_lossy(), "login").map(Some)
     }
 
     /// Whether a program on this machine would find this file. A simulated one finds any.

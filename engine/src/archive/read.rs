@@ -113,7 +113,8 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     {
         return Err(foreign(&"it is empty"));
     }
-    let header: AnyHeader = serde_json::from_slice(&lines.line).map_err(|e| foreign(&e))?;
+    let header: AnyHeader =
+        serde_json::from_slice(&lines.line).map_err(|_| foreign(&"line 1 is not a header"))?;
     if header.windlass != KIND {
         return Err(foreign(&format!("its header says {:?}", header.windlass)));
     }
@@ -224,7 +225,8 @@ fn depth(text: &[u8]) -> usize {
 }
 
 fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadError> {
-    serde_json::from_slice(line).or_else(|error| wrong(part, format!("is malformed: {error}")))
+    serde_json::from_slice(line)
+        .or_else(|error| wrong(part, format!("is malformed at byte {}", error.column())))
 }
 
 /// Sequence numbers must be consecutive.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use windlass_engine::{Json, Timestamp, signed_by};
+use windlass_input::limits::PLAN;
+use windlass_input::{InputError, decode};
 use windlass_workflows::Plan;
 
 /// The format that this build writes and reads.
@@ -109,14 +111,15 @@ impl PlanFile {
     /// Parses a plan file. Rejects it unless it is unexpired and a trusted key signed exactly this
     /// content.
     pub fn read(text: &[u8], now: Timestamp, trusted: &[String]) -> Result<Self, PlanFileError> {
-        match serde_json::from_slice::<AnyFormat>(text) {
+        let foreign = |error: InputError| PlanFileError::Foreign(error.to_string());
+        let text = decode(text.to_vec()).map_err(foreign)?;
+        match PLAN.json::<AnyFormat>(&text) {
             Ok(other) if other.windlass_plan != u64::from(FORMAT) => {
                 return Err(PlanFileError::OtherFormat(other.windlass_plan));
             }
             Ok(_) | Err(_) => {}
         }
-        let file: Self =
-            serde_json::from_slice(text).map_err(|e| PlanFileError::Foreign(e.to_string()))?;
+        let file: Self = PLAN.json(&text).map_err(foreign)?;
         file.check_signature(trusted)?;
         if file.plan.digest != file.plan.digest_of_content() {
             return Err(PlanFileError::OtherDigest(file.plan.digest));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use windlass_cluster::{Connection, HubEntry, HubInventory, Query};
+use windlass_input::files_in;
 
 use super::selection::{LabelQuery, Labels, NamePattern};
 use crate::access::{ClusterAccess, ClusterEndpoint};
@@ -154,10 +155,8 @@ fn contexts(
 fn files(folder: &Path) -> Result<Vec<DiscoveredCluster>, Failure> {
     let failed = |error| Failure::io("reading the kubeconfigs in", folder, &error);
     let mut clusters = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        let name = entry.file_name().to_string_lossy().into_owned();
+    for path in files_in(folder, &|_| true).map_err(failed)? {
+        let name = path.file_name().unwrap_or_default().display().to_string();
         let places = [path.join("auth/kubeconfig"), path.join("kubeconfig"), path];
         let file = places.into_iter().find(|place| place.is_file());
         let Some(file) = file.filter(|_| !name.starts_with('.') && !name.ends_with('~')) else {

@@ -4,6 +4,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use windlass_cluster::shell::quote;
+use windlass_input::limits::HAND_WRITTEN;
+use windlass_input::refuse_fence;
 use windlass_runner::Failure;
 use windlass_runner::approval::ApprovalRules;
 use windlass_runner::rollout::NamePattern;
@@ -37,7 +39,8 @@ impl RolesFile {
                 format!("chmod o-w {name}, and check what it says"),
             ));
         }
-        let text = std::fs::read_to_string(path).map_err(failed)?;
+        let text = HAND_WRITTEN.text(path).map_err(failed)?;
+        refuse_fence(&text).map_err(|error| Failure::input(path, &error))?;
         Self::parse(&text).map_err(|fault| {
             Failure::usage(
                 format!("{} {fault}", path.display()),

@@ -8,6 +8,8 @@ use http::{HeaderValue, Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 use windlass_engine::RunId;
+use windlass_input::decode;
+use windlass_input::limits::REQUEST;
 use windlass_runner::report::explain::explain;
 use windlass_runner::report::fleet_plan;
 use windlass_runner::report::history::Flattener;
@@ -203,9 +205,11 @@ pub(super) fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
         _ => format!("send a JSON object with the fields {}", known.join(", ")),
     };
     let body = if body.is_empty() { b"{}" } else { body };
-    let object: BTreeMap<String, Value> = serde_json::from_slice(body).map_err(|error| {
-        Failure::usage(format!("the body is not a JSON object: {error}"), &next)
-    })?;
+    let object: BTreeMap<String, Value> = decode(body.to_vec())
+        .and_then(|text| REQUEST.json(&text))
+        .map_err(|error| {
+            Failure::usage(format!("the body is not a JSON object: {error}"), &next)
+        })?;
     let field = |(name, value): (String, Value)| match value {
         _ if !known.contains(&name.as_str()) => {
             Err(Failure::usage(format!("there is no field {name}"), &next))

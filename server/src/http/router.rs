@@ -10,6 +10,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Either, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
+use windlass_input::limits::{REQUEST, size_text};
 use windlass_runner::unblocked;
 
 use super::events::{self, EventBody};
@@ -24,7 +25,8 @@ use crate::tracker::Tracker;
 use crate::{metrics, page};
 
 /// The longest reason or note that a journal takes, fully percent-encoded, and the other fields.
-const LARGEST_BODY: usize = 64 * 1024;
+#[expect(clippy::cast_possible_truncation, reason = "a few kilobytes")]
+const LARGEST_BODY: usize = REQUEST.bytes as usize;
 
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
@@ -380,7 +382,7 @@ async fn read_body(body: &mut Incoming) -> Result<Bytes, HttpError> {
         Ok(Ok(body)) => return Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => (
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!("has more than {LARGEST_BODY} bytes"),
+            format!("has more than {}", size_text(REQUEST.bytes)),
         ),
         Ok(Err(error)) => (StatusCode::BAD_REQUEST, format!("can't be read: {error}")),
         Err(_) => (

@@ -4,26 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use rustls::pki_types::pem::{Error as PemError, PemObject as _};
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
+use windlass_input::limits::CERTIFICATES;
 use windlass_runner::Failure;
 
 use super::options::TlsFiles;
 
 pub(super) fn acceptor(TlsFiles { certificate, key }: &TlsFiles) -> Result<TlsAcceptor, Failure> {
-    let chain = CertificateDer::pem_file_iter(certificate)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .and_then(|chain| {
-            if chain.is_empty() {
-                Err(PemError::NoItemsFound)
-            } else {
-                Ok(chain)
-            }
-        })
-        .map_err(|error| unreadable("certificate", certificate, &error))?;
-    let private_key = PrivateKeyDer::from_pem_file(key)
-        .map_err(|error| unreadable("private key", key, &error))?;
+    let chain = read("certificate", certificate, |pem| {
+        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+        chain.ok().filter(|chain| !chain.is_empty())
+    })?;
+    let private_key = read("private key", key, |pem| {
+        PrivateKeyDer::from_pem_slice(pem).ok()
+    })?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -46,12 +42,12 @@ pub(super) fn acceptor(TlsFiles { certificate, key }: &TlsFiles) -> Result<TlsAc
 }
 
 /// The parser's own message may quote the file, which may be a key.
-fn unreadable(what: &str, path: &Path, error: &PemError) -> Failure {
-    if let PemError::Io(error) = error {
-        return Failure::io(&format!("reading the {what} in"), path, error);
-    }
-    Failure::usage(
-        format!("{} holds no {what} in PEM format", path.display()),
-        "give --tls-cert the certificate chain and --tls-key its key, not encrypted",
-    )
+fn read<T>(what: &str, path: &Path, parse: fn(&[u8]) -> Option<T>) -> Result<T, Failure> {
+    let failed = |error| Failure::io(&format!("reading the {what} in"), path, &error);
+    parse(&CERTIFICATES.read(path).map_err(failed)?).ok_or_else(|| {
+        Failure::usage(
+            format!("{} holds no {what} in PEM format", path.display()),
+            "give --tls-cert the certificate chain and --tls-key its key, not encrypted",
+        )
+    })
 }

@@ -1,7 +1,7 @@
 //! The tokens that may log in. No message quotes a line of their file.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,8 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use secrecy::{ExposeSecret as _, SecretString};
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
+use windlass_input::limits::LOGIN;
+use windlass_input::{decode, refuse_fence};
 use windlass_runner::{Failure, FailureClass};
 
 /// The default token file, in the journal directory.
@@ -18,9 +20,6 @@ const TOKEN_FILE: &str = "serve.token";
 const SHORTEST_TOKEN: usize = 16;
 
 const LONGEST_NAME: usize = 128;
-
-/// Room for thousands of people.
-const LARGEST_FILE: u64 = 256 * 1024;
 
 const READ_ONLY: &str = "read-only";
 
@@ -46,7 +45,7 @@ pub(super) struct AccessToken {
 impl AccessTokens {
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let failed = |error| Failure::io("reading the tokens in", path, &error);
-        let file = File::open(path).map_err(failed)?;
+        let file = LOGIN.open(path).map_err(failed)?;
         let mode = file.metadata().map_err(failed)?.mode();
         if mode & TOO_OPEN != 0 {
             let cause = format!("other users have access to it (mode {:04o})", mode & 0o7777);
@@ -182,18 +181,16 @@ pub(super) fn name_rule() -> String {
 
 /// The number and the words of each line that is neither blank nor a comment.
 fn lines(text: &str) -> impl Iterator<Item = (usize, Vec<&str>)> {
-    let lines = text.trim_start_matches('\u{feff}').lines();
+    let lines = text.lines();
     let words = lines.map(|line| line.split_whitespace().collect::<Vec<_>>());
     (1..)
         .zip(words)
         .filter(|(_, words)| words.first().is_some_and(|word| !word.starts_with('#')))
 }
 
-fn text_of(file: File) -> io::Result<String> {
-    let mut text = String::new();
-    if file.take(LARGEST_FILE + 1).read_to_string(&mut text)? as u64 > LARGEST_FILE {
-        return Err(io::ErrorKind::FileTooLarge.into());
-    }
+fn text_of(mut file: File) -> io::Result<String> {
+    let text = decode(LOGIN.read_from(&mut file)?)?;
+    refuse_fence(&text)?;
     Ok(text)
 }
 

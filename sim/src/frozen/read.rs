@@ -1,21 +1,21 @@
 //! Parses a file of objects, with line numbers in errors.
 
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_saphyr::Spanned;
+use windlass_input::InputError;
+use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS, count_text};
 
-use super::{FrozenCluster, FrozenError};
+use super::FrozenCluster;
 use crate::api::check_object;
 use crate::store::ResourceType;
 use crate::world::json::{name, namespace, text};
 use crate::world::served_as;
-use crate::world::snapshot::{self, MAX_BYTES};
+use crate::world::snapshot;
 
 const WRITE_IT: &str = "write it with `oc get … -o yaml > FILE` or `windlass snapshot > FILE`";
 const CORRECT_IT: &str = "correct or remove that object; nothing was served";
@@ -27,72 +27,38 @@ struct DocumentPosition {
     item: Option<usize>,
 }
 
-/// An error and its location.
+/// An error in an object.
 struct DocumentError {
-    at: Option<DocumentPosition>,
-    message: String,
-    advice: &'static str,
+    at: DocumentPosition,
+    error: InputError,
 }
 
 impl DocumentError {
-    fn new(message: impl Into<String>, advice: &'static str) -> Self {
-        Self {
-            at: None,
-            message: message.into(),
-            advice,
-        }
-    }
-
-    fn at(place: DocumentPosition, message: impl Into<String>, advice: &'static str) -> Self {
-        Self {
-            at: Some(place),
-            message: message.into(),
-            advice,
-        }
+    fn at(at: DocumentPosition, message: impl Into<String>, advice: &str) -> Self {
+        let error = InputError::new(message, advice);
+        Self { at, error }
     }
 }
 
-pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
-    let failed = |line, message: String, advice| FrozenError {
-        path: path.into(),
-        line,
-        message,
-        advice,
-    };
-    let text = read_text(path).map_err(|fault| failed(None, fault.message, fault.advice))?;
-    cluster(&text).map_err(|fault| {
-        failed(
-            fault.at.and_then(|place| line(&text, place)),
-            fault.message,
-            fault.advice,
-        )
-    })
-}
-
-fn read_text(path: &Path) -> Result<String, DocumentError> {
-    let unreadable =
-        |error: std::io::Error| DocumentError::new(error.to_string(), "check the path");
-    let mut bytes = Vec::new();
-    // A pipe has no known length, and a device may never end.
-    File::open(path)
-        .map_err(unreadable)?
-        .take(MAX_BYTES + 1)
-        .read_to_end(&mut bytes)
-        .map_err(unreadable)?;
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(DocumentError::new(
-            format!("it has more than {MAX_BYTES} bytes"),
-            "leave out kinds that do not matter for updates",
+pub(super) fn read(path: &Path) -> Result<FrozenCluster, InputError> {
+    let text = SNAPSHOT.text(path)?;
+    let cluster = cluster(&text, documents(&text)?).map_err(|fault| InputError {
+        line: line(&text, fault.at),
+        ..fault.error
+    })?;
+    if cluster.objects.is_empty() {
+        return Err(InputError::new(
+            "it has no objects that can be served",
+            WRITE_IT,
         ));
     }
-    String::from_utf8(bytes)
-        .map_err(|error| DocumentError::new(error.utf8_error().to_string(), WRITE_IT))
+    Ok(cluster)
 }
 
-fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
+fn cluster(text: &str, documents: Vec<Value>) -> Result<FrozenCluster, DocumentError> {
     let mut cluster = FrozenCluster::default();
     let mut places = HashMap::new();
-    for (document, content) in documents(text)?.into_iter().enumerate() {
+    for (document, content) in documents.into_iter().enumerate() {
         for (place, object) in entries(document, content)? {
             let Some(resource) = resource(place, &object)? else {
                 *cluster.left_out.entry(type_name(&object)).or_default() += 1;
@@ -117,27 +83,23 @@ fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
             cluster.objects.push((resource, object));
         }
     }
-    if cluster.objects.is_empty() {
-        return Err(DocumentError::new(
-            "it has no objects that can be served",
-            WRITE_IT,
-        ));
-    }
     Ok(cluster)
 }
 
-fn documents(text: &str) -> Result<Vec<Value>, DocumentError> {
-    // An error's first line has the location; the rest is context.
-    let first_line =
-        |error: String| DocumentError::new(error.lines().next().unwrap_or_default(), WRITE_IT);
-    if text.trim_start().starts_with('{') {
-        let documents = serde_json::Deserializer::from_str(text).into_iter();
-        return documents
-            .collect::<Result<_, _>>()
-            .map_err(|error| first_line(error.to_string()));
+fn documents(text: &str) -> Result<Vec<Value>, InputError> {
+    let documents: Vec<Value> = if text.trim_start().starts_with('{') {
+        SNAPSHOT.json_documents(text)?
+    } else {
+        SNAPSHOT.yaml_documents(text)?
+    };
+    let objects = |document: &Value| {
+        let listed = |key: &str| document[key].as_array().map_or(0, Vec::len);
+        (listed("items") + listed("objects")).max(1)
+    };
+    if documents.iter().map(objects).sum::<usize>() > SNAPSHOT_OBJECTS {
+        return Err(SNAPSHOT.exceeded(&format!("{} objects", count_text(SNAPSHOT_OBJECTS))));
     }
-    serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options())
-        .map_err(|error| first_line(error.to_string()))
+    Ok(documents)
 }
 
 /// The objects in a document: a single object, a list or a snapshot.
@@ -280,12 +242,10 @@ struct Lists {
 /// The line an object starts on. Parses the text again, so it is only used for errors.
 fn line(text: &str, place: DocumentPosition) -> Option<u64> {
     let Some(item) = place.item else {
-        let documents: Vec<Spanned<IgnoredAny>> =
-            serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;
+        let documents: Vec<Spanned<IgnoredAny>> = SNAPSHOT.yaml_documents(text).ok()?;
         return Some(documents.get(place.document)?.referenced.line());
     };
-    let documents: Vec<Lists> =
-        serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;
+    let documents: Vec<Lists> = SNAPSHOT.yaml_documents(text).ok()?;
     let lists = documents.get(place.document)?;
     let items = lists.items.as_ref().or(lists.objects.as_ref())?;
     Some(items.get(item)?.referenced.line())

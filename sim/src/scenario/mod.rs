@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
+use windlass_input::InputError;
+use windlass_input::limits::HAND_WRITTEN;
 
 use crate::api::Verb;
 use crate::faults::{self, ApiFault, FaultEffect, Match};
@@ -46,12 +48,8 @@ pub enum ScenarioError {
         source: std::io::Error,
     },
     /// The file is not a scenario.
-    #[error("read the scenario {}: {message}; fix the file, then retry", path.display())]
-    Parse {
-        path: PathBuf,
-        /// The error and its location.
-        message: String,
-    },
+    #[error("read the scenario {}; {}", error.of_file(path), error.advice)]
+    Parse { path: PathBuf, error: InputError },
     /// No simulated hazard has this number.
     #[error("show hazard F{number}: {why}")]
     Hazard {
@@ -186,29 +184,34 @@ impl Scenario {
         if let Some(scenario) = path.to_str().and_then(Self::named) {
             return Ok(scenario);
         }
-        let bytes = std::fs::read(path).map_err(|source| ScenarioError::Read {
+        let refused = |error| ScenarioError::Parse {
             path: path.into(),
-            source,
-        })?;
-        Self::parse(&bytes).map_err(|message| ScenarioError::Parse {
-            path: path.into(),
-            message,
-        })
+            error,
+        };
+        let text = HAND_WRITTEN
+            .text(path)
+            .map_err(|source| match InputError::inside(&source) {
+                Some(error) => refused(error.clone()),
+                None => ScenarioError::Read {
+                    path: path.into(),
+                    source,
+                },
+            })?;
+        Self::parse(&text).map_err(refused)
     }
 
-    fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
-        if is_malformed {
-            return Err("it is not UTF-8".to_owned());
-        }
-        let scenario = serde_saphyr::from_str(&text).or_else(|error| {
-            let mut value: Value = serde_saphyr::from_str(&text).unwrap_or_default();
+    fn parse(text: &str) -> Result<Self, InputError> {
+        let scenario = HAND_WRITTEN.yaml(text).or_else(|error| {
+            let mut value: Value = HAND_WRITTEN.yaml(text).unwrap_or_default();
             unquote_numbers(&mut value);
             // The first parse error has the line number.
-            serde_json::from_value(value).map_err(|_| error.without_snippet().to_string())
+            serde_json::from_value(value).map_err(|_| error)
         })?;
         if scenario == Self::default() {
-            Err("there are no faults in it".to_owned())
+            Err(InputError::new(
+                "there are no faults in it",
+                "add one, or leave --faults out",
+            ))
         } else {
             Ok(scenario)
         }
@@ -307,7 +310,7 @@ mod tests {
                 .expect_err("nothing goes wrong")
                 .to_string();
             assert!(
-                error.contains("there are no faults in it") || error.contains("end of input"),
+                error.contains("there are no faults in it") || error.contains("it is empty"),
                 "{text}: {error}"
             );
         }

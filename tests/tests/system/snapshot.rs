@@ -422,7 +422,11 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
     };
     check(
         "apiVersion: v1\nkind: List\nitems: []\n",
-        &["unknown field", "apiVersion", "windlass snapshot > FILE"],
+        &[
+            "there is no field",
+            "apiVersion",
+            "windlass snapshot > FILE",
+        ],
     );
     check("windlass: cluster-snapshot\nobjects: [}\n", &["line 2"]);
     check(
@@ -477,12 +481,9 @@ fn endless_or_missing_snapshot_file_is_refused() {
     let zero = SnapshotFile::load(Path::new("/dev/zero"))
         .map(|_| ())
         .expect_err("a file without an end is refused");
-    assert!(
-        zero.to_string().contains("more than 268435456 bytes"),
-        "{zero}"
-    );
+    assert!(zero.to_string().contains("more than 256 MiB"), "{zero}");
     assert!(
         SnapshotFile::load(Path::new("no-such-file"))
-            .is_err_and(|e| e.to_string().contains("no-such-file: check the path"))
+            .is_err_and(|e| e.to_string().contains("no-such-file: No such file"))
     );
 }

@@ -28,12 +28,13 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Crates with user-facing text.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 10] = [
     "activities/src",
     "cli/src",
     "cluster/src",
     "engine/src",
     "etcd/src",
+    "input/src",
     "runner/src",
     "server/src",
     "sim/src",

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use windlass_input::limits::HAND_WRITTEN;
+use windlass_input::with_plain_spaces;
 
 use super::secrets::{line_with_secret, secret_part};
 use super::spec::{SpecPatch, short_hash};
@@ -112,7 +114,7 @@ impl ConfigChanges {
                 format!("line {line} {BY_NAME}")
             });
         }
-        for (text, manifest) in documents(yaml)? {
+        for (text, manifest) in documents(&with_plain_spaces(yaml))? {
             let name = manifest["metadata"]["name"].as_str();
             match manifest["kind"].as_str().unwrap_or_default() {
                 "HostedCluster" if self.spec.is_empty() => {
@@ -179,8 +181,10 @@ fn documents(yaml: &str) -> Result<Vec<(String, Value)>, String> {
     if texts.is_empty() {
         return Err("there is no manifest; write one, or leave it out".to_owned());
     }
-    let parsed = |(lines_before, text): (usize, String)| -> Result<_, String> {
-        let manifest = read_yaml(&("\n".repeat(lines_before) + &text))?;
+    let parsed = |(lines_before, text): (u64, String)| -> Result<_, String> {
+        let manifest = HAND_WRITTEN
+            .yaml(&text)
+            .map_err(|e| e.below(lines_before))?;
         Ok((text, manifest))
     };
     texts.into_iter().map(parsed).collect()

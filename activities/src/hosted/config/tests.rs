@@ -58,7 +58,7 @@ fn manifests_keep_their_text_and_other_content_gets_another_name() {
 fn bad_input_is_refused_with_its_cause() {
     let cases = [
         ("# nothing\n".to_owned(), "there is no manifest"),
-        (format!("{KUBELET}---\na: [\n"), "this is not YAML"),
+        (format!("{KUBELET}---\na: [\n"), "a bracket is not closed"),
         (format!("{KUBELET}---\n{KUBELET}"), "pods is named twice"),
         (
             KUBELET.replace("pods}", "My/Pods}"),

@@ -8,6 +8,7 @@ use tokio::fs;
 use windlass_cluster::copies;
 use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_engine::{ActivityError, Timestamp};
+use windlass_input::limits::MANIFEST;
 
 use super::container::{EtcdContainer, TRANSFER_LIMIT};
 pub use crate::backup::EtcdFile;
@@ -32,8 +33,8 @@ pub struct SnapshotOrigin {
 impl EtcdFile {
     /// `None` unless the file beside it describes exactly this content.
     pub(super) async fn origin(&self) -> Option<SnapshotOrigin> {
-        let text = fs::read(self.origin_path()).await.ok()?;
-        let origin: SnapshotOrigin = serde_json::from_slice(&text).ok()?;
+        let text = MANIFEST.text_async(&self.origin_path()).await.ok()?;
+        let origin: SnapshotOrigin = MANIFEST.json(&text).ok()?;
         (origin.sha256 == self.sha256).then_some(origin)
     }
 

@@ -84,11 +84,11 @@ fn a_bad_catalog_is_refused_with_its_line() {
     };
     check(
         &JSON[..JSON.find("a-one").unwrap()],
-        "line 6: the file is cut off",
+        "line 6: it is cut off",
     );
     check(
         r#"{"nodes": [], "edges": []}"#,
-        "line 1: missing field `schema`",
+        "line 1: `schema` is missing",
     );
     check(
         &YAML.replace("replaces: a-one", "replaces: [a]"),
@@ -102,7 +102,7 @@ fn a_bad_catalog_is_refused_with_its_line() {
     let endless = std::io::BufReader::new(std::io::repeat(0));
     let error = Catalog::read(String::new(), Minor::new(4, 20), endless).unwrap_err();
     assert!(
-        error.starts_with("line 1: a document has more than 64 MiB"),
+        error.starts_with("line 1: it has more than 64 MiB"),
         "{error}"
     );
 }

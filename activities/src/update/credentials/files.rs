@@ -238,7 +238,7 @@ mod tests {
         .unwrap();
         let error = check(false).await.unwrap_err();
         assert!(
-            error.contains("9.yaml is not the YAML") && !error.contains("hunter2"),
+            error.contains("9.yaml line ") && !error.contains("hunter2"),
             "{error}"
         );
     }

@@ -6,11 +6,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use windlass_cluster::views::{CredentialsRequest, SecretRef, View as _};
 use windlass_engine::ActivityError;
-
-/// A release has about ten requests per cloud; hundreds of files mean the wrong directory.
-const MAX_FILES: usize = 500;
-/// A manifest is a few kilobytes.
-const LARGEST: u64 = 1 << 20;
+use windlass_input::limits::MANIFEST;
+use windlass_input::{InputError, files_in};
 
 /// A manifest's kind and name.
 #[derive(Default, Deserialize)]
@@ -71,69 +68,40 @@ pub(super) async fn secrets(directory: &Path) -> Result<BTreeSet<SecretRef>, Act
 }
 
 async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> {
-    let failed = |error: std::io::Error| {
-        ActivityError::permanent(
-            "unreadable-directory",
-            format!("directory {} can't be read: {error}", directory.display()),
-        )
+    let is_manifest = |path: &Path| {
+        let ending = path.extension().unwrap_or_default();
+        matches!(ending.to_str(), Some("yaml" | "yml" | "json"))
     };
-    let mut entries = match tokio::fs::read_dir(directory).await {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed(error)),
-    };
-    let mut files = Vec::new();
-    while let Some(entry) = entries.next_entry().await.map_err(failed)? {
-        let path = entry.path();
-        if path
-            .extension()
-            .is_some_and(|extension| matches!(extension.to_str(), Some("yaml" | "yml" | "json")))
-        {
-            files.push(path);
-        }
-        if files.len() > MAX_FILES {
-            let message = format!(
-                "directory {} has more than {MAX_FILES} manifests; check that it is the right one",
-                directory.display()
-            );
-            return Err(ActivityError::permanent("too-many-files", message));
+    let owned = directory.to_owned();
+    let listed = tokio::task::spawn_blocking(move || files_in(&owned, &is_manifest)).await;
+    match listed.unwrap_or_else(|error| Err(error.into())) {
+        Ok(files) => Ok(Some(files)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => {
+            let code =
+                InputError::inside(&error).map_or("unreadable-directory", |_| "too-many-files");
+            let why = String::from(InputError::from(error));
+            let message = format!("directory {} can't be read: {why}", directory.display());
+            Err(ActivityError::permanent(code, message))
         }
     }
-    files.sort();
-    Ok(Some(files))
 }
 
 async fn text_of(file: &Path) -> Result<String, ActivityError> {
-    let failed = |why: String| {
-        ActivityError::permanent(
-            "unreadable-file",
-            format!("file {} can't be read: {why}", file.display()),
-        )
-    };
-    let size = tokio::fs::metadata(file)
-        .await
-        .map_err(|error| failed(error.to_string()))?
-        .len();
-    if size > LARGEST {
-        return Err(failed(format!(
-            "it has {size} bytes, too many for a manifest"
-        )));
-    }
-    tokio::fs::read_to_string(file)
-        .await
-        .map_err(|error| failed(error.to_string()))
+    let text = MANIFEST.text_async(file).await;
+    text.map_err(|error| unreadable(file, &error.into()))
 }
 
-/// Drops the parser's error: it may quote the file, which may contain a secret.
 fn documents<T: serde::de::DeserializeOwned>(
     file: &Path,
     text: &str,
 ) -> Result<Vec<T>, ActivityError> {
-    serde_saphyr::from_multiple(text).map_err(|_| {
-        let message = format!(
-            "file {} is not the YAML expected here; correct or remove it",
-            file.display()
-        );
-        ActivityError::permanent("unreadable-file", message)
-    })
+    MANIFEST
+        .yaml_documents(text)
+        .map_err(|error| unreadable(file, &error))
+}
+
+fn unreadable(file: &Path, error: &InputError) -> ActivityError {
+    let message = format!("file {}; {}", error.of_file(file), error.advice);
+    ActivityError::permanent("unreadable-file", message)
 }

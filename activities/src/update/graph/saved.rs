@@ -1,8 +1,10 @@
 //! Graphs saved on a machine that can reach the update service.
 
-use serde_json::{Deserializer, Value};
-use windlass_cluster::encoding::decode;
+use std::collections::{BTreeSet, HashSet};
+
+use serde_json::Value;
 use windlass_engine::ActivityError;
+use windlass_input::limits;
 
 use super::{ConditionalEdges, UpdateGraph};
 use crate::update::release::Release;
@@ -22,11 +24,11 @@ pub(crate) async fn read(
     };
     let mut whole = UpdateGraph::default();
     for file in files {
-        let bytes = match tokio::fs::read(file).await {
-            Ok(bytes) => bytes,
+        let text = match limits::GRAPH.text_async(file.as_ref()).await {
+            Ok(text) => text,
             Err(error) => return refuse(file, &format!("can't be read: {error}")),
         };
-        let graph = match parse(&bytes) {
+        let graph = match parse(&text) {
             Ok(graph) => graph,
             Err(why) => return refuse(file, &why),
         };
@@ -55,28 +57,24 @@ pub(crate) async fn read(
     Ok((whole, format!("{source} {}", files.join(", "))))
 }
 
-/// Parses a saved graph, tolerating leading HTTP headers and PowerShell's encoding.
-fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
-    let text = decode(bytes).map_err(|error| format!("can't be read: {error}"))?;
-    let begin = text.find('{').ok_or("is not JSON")?;
-    let first = Deserializer::from_str(&text[begin..])
-        .into_iter::<Value>()
-        .next();
-    let value = first
-        .ok_or("is not JSON")?
-        .map_err(|error| format!("is incomplete JSON: {error}"))?;
-    if let (Some(kind), Some(said)) = (value["kind"].as_str(), value["value"].as_str()) {
-        return Err(format!(
-            "is an error from the update service ({kind}: {said})"
-        ));
+/// Parses a saved graph, tolerating what surrounds it, such as HTTP headers.
+fn parse(text: &str) -> Result<UpdateGraph, String> {
+    let (before, json) = text.split_at(text.find('{').ok_or("is not JSON")?);
+    let json = json.rfind('}').map_or(json, |end| &json[..=end]);
+    let graph = UpdateGraph::parse(json).map_err(|mut error| {
+        error.line = error
+            .line
+            .map(|line| line + before.matches('\n').count() as u64);
+        format!("is not an update graph: {error}")
+    })?;
+    if !graph.nodes.is_empty() {
+        return Ok(graph);
     }
-    let graph: UpdateGraph = serde_json::from_value(value)
-        .map_err(|error| format!("is not an update graph: {error}"))?;
-    if graph.nodes.is_empty() {
-        Err("has no releases: is the channel's name right?".to_owned())
-    } else {
-        Ok(graph)
-    }
+    let value: Value = limits::GRAPH.json(json).unwrap_or_default();
+    Err(match (value["kind"].as_str(), value["value"].as_str()) {
+        (Some(kind), Some(said)) => format!("is an error from the update service ({kind}: {said})"),
+        _ => "has no releases: is the channel's name right?".to_owned(),
+    })
 }
 
 impl UpdateGraph {
@@ -92,14 +90,15 @@ impl UpdateGraph {
                 })
             })
             .collect();
+        let mut known: HashSet<_> = self.edges.iter().copied().collect();
         for (from, to) in other.edges {
             if let (Some(&from), Some(&to)) = (places.get(from), places.get(to))
-                && !self.edges.contains(&(from, to))
+                && known.insert((from, to))
             {
                 self.edges.push((from, to));
             }
         }
-        let known: Vec<_> = self
+        let known: BTreeSet<_> = self
             .conditional_edges
             .iter()
             .flat_map(|group| group.edges.clone())
@@ -138,14 +137,17 @@ mod tests {
             format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{GRAPH}\r\n")
                 .into_bytes(),
         ] {
-            assert!(parse(&bytes).unwrap().has(&release("4.17.9")));
+            assert!(
+                parse(&windlass_input::decode(bytes).unwrap())
+                    .unwrap()
+                    .has(&release("4.17.9"))
+            );
         }
     }
 
     #[test]
     fn error_describes_a_file_without_a_graph() {
-        let check =
-            |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
+        let check = |text: &str, expect: &str| assert_eq!(parse(text).unwrap_err(), expect);
         check("<html>log in</html>", "is not JSON");
         check(
             r#"{"kind": "invalid_params", "value": "mandatory client parameters missing: channel"}"#,
@@ -156,10 +158,18 @@ mod tests {
             r#"{"nodes": [], "edges": []}"#,
             "has no releases: is the channel's name right?",
         );
-        assert!(
-            parse(&GRAPH.as_bytes()[..100])
-                .unwrap_err()
-                .starts_with("is incomplete JSON")
+        check(
+            &GRAPH[..100],
+            "is not an update graph: line 1: it is cut off",
+        );
+        check(
+            &format!("HTTP/1.1 200 OK\n\n{GRAPH}\n{GRAPH}"),
+            "is not an update graph: line 6: a second document begins here",
+        );
+        let nodes = vec![serde_json::json!({"version": "4.16.0", "payload": ""}); 2001];
+        check(
+            &serde_json::json!({"nodes": nodes}).to_string(),
+            "is not an update graph: it has more than 2,000 releases, the limit for update graphs",
         );
     }
 

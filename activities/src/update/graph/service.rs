@@ -54,7 +54,7 @@ pub(crate) async fn fetch(
             let body = body.map_err(|cause| {
                 format!("the update service {address} can't be reached from here: {cause}")
             })?;
-            serde_json::from_slice::<UpdateGraph>(&body).map_err(|error| {
+            UpdateGraph::parse(&String::from_utf8_lossy(&body)).map_err(|error| {
                 format!("the update service {address} did not return an update graph: {error}")
             })
         }

@@ -39,13 +39,3 @@ fn plan_file_is_owner_only_and_round_trips() {
     std::fs::write(&path, text).unwrap();
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
 }
-
-/// A device has no length, and no end.
-#[test]
-fn endless_file_is_refused() {
-    let refused = read(Path::new("/dev/zero"), NOW, &[]).unwrap_err();
-    assert_eq!(
-        refused.message,
-        "/dev/zero is not a plan file: it has more than 16777216 bytes"
-    );
-}

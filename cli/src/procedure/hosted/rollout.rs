@@ -62,7 +62,7 @@ impl RolloutArgs {
     pub(super) fn changes(&self) -> Result<ConfigChanges, Failure> {
         let mut changes = ConfigChanges::default();
         for path in &self.changes {
-            let yaml = text_file::read_yaml(path, "the changes")?;
+            let yaml = text_file::read(path, "the changes")?;
             (changes.read(&yaml)).map_err(|why| text_file::wrong(path, &why))?;
         }
         for name in listed(&self.remove_config) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use windlass_input::limits::MANIFEST;
 
 use super::api_proxy;
 use super::common::WantedNodes;
@@ -12,7 +13,6 @@ use crate::hosted::state::ClusterKey;
 use crate::store::resources::CONFIGMAPS;
 use crate::world::graph::Release;
 use crate::world::json::{name, namespace, text};
-use crate::world::snapshot::yaml_options;
 
 const MACHINE_CONFIG_API: &str = "machineconfiguration.openshift.io/v1";
 /// What `spec.config` accepts.
@@ -149,7 +149,8 @@ pub(super) fn documents(
 ) -> Result<Vec<Value>, String> {
     let invalid = |why: String| format!("configmap \"{}\" failed validation: {why}", name(map));
     let yaml = map["data"][key].as_str().unwrap_or_default();
-    let mut all: Vec<Value> = serde_saphyr::from_multiple_with_options(yaml, yaml_options())
+    let mut all: Vec<Value> = MANIFEST
+        .yaml_documents(yaml)
         .map_err(|error| invalid(format!("error decoding config: {error}")))?;
     all.retain(|one| !one.is_null());
     for one in &mut all {

@@ -9,14 +9,14 @@ mod to_shape;
 pub use keep::{CaptureScope, CapturedKind, KINDS};
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Datelike as _, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
+use windlass_input::InputError;
+use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS};
 
 use super::graph::UpdateGraph;
 use super::json::{name, namespace, selects, text};
@@ -46,41 +46,19 @@ pub struct SnapshotFile {
 pub const MARK: &str = "cluster-snapshot";
 /// The format of this build.
 pub const FORMAT: u32 = 1;
-/// Maximum file size: enough for four thousand nodes.
-pub const MAX_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Size in bytes from which parsing YAML is worth two threads.
 const LARGE: usize = 1 << 20;
-/// Limit on objects, both in the file and generated from it.
-const MAX_OBJECTS: usize = 500_000;
 /// Valid snapshot years. Ages are computed from the date, and times 300,000 years away would
 /// overflow.
 const YEARS: std::ops::RangeInclusive<i32> = 0..=9999;
-/// A file of that size has this many YAML nodes at most.
-const MAX_YAML_NODES: usize = 40_000_000;
 
 /// An unusable snapshot file.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// The file could not be read.
-    #[error("read the snapshot {}: check the path", path.display())]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
-    /// The file is too large.
-    #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle \
-         namespaces", path.display())]
-    TooLarge { path: PathBuf },
-    /// The file is not YAML, or not a snapshot.
-    #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass \
-         snapshot > FILE` writes one", path.display())]
-    Parse {
-        path: PathBuf,
-        /// The error and its location.
-        message: String,
-    },
+    /// The file can't be read, is too large, or is not a snapshot.
+    #[error("read the snapshot {}; {}", error.of_file(path), error.advice)]
+    Read { path: PathBuf, error: InputError },
     /// A malformed or missing object.
     #[error("use the snapshot {}: {message}; fix it, or write a new one with `windlass snapshot`", path.display())]
     Content {
@@ -108,30 +86,14 @@ impl SnapshotFile {
 
     /// Reads a snapshot from a file and checks it.
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
-        let failed = |source| SnapshotError::Read {
+        let failed = |error| SnapshotError::Read {
             path: path.into(),
-            source,
+            error,
         };
-        let mut text = Vec::new();
-        // A special file has no known length and may never end.
-        File::open(path)
-            .map_err(failed)?
-            .take(MAX_BYTES + 1)
-            .read_to_end(&mut text)
-            .map_err(failed)?;
-        if text.len() as u64 > MAX_BYTES {
-            return Err(SnapshotError::TooLarge { path: path.into() });
-        }
-        // Also handles UTF-16, which PowerShell uses for redirected output.
-        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&text);
-        let parsed = if is_malformed {
-            Err("it is not UTF-8".to_owned())
-        } else {
-            Self::parse(&text)
-        };
-        let snapshot = parsed.map_err(|message| SnapshotError::Parse {
-            path: path.into(),
-            message,
+        let text = SNAPSHOT.text(path).map_err(|error| failed(error.into()))?;
+        let snapshot = Self::parse(&text).map_err(|mut error| {
+            error.advice += " (`windlass snapshot > FILE` writes a new one)";
+            failed(error)
         })?;
         snapshot.check().map_err(|message| SnapshotError::Content {
             path: path.into(),
@@ -140,9 +102,9 @@ impl SnapshotFile {
         Ok(snapshot)
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, InputError> {
         if text.trim_start().starts_with('{') {
-            return serde_json::from_str(text).map_err(|e| e.to_string());
+            return SNAPSHOT.json(text);
         }
         if let Some(snapshot) = (text.len() > LARGE)
             .then(|| Self::parse_in_halves(text))
@@ -150,9 +112,7 @@ impl SnapshotFile {
         {
             return Ok(snapshot);
         }
-        // The first line has the location; the rest is context.
-        serde_saphyr::from_str_with_options(text, yaml_options())
-            .map_err(|e| e.to_string().lines().next().unwrap_or_default().to_owned())
+        SNAPSHOT.yaml(text)
     }
 
     /// Parses both halves of the object list in parallel. `None` if the file is invalid or not in
@@ -166,12 +126,11 @@ impl SnapshotFile {
             .lines()
             .rfind(|line| !line.starts_with([' ', '-']) && !line.is_empty())
             .filter(|key| *key == "objects:")?;
+        let mut half = SNAPSHOT;
+        half.values /= 2;
         std::thread::scope(|scope| {
-            let rest = scope.spawn(|| {
-                serde_saphyr::from_str_with_options::<Vec<Value>>(second, yaml_options()).ok()
-            });
-            let mut snapshot: Self =
-                serde_saphyr::from_str_with_options(first, yaml_options()).ok()?;
+            let rest = scope.spawn(|| half.yaml::<Vec<Value>>(second).ok());
+            let mut snapshot: Self = half.yaml(first).ok()?;
             snapshot.objects.extend(rest.join().ok()??);
             Some(snapshot)
         })
@@ -180,9 +139,9 @@ impl SnapshotFile {
     /// Rejects impossible clusters, naming the offending object.
     pub fn check(&self) -> Result<(), String> {
         check_header(&self.windlass, u64::from(self.format))?;
-        if self.objects.len() > MAX_OBJECTS {
+        if self.objects.len() > SNAPSHOT_OBJECTS {
             return Err(format!(
-                "it has {} objects, over the limit of {MAX_OBJECTS}",
+                "it has {} objects, over the limit of {SNAPSHOT_OBJECTS}",
                 self.objects.len()
             ));
         }
@@ -207,9 +166,9 @@ impl SnapshotFile {
             .iter()
             .filter_map(|object| object["spec"]["replicas"].as_u64());
         let replicas = replicas.fold(0, u64::saturating_add);
-        if replicas > MAX_OBJECTS as u64 {
+        if replicas > SNAPSHOT_OBJECTS as u64 {
             return Err(format!(
-                "its objects have {replicas} replicas, over the limit of {MAX_OBJECTS}"
+                "its objects have {replicas} replicas, over the limit of {SNAPSHOT_OBJECTS}"
             ));
         }
         let version = self
@@ -267,18 +226,6 @@ impl SnapshotFile {
             .map(|pool| (name(pool).to_owned(), members(name(pool))))
             .collect()
     }
-}
-
-/// YAML limits that fit the largest snapshot.
-pub(crate) fn yaml_options() -> serde_saphyr::Options {
-    let mut options = serde_saphyr::Options::default();
-    if let Some(budget) = &mut options.budget {
-        (budget.max_nodes, budget.max_events) = (MAX_YAML_NODES, 2 * MAX_YAML_NODES);
-        // Snapshots have no aliases, and a few lines of them can expand to gigabytes.
-        (budget.max_aliases, budget.max_anchors) = (0, 0);
-        budget.max_total_scalar_bytes = usize::try_from(MAX_BYTES).unwrap_or(usize::MAX);
-    }
-    options
 }
 
 /// Rejects a snapshot in a format that this build can't read.

@@ -179,7 +179,7 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
         let error = FrozenCluster::load(&path)
             .err()
             .with_context(|| format!("taken: {content}"))?;
-        let place = line.map_or_else(String::new, |line| format!(", line {line}"));
+        let place = line.map_or_else(String::new, |line| format!(" line {line}"));
         let message = error.to_string();
         ensure!(
             message.starts_with(&format!("{}{place}: ", path.display()))
@@ -195,8 +195,8 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
         None,
         "no objects",
     )?;
-    check("kind: Node\nmetadata: [}\n", None, "line 2")?;
-    check("{\"kind\": \"Node\",\n 5}", None, "line 2")?;
+    check("kind: Node\nmetadata: [}\n", Some(2), "a bracket")?;
+    check("{\"kind\": \"Node\",\n 5}", Some(2), "not JSON")?;
     check(
         "error: You must be logged in to the server\n",
         Some(1),

@@ -217,7 +217,7 @@ fn a_rehearsal_lists_hooks_and_runs_none() {
     let refused = home.run(&words("rehearse", &["--nodes", "3+3"]));
     let text = String::from_utf8_lossy(&refused.stderr);
     assert!(
-        text.contains("team/hooks.yaml: line 3: hook touch"),
+        text.contains("team/hooks.yaml line 3: hook touch"),
         "{text}"
     );
 }

@@ -108,9 +108,9 @@ impl ShapeArgs {
         Ok(planned)
     }
 
-    /// The requested cluster, with its initial and later faults. `suit` adapts it to a workflow,
+    /// The requested cluster, with its initial and later faults. `adapt` adapts it to a workflow,
     /// overriding the options.
-    pub(crate) fn plan(&self, suit: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
+    pub(crate) fn plan(&self, adapt: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
         let faults = Faults::read(self.faults.as_deref().unwrap_or_default())
             .map_err(|e| instructed(&e.to_string()))?;
         let copied = self
@@ -125,7 +125,7 @@ impl ShapeArgs {
             Some(copied) => copied.shape(self.seed()),
             None => self.shape()?,
         };
-        suit(&mut shape);
+        adapt(&mut shape);
         faults.apply(&mut shape);
         let scenario = faults
             .scenario(&shape)
@@ -147,7 +147,7 @@ impl ShapeArgs {
         if let Some(version) = &self.version {
             shape = shape
                 .clone()
-                .with_version(&whole_version(version, &shape.version)?);
+                .with_version(&full_version(version, &shape.version)?);
         }
         if let Some(version) = &self.kube_ovn {
             shape.kube_ovn = Some(KubeOvnShape {
@@ -161,7 +161,7 @@ impl ShapeArgs {
             shape.egress = plugin != NetworkPlugin::Kuryr;
         }
         if shape.network == NetworkPlugin::Kuryr {
-            shape.suit_kuryr();
+            shape.use_kuryr();
         }
         if let Some(pools) = &self.pools {
             shape = shape
@@ -312,7 +312,7 @@ impl PlannedSim {
 }
 
 /// Parses a release. A bare minor version gets the patch number of `usual`.
-fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
+fn full_version(text: &str, usual: &str) -> Result<String, Failure> {
     let wrong = |error| Failure::usage(error, "write it as in: --version 4.16.30");
     if let (Ok(minor), Err(_)) = (parse::minor(text), parse::version(text)) {
         let patch = usual.rsplit('.').next().unwrap_or("0");
@@ -326,14 +326,14 @@ fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
 /// Parses a Kube-OVN version. Any other word after the option was not meant as its value.
 fn kube_ovn_version(text: &str) -> Result<String, String> {
     let version = text.trim_start_matches('v');
-    let said = |_| {
+    let describe = |_| {
         format!(
             "{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last"
         )
     };
     semver::Version::parse(version)
         .map(|version| version.to_string())
-        .map_err(said)
+        .map_err(describe)
 }
 
 fn network(text: &str) -> Result<NetworkPlugin, String> {

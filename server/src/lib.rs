@@ -20,7 +20,7 @@ mod tracker;
 
 pub use crate::http::{DEFAULT_ADDRESS, HttpOptions, ProxyOptions, TlsFiles};
 pub use files::{
-    ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
+    ApplyPlan, FileAction, FilePlan, FileSettings, FileSummary, MaintenanceFile, MaintenanceFiles,
 };
 pub use metrics::WorkerMetrics;
 pub use notify::NotifyTargets;

@@ -95,7 +95,7 @@ impl Sim {
         backend: Option<Arc<dyn Backend>>,
     ) -> Result<Self, ApiError> {
         if shape.network == NetworkPlugin::Kuryr {
-            shape.suit_kuryr();
+            shape.use_kuryr();
         }
         let store = Store::new(clock, shape.seed);
         let service = ApiService::with_faults(store, FaultScript { api: scenario.api }, shape.seed);

@@ -125,7 +125,7 @@ impl CliHarness {
         };
         reader
             .records()
-            .map(|record| record.expect("the journal is whole"))
+            .map(|record| record.expect("the journal is intact"))
             .collect()
     }
 
@@ -140,10 +140,10 @@ impl CliHarness {
             )
         });
         let output = output.expect("the worker can be waited for");
-        let reported = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.success(),
-            "{what}: {}\n{reported}",
+            "{what}: {}\n{stderr}",
             output.status
         );
     }

@@ -84,7 +84,7 @@ pub fn from_kuryr() -> Proof {
         workloads_per_node: 2,
         ..ClusterShape::default()
     };
-    shape.suit_kuryr();
+    shape.use_kuryr();
     shape.kuryr = KuryrShape {
         own_router: true,
         pods_per_namespace: 1,
@@ -280,7 +280,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
             cluster
                 .start(&proof.input, &proof.approvals, Some(append), None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             if cluster.ending() == RunOutcome::Completed {
                 return true;
             }
@@ -288,7 +288,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
                 .send(Action::Cancel)
                 .expect("the journal works")
                 .expect("an open run");
-            cluster.resume(None).await.expect("the stage works");
+            cluster.resume(None).await.expect("the worker runs");
             cluster
                 .sim
                 .clock()
@@ -305,7 +305,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
                 cluster
                     .start(&input, &approvals, None, None)
                     .await
-                    .expect("the stage works");
+                    .expect("the worker runs");
                 assert_eq!(
                     cluster.ending(),
                     RunOutcome::Completed,

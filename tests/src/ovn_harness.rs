@@ -31,7 +31,7 @@ pub struct OvnHarness {
     /// The backup directory.
     pub files: TempDir,
     clock: Arc<dyn Clock>,
-    reported: Arc<Mutex<Vec<String>>>,
+    progress_log: Arc<Mutex<Vec<String>>>,
 }
 
 impl OvnHarness {
@@ -61,12 +61,12 @@ impl OvnHarness {
             Sim::start_with(shape, Scenario::default(), clock, raft)
         })
         .await?;
-        until("both databases to be whole", async || {
+        until("both databases to be healthy", async || {
             let central = harness.look().await?;
             let members = central
                 .databases
                 .iter()
-                .map(|raft| raft.voters().filter(|_| raft.is_whole()).count());
+                .map(|raft| raft.voters().filter(|_| raft.is_healthy()).count());
             anyhow::ensure!(members.eq([3, 3]), "{:?}", central.databases);
             Ok(())
         })
@@ -99,7 +99,7 @@ impl OvnHarness {
             cluster,
             files,
             clock,
-            reported: Arc::default(),
+            progress_log: Arc::default(),
         })
     }
 
@@ -125,9 +125,9 @@ impl OvnHarness {
             command: CommandId(step),
             number: 1,
         };
-        let reported = self.reported.clone();
+        let progress_log = self.progress_log.clone();
         let note = move |text: String| {
-            reported
+            progress_log
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .push(text);
@@ -204,7 +204,7 @@ impl OvnHarness {
 
     /// Progress messages so far.
     pub fn progress_log(&self) -> Vec<String> {
-        self.reported
+        self.progress_log
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()

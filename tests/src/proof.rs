@@ -148,7 +148,7 @@ impl Proof {
         cluster
             .start(&self.input, &self.approvals, crash_after, hook)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
     }
 
     fn baseline(&self) -> Baseline {
@@ -209,7 +209,7 @@ impl Proof {
                 // retries.
                 self.start(cluster, None, None).await;
             } else if cluster.ending() != RunOutcome::Completed {
-                cluster.resume(None).await.expect("the stage works");
+                cluster.resume(None).await.expect("the worker runs");
             }
         }
         assert_eq!(
@@ -405,12 +405,12 @@ async fn reject_open_gates(cluster: &TestCluster) {
             return;
         };
         for gate in gates {
-            let reported = cluster
+            let sent = cluster
                 .send(windlass_engine::control::Action::Reject { gate })
                 .expect("the journal works");
-            reported.expect("the gate is open");
+            sent.expect("the gate is open");
         }
-        cluster.resume(None).await.expect("the stage works");
+        cluster.resume(None).await.expect("the worker runs");
     }
 }
 

@@ -263,7 +263,7 @@ impl RealOvnHarness {
     /// # Errors
     /// On timeout.
     pub async fn await_healthy(&self) -> Result<()> {
-        until("ovn-central to be whole", async || {
+        until("ovn-central to be healthy", async || {
             let violations = self.kube_ovn().violations().await;
             ensure!(violations.is_empty(), "{violations:?}");
             for node in self.kube_ovn().central_nodes() {
@@ -326,7 +326,7 @@ impl RealOvnHarness {
     }
 
     /// The input of the run and the gates that are approved from the start.
-    pub fn terms(&self) -> (Value, Vec<String>) {
+    pub fn input_and_gates(&self) -> (Value, Vec<String>) {
         (
             json!({"node": self.node, "with": JOINING}),
             vec![
@@ -346,7 +346,7 @@ impl RealOvnHarness {
         journal: impl Journal + 'static,
         hook: Option<Arc<dyn AttemptHook>>,
     ) -> Result<RunOutcome> {
-        let (input, approvals) = self.terms();
+        let (input, approvals) = self.input_and_gates();
         let first = self
             .cluster
             .state()
@@ -356,7 +356,7 @@ impl RealOvnHarness {
         let driven = self.cluster.drive(Box::new(journal), first, hook);
         tokio::select! {
             driven = driven => driven?,
-            reported = self.watch_the_disk() => reported?,
+            watched = self.watch_the_disk() => watched?,
         }
         // The skip request may have been lost with the worker.
         self.give_up_the_disk().await?;

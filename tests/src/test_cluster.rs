@@ -184,14 +184,14 @@ impl TestCluster {
         let worker = Worker::new(journal, registry, self.clock.clone(), options);
         let handle = worker.handle();
         *self.worker.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle.clone());
-        let reported = async {
+        let requests = async {
             if let Some(request) = first {
                 // After a crash at the first append there is no reply.
                 let _ = handle.send(request).await;
             }
         };
         let mut updates = worker.handle().watch();
-        let ((), driven) = futures::future::join(reported, async {
+        let ((), driven) = futures::future::join(requests, async {
             let driven = worker.run();
             tokio::pin!(driven);
             loop {

@@ -16,13 +16,13 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
+use crate::settings::UpdateSettings;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
 use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
-use crate::terms::Terms;
 use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
@@ -37,8 +37,12 @@ pub struct ClusterUpdate {
     /// The target shown in the plan. The run stops if the cluster no longer offers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<UpdateTarget>,
-    #[serde(default, skip_serializing_if = "Terms::is_default")]
-    pub terms: Terms,
+    #[serde(
+        rename = "terms",
+        default,
+        skip_serializing_if = "UpdateSettings::is_default"
+    )]
+    pub settings: UpdateSettings,
 }
 
 pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
@@ -61,7 +65,7 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
         )],
     ],
     scope: RoleScope::Cluster,
-    options: |input| Ok(input.to::<ClusterUpdate>()?.terms.into()),
+    options: |input| Ok(input.to::<ClusterUpdate>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, cluster_update),
 };
 
@@ -69,12 +73,12 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<UpdateReport> {
     let target = resolve_target(&run, &input).await?;
     let mut findings = preflight(&run, checks(&run, &input, &target)).await?;
-    backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
+    backup::check_backup(&run, input.settings.etcd_backup.as_ref()).await?;
     check_in_earlier_builds(&run, &target).await?;
-    ride::check_ride(&run, &input.terms).await?;
+    ride::check_ride(&run, &input.settings).await?;
     let hop = (target.release != target.from).then(|| hop_to(&target));
-    (findings.check_mirror(&run, &input.terms, hop.as_slice())).await?;
-    let forecast = forecast_update(&run, &input.terms, &target.from, hop.as_slice()).await?;
+    (findings.check_mirror(&run, &input.settings, hop.as_slice())).await?;
+    let forecast = forecast_update(&run, &input.settings, &target.from, hop.as_slice()).await?;
     let update = input.update(&run, &target, findings, &forecast);
     update.check_rhel_nodes(hop.as_ref()).await?;
     let Some(hop) = hop else {
@@ -107,10 +111,10 @@ impl ClusterUpdate {
         ResolveTarget {
             channel: self.channel.clone(),
             wanted: self.wanted.clone(),
-            accept_risks: self.terms.accepted_risks.clone(),
-            upstream: self.terms.upstream.clone(),
-            graphs: self.terms.graphs.clone(),
-            registry: self.terms.registry.clone(),
+            accept_risks: self.settings.accepted_risks.clone(),
+            upstream: self.settings.upstream.clone(),
+            graphs: self.settings.graphs.clone(),
+            registry: self.settings.registry.clone(),
         }
     }
 
@@ -121,19 +125,19 @@ impl ClusterUpdate {
         findings: PreflightOutcome,
         forecast: &'a Forecast,
     ) -> Update<'a> {
-        continued_by(run, &self.terms, &continue_command(target));
+        continued_by(run, &self.settings, &continue_command(target));
         // A digest-only release is not in any update list.
         let offered = target.release.is_named() && !target.disconnected && !target.is_unlisted;
         Update {
             run,
-            terms: &self.terms,
+            settings: &self.settings,
             from: &target.from,
             hops: &[],
             channel: target.channel.as_ref().filter(|_| offered),
             shown: findings.shown,
             mirror: findings.mirror,
             by_digest: target.is_unlisted,
-            operators: Operators::of_update(run, &self.terms, forecast),
+            operators: Operators::of_update(run, &self.settings, forecast),
             hops_pause_checks: OnceLock::new(),
             rhel: RhelNodes::default(),
         }
@@ -151,7 +155,7 @@ fn hop_to(target: &UpdateTarget) -> Hop {
 
 fn checks(run: &Run, input: &ClusterUpdate, target: &UpdateTarget) -> Preflight {
     let minor = hop_to(target).minor;
-    let mut checks = input.terms.preflight(minor, input.pause_days, run.now());
+    let mut checks = input.settings.preflight(minor, input.pause_days, run.now());
     checks.hops = vec![minor];
     checks.by_digest = target.is_unlisted;
     checks.releases = vec![target.release.clone()];

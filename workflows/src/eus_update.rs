@@ -17,13 +17,13 @@ use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
+use crate::settings::UpdateSettings;
 use crate::steps::forecast::forecast_update;
 use crate::steps::health_checks::{self, resume_health_checks};
 use crate::steps::operators::{self, Operators};
 use crate::steps::rhel::{self, RhelNodes};
 use crate::steps::update::{self, PreflightOutcome, Update, UpdateReport, continued_by, preflight};
 use crate::steps::{backup, prepull};
-use crate::terms::Terms;
 use crate::vsphere::ride;
 
 /// The workflow's input, as resolved by the plan.
@@ -42,8 +42,12 @@ pub struct EusUpdate {
     /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<UpdatePath>,
-    #[serde(default, skip_serializing_if = "Terms::is_default")]
-    pub terms: Terms,
+    #[serde(
+        rename = "terms",
+        default,
+        skip_serializing_if = "UpdateSettings::is_default"
+    )]
+    pub settings: UpdateSettings,
 }
 
 impl EusUpdate {
@@ -51,7 +55,7 @@ impl EusUpdate {
     pub fn preflight(&self, now: Timestamp) -> Preflight {
         Preflight {
             by_digest: !self.images.is_empty(),
-            ..self.terms.preflight(self.target, self.pause_days, now)
+            ..self.settings.preflight(self.target, self.pause_days, now)
         }
     }
 
@@ -59,11 +63,11 @@ impl EusUpdate {
         ResolvePath {
             channel: self.channel.clone(),
             target: self.target,
-            accept_risks: self.terms.accepted_risks.clone(),
-            upstream: self.terms.upstream.clone(),
-            graphs: self.terms.graphs.clone(),
+            accept_risks: self.settings.accepted_risks.clone(),
+            upstream: self.settings.upstream.clone(),
+            graphs: self.settings.graphs.clone(),
             images: self.images.clone(),
-            registry: self.terms.registry.clone(),
+            registry: self.settings.registry.clone(),
         }
     }
 }
@@ -86,18 +90,18 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
         &[Activities::Always(cards! { update::path::{ResolvePath} })],
     ],
     scope: RoleScope::Cluster,
-    options: |input| Ok(input.to::<EusUpdate>()?.terms.into()),
+    options: |input| Ok(input.to::<EusUpdate>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, eus_update),
 };
 
 /// Updates from one EUS release to the next.
 pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateReport> {
     let mut findings = preflight(&run, checks(&run, &input)).await?;
-    backup::check_backup(&run, input.terms.etcd_backup.as_ref()).await?;
-    ride::check_ride(&run, &input.terms).await?;
+    backup::check_backup(&run, input.settings.etcd_backup.as_ref()).await?;
+    ride::check_ride(&run, &input.settings).await?;
     let path = pin_releases(&run, &input).await?;
-    (findings.check_mirror(&run, &input.terms, &path.hops)).await?;
-    let forecast = forecast_update(&run, &input.terms, &path.from, &path.hops).await?;
+    (findings.check_mirror(&run, &input.settings, &path.hops)).await?;
+    let forecast = forecast_update(&run, &input.settings, &path.from, &path.hops).await?;
     let update = update_along(&run, &input, &path, findings, &forecast);
     update.check_rhel_nodes(path.hops.last()).await?;
     let Some(first) = path.hops.first() else {
@@ -144,19 +148,19 @@ fn update_along<'a>(
     let images: String = images.flat_map(|it| [" --to-image ".into(), it]).collect();
     continued_by(
         run,
-        &input.terms,
+        &input.settings,
         &format!("windlass start eus-update --to {target}{images}"),
     );
     Update {
         run,
-        terms: &input.terms,
+        settings: &input.settings,
         from: &path.from,
         hops: &path.hops,
         channel: input.images.is_empty().then_some(&input.channel),
         shown: findings.shown,
         mirror: findings.mirror,
         by_digest: !input.images.is_empty(),
-        operators: Operators::of_update(run, &input.terms, forecast),
+        operators: Operators::of_update(run, &input.settings, forecast),
         hops_pause_checks: OnceLock::new(),
         rhel: RhelNodes::default(),
     }

@@ -22,8 +22,8 @@ pub mod plan;
 pub mod release_mirror;
 pub mod roles;
 mod run;
+mod settings;
 mod steps;
-mod terms;
 pub mod vsphere;
 
 pub use catalogue::{CATALOGUE, register};
@@ -33,8 +33,8 @@ pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{Extras, NEWS, Run};
+pub use settings::UpdateSettings;
 pub use steps::pools::paused_pool;
-pub use terms::Terms;
 
 // The registered names.
 pub const CANARY_DRILL: &str = canary::CANARY_DRILL.name;

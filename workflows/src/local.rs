@@ -110,7 +110,7 @@ mod tests {
     /// Catches: a workflow or a field that reaches this machine is left out.
     #[test]
     fn every_command_address_file_and_login_of_every_workflow_is_listed() {
-        let terms = json!({
+        let settings = json!({
             "probes": {
                 "prometheus": {"url": "X1", "token_file": "X2", "ca_file": "X3"},
                 "http": [{"url": "X4", "ca_file": "X5"}, {"url_file": "X6"}],
@@ -137,11 +137,11 @@ mod tests {
                         "channel": "eus-4.18",
                         "target": "4.18",
                         "pause_days": 1,
-                        "terms": terms,
+                        "terms": settings,
                     })
                 }
                 crate::CLUSTER_UPDATE => {
-                    json!({"wanted": "newest", "pause_days": 1, "terms": terms})
+                    json!({"wanted": "newest", "pause_days": 1, "terms": settings})
                 }
                 crate::KURYR_TO_OVN => json!({"cloud": "X2", "migration": {"reboot_by": ssh}}),
                 crate::SDN_TO_OVN | crate::OVN_TO_SDN => {
@@ -156,8 +156,8 @@ mod tests {
                     "to": {"disk": "X3"},
                     "access": {"auth_file": "X4", "ca_file": "X5"},
                 }),
-                crate::VSPHERE_HARDWARE => json!({"goal": terms["vsphere_hardware"]}),
-                hosted if hosted.starts_with("hosted-") => on_hosted_cluster(hosted, &terms),
+                crate::VSPHERE_HARDWARE => json!({"goal": settings["vsphere_hardware"]}),
+                hosted if hosted.starts_with("hosted-") => on_hosted_cluster(hosted, &settings),
                 _ => json!({"node": "a", "terms": {"access": ssh}}),
             };
             let input = Json::of(&input).unwrap();
@@ -178,12 +178,12 @@ mod tests {
         }
     }
 
-    fn on_hosted_cluster(workflow: &str, terms: &Value) -> Value {
+    fn on_hosted_cluster(workflow: &str, settings: &Value) -> Value {
         let mut input = match workflow {
             crate::HOSTED_UPDATE => {
-                json!({"to": "4.18", "probes": terms["probes"], "graphs": ["X1"]})
+                json!({"to": "4.18", "probes": settings["probes"], "graphs": ["X1"]})
             }
-            crate::HOSTED_CONFIG => json!({"changes": {}, "probes": terms["probes"]}),
+            crate::HOSTED_CONFIG => json!({"changes": {}, "probes": settings["probes"]}),
             crate::HOSTED_POOL_REPLACE => {
                 json!({"pool": "a", "name": "b", "changes": {}, "wave_size": 1})
             }

@@ -1,10 +1,10 @@
 //! The options in a run's input, in one form for all workflows.
 
-use windlass_activities::backup::BackupTerms;
+use windlass_activities::backup::BackupSettings;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::preflight::AcceptedCheck;
 use windlass_activities::update::credentials::CredentialsSpec;
-use windlass_activities::update::rhel::RhelTerms;
+use windlass_activities::update::rhel::RhelSettings;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::HostedName;
 use windlass_cluster::hosts::HostAccess;
@@ -14,7 +14,7 @@ use windlass_engine::Json;
 use crate::canary::CanaryDrill;
 use crate::catalogue::declarations;
 use crate::declaration::Purpose;
-use crate::hosted::HostedTerms;
+use crate::hosted::HostedSettings;
 use crate::hosted::config::HostedConfig;
 use crate::hosted::etcd_restore::HostedEtcdRestore;
 use crate::hosted::relocate::HostedMove;
@@ -22,10 +22,10 @@ use crate::hosted::update::HostedUpdate;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::local::LocalUse;
 use crate::network_migration::NetworkMigration;
-use crate::ovn_central::CentralTerms;
-use crate::plain::RunTerms;
+use crate::ovn_central::CentralSettings;
+use crate::plain::RunSettings;
 use crate::run::Extras;
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 #[derive(Default)]
 pub struct Options {
@@ -39,7 +39,7 @@ pub struct Options {
     pub(crate) migration: Option<NetworkMigration>,
     pub(crate) local: LocalUse,
     /// Those of an update; the default for other workflows.
-    pub(crate) terms: Terms,
+    pub(crate) settings: UpdateSettings,
 }
 
 impl Options {
@@ -49,17 +49,17 @@ impl Options {
         (declaration.options)(input).ok()
     }
 
-    fn back_up(&mut self, terms: Option<&BackupTerms>) {
-        let Some(terms) = terms else { return };
-        match &terms.access {
+    fn back_up(&mut self, settings: Option<&BackupSettings>) {
+        let Some(settings) = settings else { return };
+        match &settings.access {
             HostAccess::Ssh { user } => self.local.ssh(user),
             HostAccess::Daemon | HostAccess::Pod { .. } => self.roles.push(Purpose::EtcdBackup),
         }
-        if let Some(dir) = terms.dir.as_ref().map(quote) {
+        if let Some(dir) = settings.dir.as_ref().map(quote) {
             self.local
                 .add(format!("write etcd backups, with every Secret, to {dir}"));
         }
-        if let Some(program) = terms.upload.as_ref().map(quote) {
+        if let Some(program) = settings.upload.as_ref().map(quote) {
             self.local.add(format!(
                 "run {program} on each etcd backup, with every Secret"
             ));
@@ -79,45 +79,45 @@ impl Options {
     }
 }
 
-impl From<Terms> for Options {
-    fn from(terms: Terms) -> Self {
+impl From<UpdateSettings> for Options {
+    fn from(settings: UpdateSettings) -> Self {
         let mut options = Self::new(
-            terms.windows.clone(),
-            terms.accepted_checks.clone(),
-            terms.extras.clone(),
+            settings.windows.clone(),
+            settings.accepted_checks.clone(),
+            settings.extras.clone(),
         );
-        options.terms = terms.clone();
+        options.settings = settings.clone();
         options
             .roles
-            .extend(terms.enforce_pause.then_some(Purpose::EnforcePause));
+            .extend(settings.enforce_pause.then_some(Purpose::EnforcePause));
         options
             .roles
-            .extend(terms.prepull.then_some(Purpose::Prepull));
-        options.back_up(terms.etcd_backup.as_ref());
-        if let Some(ansible) = terms.rhel.as_ref().and_then(RhelTerms::local_use) {
+            .extend(settings.prepull.then_some(Purpose::Prepull));
+        options.back_up(settings.etcd_backup.as_ref());
+        if let Some(ansible) = settings.rhel.as_ref().and_then(RhelSettings::local_use) {
             options.roles.push(Purpose::Rhel);
             options.local.add(ansible);
         }
-        (options.roles).extend(terms.updates_operators().then_some(Purpose::Operators));
+        (options.roles).extend(settings.updates_operators().then_some(Purpose::Operators));
         let local = &mut options.local;
-        local.probes.push(terms.probes);
-        if let Some(canary) = terms.canary {
+        local.probes.push(settings.probes);
+        if let Some(canary) = settings.canary {
             options.roles.push(Purpose::Canary);
             local.probes.push(canary.probes);
         }
-        if let Some(url) = terms.upstream {
+        if let Some(url) = settings.upstream {
             local.add(format!("request the update graph from {url}"));
         }
-        local.graphs(&terms.graphs);
-        local.registries(&terms.registry);
-        if let Some(goal) = &terms.vsphere_hardware {
+        local.graphs(&settings.graphs);
+        local.registries(&settings.registry);
+        if let Some(goal) = &settings.vsphere_hardware {
             local.vcenters(goal);
         }
         if let Some(CredentialsSpec {
             manifests_dir: Some(dir),
             use_commands,
             ccoctl_arguments,
-        }) = terms.credentials
+        }) = settings.credentials
         {
             let dir = quote(dir);
             local.add(format!("read the credential manifests in {dir}"));
@@ -135,9 +135,9 @@ impl From<Terms> for Options {
     }
 }
 
-impl From<RunTerms> for Options {
-    fn from(terms: RunTerms) -> Self {
-        Self::new(terms.windows, terms.accepted_checks, terms.extras)
+impl From<RunSettings> for Options {
+    fn from(settings: RunSettings) -> Self {
+        Self::new(settings.windows, settings.accepted_checks, settings.extras)
     }
 }
 
@@ -149,10 +149,10 @@ impl From<CanaryDrill> for Options {
     }
 }
 
-impl From<CentralTerms> for Options {
-    fn from(terms: CentralTerms) -> Self {
-        let mut options = Self::new(terms.windows, terms.accepted_checks, terms.extras);
-        match terms.access {
+impl From<CentralSettings> for Options {
+    fn from(settings: CentralSettings) -> Self {
+        let mut options = Self::new(settings.windows, settings.accepted_checks, settings.extras);
+        match settings.access {
             None => options.roles.push(Purpose::Hosts),
             Some(HostAccess::Ssh { user }) => options.local.ssh(&user),
             Some(HostAccess::Daemon | HostAccess::Pod { .. }) => {}
@@ -188,18 +188,18 @@ impl From<KuryrMigration> for Options {
     }
 }
 
-impl From<HostedTerms> for Options {
-    fn from(terms: HostedTerms) -> Self {
+impl From<HostedSettings> for Options {
+    fn from(settings: HostedSettings) -> Self {
         Self {
-            hosted: Some(terms.cluster),
-            ..Self::new(terms.windows, terms.accepted_checks, terms.extras)
+            hosted: Some(settings.cluster),
+            ..Self::new(settings.windows, settings.accepted_checks, settings.extras)
         }
     }
 }
 
 impl From<HostedUpdate> for Options {
     fn from(input: HostedUpdate) -> Self {
-        let mut options = Self::from(input.terms);
+        let mut options = Self::from(input.settings);
         let updates_engine = input.operators.is_some_and(|it| it.update);
         (options.roles).extend(updates_engine.then_some(Purpose::Operators));
         options.local.probes.push(input.probes);
@@ -211,7 +211,7 @@ impl From<HostedUpdate> for Options {
 
 impl From<HostedConfig> for Options {
     fn from(input: HostedConfig) -> Self {
-        let mut options = Self::from(input.terms);
+        let mut options = Self::from(input.settings);
         options.local.probes.push(input.probes);
         options
     }
@@ -219,7 +219,7 @@ impl From<HostedConfig> for Options {
 
 impl From<HostedEtcdRestore> for Options {
     fn from(input: HostedEtcdRestore) -> Self {
-        let mut options = Self::from(input.terms);
+        let mut options = Self::from(input.settings);
         if let Some(file) = input.from.map(quote) {
             let upload = format!("read {file} and upload it to the cluster");
             options.local.add(upload);
@@ -230,7 +230,7 @@ impl From<HostedEtcdRestore> for Options {
 
 impl From<HostedMove> for Options {
     fn from(input: HostedMove) -> Self {
-        let mut options = Self::from(input.terms);
+        let mut options = Self::from(input.settings);
         let name = quote(&input.to_context);
         let login = format!("log in with the kubeconfig's context {name}");
         options.local.add(login);

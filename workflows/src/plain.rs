@@ -11,7 +11,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 use crate::run::Extras;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct RunTerms {
+pub struct RunSettings {
     /// When disruptive steps may start; `None` means any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
@@ -30,12 +30,13 @@ pub struct RunTerms {
 /// The input of any workflow whose scope is `RoleScope::Plain`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PlainInput {
-    pub terms: RunTerms,
+    #[serde(rename = "terms")]
+    pub settings: RunSettings,
     #[serde(flatten)]
     pub options: Map<String, Value>,
 }
 
-impl RunTerms {
+impl RunSettings {
     /// Fails if a check blocks that was not accepted, or if a pinned value has changed.
     /// `is_acceptable` says which checks of this workflow may be accepted.
     pub fn require(

@@ -19,7 +19,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::options::Options;
-use crate::plain::RunTerms;
+use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Run};
 
 /// How often a disk is written before it counts as faulty.
@@ -27,7 +27,8 @@ const DISK_TRIES: usize = 3;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReleaseMirror {
-    pub terms: RunTerms,
+    #[serde(rename = "terms")]
+    pub settings: RunSettings,
     pub releases: ReleaseChoice,
     pub to: CopyDestination,
     #[serde(default, skip_serializing_if = "RegistryAccess::is_default")]
@@ -103,7 +104,7 @@ async fn copy(
     releases: &[MirroredRelease],
 ) -> WorkflowResult<()> {
     let stage = run.disruption("copy", "copy the releases");
-    let stage = stage.within(input.terms.windows.as_ref(), Duration::from_secs(60));
+    let stage = stage.within(input.settings.windows.as_ref(), Duration::from_secs(60));
     stage.ready().await?;
     for release in releases.iter().cloned() {
         run.status(format!("copying {} to {}", release.version, input.to));
@@ -219,7 +220,7 @@ async fn add_rules(
         let turns = change.pools.iter().map(|it| it.nodes).max().unwrap_or(1);
         let needs = Duration::from_secs(AwaitRules::time(turns, true).p90_seconds);
         let stage = run.disruption("mirror-rules", "roll out the mirror rules");
-        let stage = stage.within(input.terms.windows.as_ref(), needs);
+        let stage = stage.within(input.settings.windows.as_ref(), needs);
         let stage = stage.checking(|_| async { check_rules(run, input, wanted).await.map(drop) });
         if let Some(why) = &change.drains {
             let question = format!(
@@ -357,13 +358,13 @@ impl ReleaseMirror {
     }
 
     fn require(&self, findings: &PlanFindings) -> WorkflowResult<()> {
-        (self.terms).require(findings, |id| MIRROR_CHECKS.acceptable(id).is_ok())
+        (self.settings).require(findings, |id| MIRROR_CHECKS.acceptable(id).is_ok())
     }
 }
 
 impl From<ReleaseMirror> for Options {
     fn from(input: ReleaseMirror) -> Self {
-        let mut options = Self::from(input.terms);
+        let mut options = Self::from(input.settings);
         let local = &mut options.local;
         match &input.releases {
             ReleaseChoice::Path(path) => {

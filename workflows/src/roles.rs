@@ -161,7 +161,7 @@ pub(crate) async fn check_hosted_steps(
     input: &HostedInput,
     steps: Vec<Card>,
 ) -> Check {
-    let hosted = &input.terms.cluster;
+    let hosted = &input.settings.cluster;
     let is_optional = |step: &&Card| {
         let optional = [FindChangingMachines::NAME, FindHostedInterference::NAME];
         optional.iter().any(|name| name.as_str() == step.name())

@@ -9,8 +9,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::reading::{ALERTS_PATH, PrometheusAlert, active, fired, fired_path};
 use super::route::{RouteClient, THANOS};
+use super::settings::{AlertNote, AlertSettings};
 use super::silence::can_silence;
-use super::terms::{AlertNote, AlertTerms};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::Permission;
@@ -54,17 +54,17 @@ fn firing(alerts: &[PrometheusAlert]) -> impl Iterator<Item = &PrometheusAlert> 
 }
 
 /// P19, on the cluster's own monitoring. It never blocks a plan: the run may be days away.
-pub(crate) async fn check(cluster: &Cluster, terms: &AlertTerms) -> Check {
+pub(crate) async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check {
     let mut found = CheckFindings::default();
     let alerts = async {
-        if terms.reads() {
+        if settings.reads() {
             Some(connect_and_read(cluster).await)
         } else {
             None
         }
     };
     let silences = async {
-        match terms.silence {
+        match settings.silence {
             Some(_) => can_silence(cluster).await.err(),
             None => None,
         }
@@ -73,16 +73,16 @@ pub(crate) async fn check(cluster: &Cluster, terms: &AlertTerms) -> Check {
     let mut stops = false;
     match alerts {
         None => found.unknown("--alerts is off", "use --alerts warn"),
-        Some(Err(why)) if terms.blocks() => {
+        Some(Err(why)) if settings.blocks() => {
             found.warn([format!("{NOT_CHECKED}: {why}")]);
             stops = true;
         }
         Some(Err(why)) => found.unknown(why, "check them in the console"),
         Some(Ok(alerts)) => {
             let (grave, others): (Vec<_>, Vec<_>) =
-                firing(&alerts).partition(|it| it.counts(terms));
-            stops = terms.blocks() && !grave.is_empty();
-            let slowing = others.into_iter().filter(|it| it.slows_updates(terms));
+                firing(&alerts).partition(|it| it.counts(settings));
+            stops = settings.blocks() && !grave.is_empty();
+            let slowing = others.into_iter().filter(|it| it.slows_updates(settings));
             found.warn(
                 grave
                     .into_iter()
@@ -105,7 +105,8 @@ pub(crate) async fn check(cluster: &Cluster, terms: &AlertTerms) -> Check {
 /// The check before a run's first disruptive step, which its plan shows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindAlerts {
-    pub terms: AlertTerms,
+    #[serde(rename = "terms")]
+    pub settings: AlertSettings,
 }
 
 impl Activity for FindAlerts {
@@ -123,7 +124,7 @@ impl Activity for FindAlerts {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Check>, ActivityError> {
-        Ok(vec![check(cx.world(), &self.terms).await])
+        Ok(vec![check(cx.world(), &self.settings).await])
     }
 }
 
@@ -238,7 +239,8 @@ impl ClusterActivity for FindNewAlerts {
 /// Finds what stops a run under `--alerts block`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindBlockingAlerts {
-    pub terms: AlertTerms,
+    #[serde(rename = "terms")]
+    pub settings: AlertSettings,
     /// The subjects that a person has approved for this step.
     pub approved: Vec<String>,
     /// After a disruption, alerts get time to resolve, and pending ones to fire.
@@ -275,7 +277,7 @@ impl FindBlockingAlerts {
             }
             Err(_) => Vec::new(),
         };
-        let counted = alerts.iter().filter(|alert| alert.counts(&self.terms));
+        let counted = alerts.iter().filter(|alert| alert.counts(&self.settings));
         let counted: Vec<&PrometheusAlert> = counted.filter(|it| is_open(&it.subject())).collect();
         let objection = |alert: &&PrometheusAlert| Objection {
             subject: alert.subject(),

@@ -8,7 +8,7 @@ use windlass_cluster::http_get::HttpResponse;
 use windlass_cluster::views::nullable;
 use windlass_engine::Timestamp;
 
-use super::terms::{AlertTerms, WATCHDOG};
+use super::settings::{AlertSettings, WATCHDOG};
 use crate::update::health::trimmed;
 
 pub(crate) const ALERTS_PATH: &str = "/api/v1/alerts";
@@ -141,14 +141,14 @@ impl PrometheusAlert {
     }
 
     /// Whether it stops a run under `--alerts block`, once it fires.
-    pub(super) fn counts(&self, terms: &AlertTerms) -> bool {
+    pub(super) fn counts(&self, settings: &AlertSettings) -> bool {
         let is_grave = self.is_critical() && self.is_of_platform() && !self.is_named(&RAISED_BY_US);
-        (is_grave || self.is_named(&terms.block)) && !self.is_named(&terms.accept)
+        (is_grave || self.is_named(&settings.block)) && !self.is_named(&settings.accept)
     }
 
-    pub(super) fn slows_updates(&self, terms: &AlertTerms) -> bool {
+    pub(super) fn slows_updates(&self, settings: &AlertSettings) -> bool {
         (self.is_named(&SLOW_UPDATES) || self.label("openShiftUpdatePrecheck") == "true")
-            && !self.is_named(&terms.accept)
+            && !self.is_named(&settings.accept)
     }
 
     /// `Watchdog` and its like only steer Alertmanager.
@@ -230,15 +230,15 @@ mod tests {
 
     #[test]
     fn critical_alerts_of_the_platform_count_and_names_override_that() {
-        let terms = AlertTerms {
+        let settings = AlertSettings {
             accept: vec!["Old".to_owned()],
             block: vec!["CheckoutSlow".to_owned()],
-            ..AlertTerms::default()
+            ..AlertSettings::default()
         };
         let check = |name: &str, severity: &str, namespace: &str, expect: bool| {
             let labels = json!({"alertname": name, "severity": severity, "namespace": namespace});
             let alert: PrometheusAlert = serde_json::from_value(json!({"labels": labels})).unwrap();
-            assert_eq!(alert.counts(&terms), expect, "{labels}");
+            assert_eq!(alert.counts(&settings), expect, "{labels}");
         };
         check("etcdMembersDown", "critical", "openshift-etcd", true);
         check("KubeAPIDown", "critical", "", true);

@@ -14,7 +14,7 @@ use windlass_engine::{
 
 use super::reading::{PLATFORM_NAMESPACES, refusal};
 use super::route::{ALERTMANAGER, RouteClient};
-use super::terms::{AlertNote, WATCHDOG};
+use super::settings::{AlertNote, WATCHDOG};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::condition::{Severity, WaitReport};
 use crate::rbac::Permission;

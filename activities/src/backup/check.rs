@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::BackupTerms;
+use super::BackupSettings;
 use super::host::{FindBackupHost, choose_host};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
@@ -12,7 +12,8 @@ use crate::rbac::Permission;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindBackupProblems {
-    pub terms: BackupTerms,
+    #[serde(rename = "terms")]
+    pub settings: BackupSettings,
 }
 
 impl Activity for FindBackupProblems {
@@ -29,13 +30,13 @@ impl Activity for FindBackupProblems {
         let line =
             |verdict, text| Check::one_line("etcd-backup", "etcd can be backed up", verdict, text);
         let mut checks = Vec::new();
-        if let Err(why) = self.terms.check() {
+        if let Err(why) = self.settings.check() {
             let text = format!("{why}; correct that, then plan again");
             checks.push(line(CheckVerdict::Block, text));
         }
-        if let Err(error) = choose_host(cx.world(), &self.terms.access, &[]).await {
+        if let Err(error) = choose_host(cx.world(), &self.settings.access, &[]).await {
             // The check of the role covers the daemon, and nothing else covers ssh.
-            let verdict = if self.terms.access.is_daemon() {
+            let verdict = if self.settings.access.is_daemon() {
                 CheckVerdict::Warn
             } else {
                 CheckVerdict::Block

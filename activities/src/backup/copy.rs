@@ -11,7 +11,7 @@ use windlass_cluster::{Cluster, command, copies};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::host::{BackupHost, LIMITS};
-use super::{BACKUP_FAILED, BackupPart, BackupTerms, EtcdBackup, EtcdFile, TRANSFER_TIME};
+use super::{BACKUP_FAILED, BackupPart, BackupSettings, EtcdBackup, EtcdFile, TRANSFER_TIME};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
@@ -28,7 +28,8 @@ const TRANSFER_LIMIT: Duration = minutes(120);
 pub struct CopyEtcdBackup {
     pub host: BackupHost,
     pub backup: EtcdBackup,
-    pub terms: BackupTerms,
+    #[serde(rename = "terms")]
+    pub settings: BackupSettings,
 }
 
 impl Activity for CopyEtcdBackup {
@@ -38,7 +39,7 @@ impl Activity for CopyEtcdBackup {
     type Output = String;
 
     fn summary(&self) -> String {
-        let place = self.terms.dir.as_deref().unwrap_or("this machine");
+        let place = self.settings.dir.as_deref().unwrap_or("this machine");
         format!("copy the etcd backup to {place}, and verify it")
     }
 
@@ -70,12 +71,14 @@ impl ClusterActivity for CopyEtcdBackup {
 
 impl CopyEtcdBackup {
     async fn fetch(&self, cx: &ActivityContext<Cluster>) -> Result<PathBuf, ActivityError> {
-        let Self { backup, terms, .. } = self;
-        let kept = terms.place(cx.world())?.join(&backup.name);
+        let Self {
+            backup, settings, ..
+        } = self;
+        let kept = settings.place(cx.world())?.join(&backup.name);
         let dir = if kept.is_dir() {
             kept.clone()
         } else {
-            terms
+            settings
                 .unfinished(cx.world(), cx.attempt().run)?
                 .join(&backup.name)
         };
@@ -89,7 +92,7 @@ impl CopyEtcdBackup {
         }
         self.check_snapshot(dir.join(&backup.snapshot.name)).await?;
         copies::write(&dir.join("SHA256SUMS"), sums.concat().as_bytes()).await?;
-        if !terms.keeps_copy() {
+        if !settings.keeps_copy() {
             return Ok(dir);
         }
         copies::publish(&dir, &kept).await.map(|()| kept)

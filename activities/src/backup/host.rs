@@ -11,7 +11,7 @@ use windlass_cluster::views::{ClusterOperator, Conditions as _, Node, Status, Vi
 use windlass_cluster::{Cluster, NodeName, Query, copies};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
-use super::BackupTerms;
+use super::BackupSettings;
 use crate::card::{ActivityOptions, ClusterActivity, HEALTH_LIMIT, Planning, card, minutes, slow};
 use crate::network::EXEC_ON_HOSTS;
 use crate::network::reboot::{Boot, NodeHost};
@@ -252,7 +252,8 @@ impl ClusterActivity for FindBackupHost {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RemoveBackupScratch {
     pub host: BackupHost,
-    pub terms: BackupTerms,
+    #[serde(rename = "terms")]
+    pub settings: BackupSettings,
 }
 
 impl Activity for RemoveBackupScratch {
@@ -276,7 +277,7 @@ impl Activity for RemoveBackupScratch {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let cluster = cx.world();
         let run = cx.attempt().run;
-        let unfinished = self.terms.unfinished(cluster, run)?;
+        let unfinished = self.settings.unfinished(cluster, run)?;
         let local = match tokio::fs::remove_dir_all(&unfinished).await {
             Err(error)
                 if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>

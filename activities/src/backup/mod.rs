@@ -38,7 +38,7 @@ const TRANSFER_TIME: Spread = Spread::minutes(2, 10);
 /// Where backups go. With neither a directory nor a program, they stay beside the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct BackupTerms {
+pub struct BackupSettings {
     /// Gets a directory for each backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dir: Option<String>,
@@ -49,7 +49,7 @@ pub struct BackupTerms {
     pub access: HostAccess,
 }
 
-impl BackupTerms {
+impl BackupSettings {
     /// What one backup needs of a window.
     pub fn needs(&self) -> Duration {
         let transfers = TRANSFER_TIME.times(1 + u64::from(self.upload.is_some()));

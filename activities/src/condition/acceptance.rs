@@ -126,10 +126,10 @@ mod tests {
             });
             if let Some((of, minute, reason, cause)) = refused {
                 let message = format!("image={:?} {cause}", release(of).image);
-                let mut said = condition("ReleaseAccepted", Status::False, &message);
-                said.reason = reason.to_owned();
-                said.last_transition_time = Some(at(minute).to_datetime());
-                version.status.conditions = vec![said];
+                let mut status = condition("ReleaseAccepted", Status::False, &message);
+                status.reason = reason.to_owned();
+                status.last_transition_time = Some(at(minute).to_datetime());
+                version.status.conditions = vec![status];
             }
         });
         snapshot

@@ -116,7 +116,7 @@ fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) 
             .iter()
             .filter(|risk| !accepted.contains(&risk.name));
         let open = open.filter(|risk| update.recommended_despite(risk) != Status::True);
-        let told: Vec<String> = open
+        let lines: Vec<String> = open
             .map(|risk| format!("{}: {}", risk.name, risk.message))
             .collect();
         let state = if update.recommended() == Status::False {
@@ -127,7 +127,7 @@ fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) 
         return format!(
             "has {} with a risk that {state} and was not accepted ({})",
             wanted.title(),
-            told.join("; ")
+            lines.join("; ")
         );
     }
     let offered: Vec<&str> = version
@@ -271,13 +271,13 @@ mod tests {
     fn failed_retrieval_is_reported_with_its_reason() {
         let unretrieved = |reason: &'static str| {
             move |version: &mut ClusterVersion| {
-                let mut said = condition("RetrievedUpdates", Status::False, "not in the graph");
-                said.reason = reason.to_owned();
+                let mut status = condition("RetrievedUpdates", Status::False, "not in the graph");
+                status.reason = reason.to_owned();
                 version
                     .status
                     .conditions
                     .retain(|condition| condition.kind != "RetrievedUpdates");
-                version.status.conditions.push(said);
+                version.status.conditions.push(status);
             }
         };
         check(

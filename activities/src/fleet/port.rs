@@ -76,7 +76,7 @@ pub enum ChildStart {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Adoption {
     pub run: RunId,
-    /// Whether it has other terms, so that the cluster gets another turn after it.
+    /// Whether it has other settings, so that the cluster gets another turn after it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_outdated: bool,
 }

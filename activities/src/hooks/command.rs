@@ -54,8 +54,8 @@ impl HookCommand {
         let check = self.check.iter_mut().map(|check| &mut check.program);
         for program in check.chain([&mut self.program]) {
             if program.contains('/') {
-                let whole: PathBuf = folder.join(&*program).components().collect();
-                *program = whole.display().to_string();
+                let full_path: PathBuf = folder.join(&*program).components().collect();
+                *program = full_path.display().to_string();
             }
         }
     }

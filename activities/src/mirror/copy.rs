@@ -26,7 +26,7 @@ const BATCH_IMAGES: usize = 20;
 /// A write in flight is not interrupted, so a cancellation or a window's close waits for this.
 const TURN: Duration = minutes(5);
 
-/// An image that the destination does not have, or not whole.
+/// An image that the destination does not have, or only in part.
 pub(super) struct Gap {
     pub(super) image: TaggedImage,
     pub(super) is_repair: bool,
@@ -73,9 +73,9 @@ async fn gap(
         }
     }
     let contents = registries.contents(&repository.at(ours), false).await?;
-    let is_whole = contents.missing.is_empty();
-    Ok((!is_whole || tagged.as_ref() != Some(ours))
-        .then(|| gap(!is_whole && !contents.is_absent())))
+    let is_complete = contents.missing.is_empty();
+    Ok((!is_complete || tagged.as_ref() != Some(ours))
+        .then(|| gap(!is_complete && !contents.is_absent())))
 }
 
 /// The files that closing these gaps may transfer.
@@ -116,7 +116,7 @@ pub(super) fn share(left: u64, total: u64) -> String {
     format!("{} of {}", bytes_text(done), bytes_text(total))
 }
 
-/// Copies for one turn. Returns the bytes that are then left, or `None` if the release is whole.
+/// Copies for one turn. Returns the bytes that are then left, or `None` if the release is complete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CopyRelease {
     pub transfer: Transfer,

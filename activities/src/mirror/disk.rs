@@ -91,13 +91,13 @@ impl MirrorDisk {
 
     /// Blocks for as long as the copy takes.
     pub(super) fn store(&self, digest: &Digest, from: &Path) -> Result<(), ActivityError> {
-        write_whole(&self.file(digest), |file| {
+        write_atomically(&self.file(digest), |file| {
             io::copy(&mut File::open(from)?, file).map(drop)
         })
     }
 
     pub(super) fn write(&self, name: &str, bytes: &[u8]) -> Result<(), ActivityError> {
-        write_whole(&self.0.join(name), |file| file.write_all(bytes))
+        write_atomically(&self.0.join(name), |file| file.write_all(bytes))
     }
 
     pub(super) fn seal(&self, index: &DiskIndex) -> Result<(), ActivityError> {
@@ -178,7 +178,7 @@ fn read_small(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// The file appears whole or not at all.
-fn write_whole(
+fn write_atomically(
     path: &Path,
     produce: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<(), ActivityError> {

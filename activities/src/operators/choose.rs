@@ -16,7 +16,7 @@ use crate::update::release::Minor;
 pub struct Slot {
     /// How many hops precede it.
     pub number: usize,
-    /// The release that the operators must suit.
+    /// The release that the operators must support.
     pub at: Minor,
     /// The release of the hop that follows, if any.
     pub next: Option<Minor>,

@@ -80,22 +80,22 @@ impl<'a> Concerns<'a> {
     }
 
     pub(super) fn finish(mut self, forecast: &Forecast, operators: &[Tracked]) -> Vec<Check> {
-        let terms = &self.asked.terms;
+        let settings = &self.asked.settings;
         self.of_files(forecast);
         self.of_rules(forecast);
         if !self.asked.hosted {
             self.of_catalogs(forecast);
-        } else if terms.update && operators.is_empty() {
+        } else if settings.update && operators.is_empty() {
             (self.dead_ends).push(format!("there is no subscription to {MULTICLUSTER_ENGINE}"));
         }
-        if terms.update {
+        if settings.update {
             self.of_namespaces(operators);
         }
-        if terms.update && !self.asked.hosted {
+        if settings.update && !self.asked.hosted {
             self.of_unsubscribed(&forecast.slots);
         }
         let dead_ends = self.dead_ends.iter().map(|text| {
-            if !terms.is_strict() {
+            if !settings.is_strict() {
                 return line(CheckVerdict::Warn, text);
             }
             let remedy = format!(
@@ -112,18 +112,18 @@ impl<'a> Concerns<'a> {
             line(CheckVerdict::NotChecked, &text)
         });
         // Without an option, the table's question marks say enough.
-        let unknown = unknown.filter(|_| terms.is_strict());
+        let unknown = unknown.filter(|_| settings.is_strict());
         dead_ends.chain(warnings).chain(unknown).collect()
     }
 
     fn of_files(&mut self, forecast: &Forecast) {
         let ForecastOperators {
-            terms,
+            settings,
             from,
             hops,
             hosted,
         } = self.asked;
-        for file in &terms.catalogs {
+        for file in &settings.catalogs {
             let is_known = |name: &String| forecast.catalogs.iter().any(|it| it.id.is_called(name));
             let why = match &file.name {
                 _ if !hosted && file.release > *hops.last().unwrap_or(from) => {
@@ -144,7 +144,7 @@ impl<'a> Concerns<'a> {
 
     /// A misspelled name must not go unnoticed.
     fn of_rules(&mut self, forecast: &Forecast) {
-        let rules = &self.asked.terms.rules;
+        let rules = &self.asked.settings.rules;
         let packages = (rules.operators.keys())
             .filter(|name| forecast.operators.iter().all(|it| it.id.package != **name));
         let catalogs = (rules.catalogs.keys())
@@ -160,11 +160,14 @@ impl<'a> Concerns<'a> {
 
     fn of_catalogs(&mut self, forecast: &Forecast) {
         let ForecastOperators {
-            terms, from, hops, ..
+            settings,
+            from,
+            hops,
+            ..
         } = self.asked;
         for catalog in &forecast.catalogs {
             let id = &catalog.id;
-            let is_moved = |hop| terms.update && catalog.images.contains_key(hop);
+            let is_moved = |hop| settings.update && catalog.images.contains_key(hop);
             let stays = hops.iter().find(|hop| *hop != from && !is_moved(*hop));
             if let Some(release) = stays.filter(|_| !catalog.follows) {
                 self.warnings.push(format!(
@@ -174,7 +177,7 @@ impl<'a> Concerns<'a> {
             }
         }
         // A catalog that does not answer can stop updates from the others too.
-        for source in self.state.sources.iter().filter(|_| terms.update) {
+        for source in self.state.sources.iter().filter(|_| settings.update) {
             let state = &source.status.connection_state.last_observed_state;
             if state != "READY" {
                 let id = CatalogId::of(source);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::OperatorTerms;
+use super::OperatorSettings;
 use super::choose::{Move, Slot, shown};
 use super::ids::{CatalogId, OperatorId};
 use super::offer::Bundle;
@@ -14,7 +14,8 @@ use crate::update::release::Minor;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ForecastOperators {
-    pub terms: OperatorTerms,
+    #[serde(rename = "terms")]
+    pub settings: OperatorSettings,
     pub from: Minor,
     pub hops: Vec<Minor>,
     /// Whether the releases are those of a hosted cluster. This cluster's own stays as it is.

@@ -37,7 +37,7 @@ pub const MULTICLUSTER_ENGINE: &str = "multicluster-engine";
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct OperatorTerms {
+pub struct OperatorSettings {
     /// Whether the run updates the operators. Otherwise a person does.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub update: bool,
@@ -48,7 +48,7 @@ pub struct OperatorTerms {
     pub catalogs: Vec<Catalog>,
 }
 
-impl OperatorTerms {
+impl OperatorSettings {
     /// Whether a dead end blocks the run.
     pub fn is_strict(&self) -> bool {
         self.update || !self.catalogs.is_empty()

@@ -41,7 +41,7 @@ impl Activity for ForecastOperators {
         match OlmState::read(cx.world()).await {
             Ok(state) => Ok(self.forecast(&state)),
             // Nothing depends on a forecast that no option asked for.
-            Err(error) if !self.terms.is_strict() => Ok(Forecast {
+            Err(error) if !self.settings.is_strict() => Ok(Forecast {
                 slots: self.slots(),
                 findings: PlanFindings::of(vec![concerns::unread(&error)]),
                 ..Forecast::default()
@@ -75,9 +75,12 @@ impl ForecastOperators {
     }
 
     pub(super) fn forecast(&self, state: &OlmState) -> Forecast {
-        let mut tracked = in_scope(state.operators(&self.terms.rules, self.from), self.hosted);
+        let mut tracked = in_scope(
+            state.operators(&self.settings.rules, self.from),
+            self.hosted,
+        );
         for operator in tracked.iter_mut().filter(|it| it.limit == Limit::Unknown) {
-            let files = self.terms.catalogs.iter();
+            let files = self.settings.catalogs.iter();
             let mut offers = files.filter_map(|it| it.packages.get(&operator.id.package));
             let limit = offers.find_map(|offer| offer.limit_of(&operator.bundle));
             operator.limit = limit.cloned().unwrap_or(Limit::Unknown);
@@ -87,7 +90,7 @@ impl ForecastOperators {
             operators: tracked.iter().map(OperatorForecast::of).collect(),
             catalogs: self.catalogs(state, &tracked),
             findings: PlanFindings::default(),
-            rules: self.terms.rules.clone(),
+            rules: self.settings.rules.clone(),
             hosted: self.hosted,
         };
         let mut concerns = Concerns::new(self, state);
@@ -108,7 +111,7 @@ impl ForecastOperators {
             }
         }
         forecast.findings = PlanFindings::of(concerns.finish(&forecast, &tracked));
-        if self.terms.update {
+        if self.settings.update {
             for slot in &forecast.slots {
                 let lines = forecast.approved(slot.number);
                 let label = format!("operators {slot}");
@@ -130,7 +133,7 @@ impl ForecastOperators {
             (CatalogId::of(it), &it.spec.source.image.reference, follows)
         });
         let forecast = |(id, image, follows): (CatalogId, &String, bool)| {
-            let mut rules = self.terms.rules.catalogs.iter();
+            let mut rules = self.settings.rules.catalogs.iter();
             let rule = rules.find(|(name, _)| !self.hosted && id.is_called(name));
             let is_used = operators.iter().any(|operator| match &operator.catalog {
                 Some(catalog) => *catalog == id,
@@ -153,7 +156,7 @@ impl ForecastOperators {
             return None;
         }
         // Without `update`, a person is expected to move it.
-        match catalog.filter(|it| self.terms.update && !it.follows) {
+        match catalog.filter(|it| self.settings.update && !it.follows) {
             Some(catalog) => {
                 let (release, image) = catalog.images.range(..=slot.at).next_back()?;
                 (*image != catalog.image).then_some(*release)
@@ -185,7 +188,7 @@ impl ForecastOperators {
     /// The file for an operator's catalog: the one that names it, or else the one that has most of
     /// the packages installed from it, and at least half.
     fn file(&self, all: &[Tracked], of: &Tracked, release: Option<Minor>) -> Option<&Catalog> {
-        let files = self.terms.catalogs.iter();
+        let files = self.settings.catalogs.iter();
         let files = files.filter(|file| release.is_none_or(|it| it == file.release));
         let names_it = |file: &&Catalog| match (&file.name, &of.catalog) {
             (Some(name), Some(catalog)) => catalog.is_called(name),

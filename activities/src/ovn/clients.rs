@@ -252,15 +252,16 @@ impl Activity for SetDatabaseAddresses {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<AddressesSet, ActivityError> {
         let client = &self.client;
         let found = ClientWorkload::read(cx.world(), client).await?;
-        let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
-            .map_err(|why| unreadable(&client.name, &why))?;
-        if told.addresses == self.addresses {
+        let configured =
+            AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
+                .map_err(|why| unreadable(&client.name, &why))?;
+        if configured.addresses == self.addresses {
             return Ok(AddressesSet { already: true });
         }
-        if told.addresses != client.addresses {
-            return Err(changed(client, &told.addresses, &self.addresses));
+        if configured.addresses != client.addresses {
+            return Err(changed(client, &configured.addresses, &self.addresses));
         }
-        let patch = self.patch(told.change(&self.addresses));
+        let patch = self.patch(configured.change(&self.addresses));
         found
             .patch(cx.world(), &patch)
             .await

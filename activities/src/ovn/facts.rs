@@ -198,7 +198,7 @@ impl Raft {
     }
 
     /// Whether it is healthy: one leader, followed by all voters, with no change in progress.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         self.troubles.is_empty() && self.leader.is_some() && self.voters().all(RaftMember::is_live)
     }
 }

@@ -230,17 +230,17 @@ fn restart_one(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
         }
         return false;
     }
-    whole(raft, why);
+    require_healthy(raft, why);
     true
 }
 
 fn restart_all(raft: &Raft, why: &mut Vec<String>) -> bool {
-    whole(raft, why);
+    require_healthy(raft, why);
     raft.voters().count() <= 2
 }
 
 /// Every member is alive and caught up.
-fn whole(raft: &Raft, why: &mut Vec<String>) {
+fn require_healthy(raft: &Raft, why: &mut Vec<String>) {
     if raft.voters().next().is_none() {
         why.push(UNKNOWN.to_owned());
     }

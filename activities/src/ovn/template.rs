@@ -133,7 +133,7 @@ mod tests {
     /// Catches: the `test` uses normalized text, without the original's space.
     #[test]
     fn patch_tests_the_exact_original_value() {
-        let told = AddressVariable::read(
+        let configured = AddressVariable::read(
             &spec(&json!([{"name": "A"}, {"name": "IPS", "value": "10.0.0.1, 10.0.0.2"}])),
             "main",
             "IPS",
@@ -153,7 +153,7 @@ mod tests {
             },
         ]);
         assert_eq!(
-            Value::from(told.change(&["10.0.0.1".parse().unwrap()])),
+            Value::from(configured.change(&["10.0.0.1".parse().unwrap()])),
             expect
         );
     }

@@ -138,9 +138,9 @@ mod tests {
         );
         check("infra", &[], Err("does not exist"));
         let many: Vec<String> = (0..12).map(|index| format!("worker-{index}")).collect();
-        let said = find_node("infra", many.iter().map(String::as_str)).unwrap_err();
+        let error = find_node("infra", many.iter().map(String::as_str)).unwrap_err();
         assert_eq!(
-            said,
+            error,
             "does not exist; there are 12 nodes, worker-0 to worker-11"
         );
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::PoolName;
 
 use super::check::AcceptedCheck;
-use crate::alerts::AlertTerms;
+use crate::alerts::AlertSettings;
 use crate::update::health::PrometheusProbe;
 use crate::update::release::{Minor, Release};
 
@@ -43,7 +43,7 @@ pub struct Preflight {
     pub prometheus: Option<PrometheusProbe>,
     /// For the cluster's own monitoring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub alerts: Option<AlertTerms>,
+    pub alerts: Option<AlertSettings>,
     /// Describes the active calendar blackout, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blackout: Option<String>,

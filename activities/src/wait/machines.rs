@@ -124,7 +124,7 @@ const OFF: [&str; 7] = [
 ];
 
 fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
-    let told = |node: &Node| {
+    let describe = |node: &Node| {
         let since = not_ready(node)?.since;
         let machine = (machines.iter()).find(|it| Some(it.name()) == machine_of(node))?;
         let state = machine.annotation("machine.openshift.io/instance-state")?;
@@ -137,11 +137,11 @@ fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
             && machine.metadata.deletion_timestamp.is_none())
         .then(|| reason.graded(Concern::Slow))
     };
-    away(snapshot).into_iter().filter_map(told).collect()
+    away(snapshot).into_iter().filter_map(describe).collect()
 }
 
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
-    let told = |machine: &Machine| {
+    let describe = |machine: &Machine| {
         let since =
             windlass_cluster::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
         let full_name = format!("{NAMESPACE}/{}", machine.name());
@@ -163,7 +163,7 @@ fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
                 .graded(Concern::Broken),
         )
     };
-    machines.iter().filter_map(told).collect()
+    machines.iter().filter_map(describe).collect()
 }
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ mod tests {
         let cluster = server.cluster().await;
         let mut machines = MachineTracker::default();
         assert_eq!(machines.look(&cluster, &healthy()).await, []);
-        let told: Vec<String> = machines
+        let lines: Vec<String> = machines
             .look(&cluster, &away())
             .await
             .iter()
@@ -211,7 +211,7 @@ mod tests {
         let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a \
              machine health check that is not paused: `oc -n openshift-machine-api get \
              machinehealthchecks` (since 2026-03-01 11:58:00Z)";
-        assert_eq!(told, [expect]);
+        assert_eq!(lines, [expect]);
         // No new request before the interval has elapsed.
         let asked = server.requests().len();
         machines.look(&cluster, &away()).await;
@@ -231,15 +231,15 @@ mod tests {
     /// upstream: machine-instance-state
     #[test]
     fn an_instance_that_is_off_explains_its_node() {
-        let told = |state: &str| {
+        let describe = |state: &str| {
             let mut machine = machine("m-0", false);
             let key = "machine.openshift.io/instance-state".to_owned();
             machine.metadata.annotations = Some([(key, state.to_owned())].into());
             switched_off(&[machine], &away()).pop().map(|it| it.what)
         };
-        assert_eq!(told("running"), None);
+        assert_eq!(describe("running"), None);
         let off = "has an instance in state poweredOff, so node worker-0 can't come back";
-        assert!(told("poweredOff").unwrap().starts_with(off));
+        assert!(describe("poweredOff").unwrap().starts_with(off));
     }
 
     #[tokio::test(start_paused = true)]
@@ -248,13 +248,13 @@ mod tests {
         let cluster = server.cluster().await;
         let check = async |expect: &[&str]| {
             let mut machines = MachineTracker::default();
-            let told: Vec<String> = machines
+            let lines: Vec<String> = machines
                 .look(&cluster, &away())
                 .await
                 .iter()
                 .map(ToString::to_string)
                 .collect();
-            assert_eq!(told, expect);
+            assert_eq!(lines, expect);
             let asked = server.requests().len();
             machines
                 .look(

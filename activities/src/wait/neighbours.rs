@@ -136,7 +136,7 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
             && request.spec.signer_name.contains("kubelet")
             && lasts(created(*request), APPROVAL, snapshot)
     };
-    let told = |request: &SigningRequest| {
+    let describe = |request: &SigningRequest| {
         let name = request.name();
         let asker = &request.spec.username;
         let stranger =
@@ -157,7 +157,7 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
             .remedy(remedy)
             .graded(Concern::Slow)
     };
-    requests.iter().filter(is_pending).map(told).collect()
+    requests.iter().filter(is_pending).map(describe).collect()
 }
 
 fn unready(pod: &Pod, whose: &str, snapshot: &Snapshot) -> Option<Reason> {
@@ -257,9 +257,9 @@ mod tests {
             annotations.insert(key, "rendered-worker-r1".to_owned());
         });
         let found = causes(&server, snapshot).await;
-        let told: Vec<&str> = found.iter().map(|it| it.what.as_str()).collect();
+        let lines: Vec<&str> = found.iter().map(|it| it.what.as_str()).collect();
         let expect = ["node worker-0", "operator dns"]
             .map(|whose| format!("of {whose} is in ImagePullBackOff: no route; {ENDED}"));
-        assert_eq!(told, expect);
+        assert_eq!(lines, expect);
     }
 }

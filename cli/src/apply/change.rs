@@ -69,7 +69,9 @@ impl FileChange {
 fn under_way(run: RunId) -> Failure {
     Failure::new(
         FailureClass::NeedsPerson,
-        format!("nothing was changed: run {run:#} is under way, and keeps the terms it began with"),
+        format!(
+            "nothing was changed: run {run:#} is under way, and keeps the options it began with"
+        ),
         format!(
             "`windlass resume {run:#}` goes on with them; after `windlass cancel {run:#}`, apply \
              continues with the file's"

@@ -17,7 +17,7 @@ use windlass_workflows::FLEET;
 
 pub(crate) use change::FileChange;
 use past::FilePast;
-pub(crate) use proposal::{ApplyTerms, Proposal, ProposedWork};
+pub(crate) use proposal::{ApplySettings, Proposal, ProposedWork};
 pub(crate) use served::FilesOnDisk;
 
 use crate::app::App;

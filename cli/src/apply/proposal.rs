@@ -30,7 +30,7 @@ pub(crate) enum ProposedWork {
 }
 
 /// Who starts a proposal, and how.
-pub(crate) struct ApplyTerms {
+pub(crate) struct ApplySettings {
     pub(crate) by: String,
     /// Replaces the file's.
     pub(crate) reason: Option<String>,
@@ -104,14 +104,14 @@ impl Proposal {
     pub(crate) async fn start(
         self,
         app: &App,
-        terms: ApplyTerms,
+        settings: ApplySettings,
     ) -> Result<(RunId, Started), Failure> {
         let options = StartOptions {
             shown: self.text(app, None),
             approvals: self.approvals,
-            reason: terms.reason.or(self.reason),
-            replica: terms.replica,
-            by: Some(terms.by),
+            reason: settings.reason.or(self.reason),
+            replica: settings.replica,
+            by: Some(settings.by),
             file: Some(self.file),
         };
         match self.work {

@@ -21,18 +21,18 @@ const BLOCKED: &str = "blocked";
 
 impl PlanReview {
     pub(crate) fn of_file(app: &App, file: &FleetFile, application: &Application) -> Self {
-        let told = |verdict: &str| Self {
+        let describe = |verdict: &str| Self {
             verdict: verdict.to_owned(),
             notices: vec![("Details", application.text(app, None))],
             ..Self::default()
         };
         let mut review = match application {
-            Application::Nothing(_) => told("Nothing to do."),
-            Application::Open { .. } => told("Continues the file's open run."),
+            Application::Nothing(_) => describe("Nothing to do."),
+            Application::Open { .. } => describe("Continues the file's open run."),
             Application::Changed(change) if change.is_under_way => {
-                told("Can't be applied: the file has changed, and its run is under way.")
+                describe("Can't be applied: the file has changed, and its run is under way.")
             }
-            Application::Changed(_) => told("Replaces the open run: the file has changed."),
+            Application::Changed(_) => describe("Replaces the open run: the file has changed."),
             Application::Start(proposal) => Self::of_proposal(proposal),
         };
         review.title.clone_from(&file.name);
@@ -180,8 +180,8 @@ fn windows(plan: &Plan) -> String {
 fn likeness(prepared: &PreparedRun) -> String {
     let PreparedRun { plan, outline, .. } = prepared;
     let steps: Vec<_> = plan.steps.iter().map(|step| &step.summary).collect();
-    let terms = (&plan.calendar, &plan.local, &plan.operators);
-    json!([outline.from, outline.updates, steps, terms]).to_string()
+    let settings = (&plan.calendar, &plan.local, &plan.operators);
+    json!([outline.from, outline.updates, steps, settings]).to_string()
 }
 
 /// The plan without what the review shows above it.

@@ -9,10 +9,10 @@ use windlass_engine::control::{Action, Request};
 use windlass_input::files_in;
 use windlass_runner::{Failure, ReplicaOptions, Started};
 use windlass_server::{
-    ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
+    ApplyPlan, FileAction, FilePlan, FileSettings, FileSummary, MaintenanceFile, MaintenanceFiles,
 };
 
-use super::{Application, ApplyTerms, Proposal, ProposedWork};
+use super::{Application, ApplySettings, Proposal, ProposedWork};
 use crate::app::App;
 use crate::elsewhere;
 use crate::files::text_file;
@@ -30,8 +30,8 @@ impl FilesOnDisk {
     /// A path that is missing now is a typing mistake. Later it is shown as a bad file.
     pub(crate) fn new(app: &App, paths: &[PathBuf]) -> Result<Self, Failure> {
         let found = |path: &PathBuf| {
-            let whole = path.metadata().and_then(|_| std::path::absolute(path));
-            whole.map_err(|error| Failure::io("reading the maintenance files in", path, &error))
+            let full_path = path.metadata().and_then(|_| std::path::absolute(path));
+            full_path.map_err(|error| Failure::io("reading the maintenance files in", path, &error))
         };
         Ok(Self {
             app: App {
@@ -151,35 +151,35 @@ impl FilesOnDisk {
     async fn apply(
         &self,
         application: Application,
-        terms: FileTerms,
+        settings: FileSettings,
     ) -> Result<Option<RunId>, Failure> {
         let app = &self.app;
         match application {
             Application::Nothing(_) => Ok(None),
             Application::Open { run, .. } => Ok(Some(run.run)),
             Application::Changed(change) => {
-                if let Some(text) = terms.reason {
+                if let Some(text) = settings.reason {
                     let note = Request {
                         run: change.run.run,
-                        by: terms.by.clone(),
+                        by: settings.by.clone(),
                         reason: None,
                         what: Action::Note { text },
                     };
                     let clock = app.runner.clock_of_run(&change.run);
                     app.runner.send(note, &clock).await?;
                 }
-                change.replace(app, &terms.by).await.map(|()| None)
+                change.replace(app, &settings.by).await.map(|()| None)
             }
             Application::Start(mut proposal) => {
-                if !terms.with_approvals {
+                if !settings.with_approvals {
                     proposal.approvals.clear();
                 }
-                let terms = ApplyTerms {
-                    by: terms.by,
-                    reason: terms.reason,
+                let settings = ApplySettings {
+                    by: settings.by,
+                    reason: settings.reason,
                     replica: ReplicaOptions::default(),
                 };
-                let (run, started) = proposal.start(app, terms).await?;
+                let (run, started) = proposal.start(app, settings).await?;
                 // The server's worker has stopped in the meantime.
                 if let Started::Here(session) = started {
                     session.close().await?;
@@ -220,7 +220,7 @@ impl MaintenanceFiles for FilesOnDisk {
             let application = Application::of(&self.app, &file).await?;
             let plan = self.describe(&file, &application).await?;
             let apply: ApplyPlan<'a> =
-                Box::new(move |terms| Box::pin(self.apply(application, terms)));
+                Box::new(move |settings| Box::pin(self.apply(application, settings)));
             Ok((plan, apply))
         })
     }

@@ -103,8 +103,8 @@ impl Global {
 
 /// A command may be pasted in another directory.
 fn absolute(path: &Path) -> String {
-    let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    whole.display().to_string()
+    let full_path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    full_path.display().to_string()
 }
 
 /// The named journal; defaults to a directory under the XDG state directory.

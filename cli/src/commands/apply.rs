@@ -7,7 +7,7 @@ use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, ResumeOptions, current_user, recovery_needed};
 
 use crate::app::App;
-use crate::apply::{Application, ApplyTerms, FileChange, Proposal, ProposedWork};
+use crate::apply::{Application, ApplySettings, FileChange, Proposal, ProposedWork};
 use crate::args::replica::ReplicaArgs;
 use crate::elsewhere;
 use crate::exit::{Exit, Outcome};
@@ -144,12 +144,12 @@ async fn start(app: &App, args: &Args, proposal: Proposal, digest: Option<&str>)
     if !is_agreed && !confirm(app, &proposal).await? {
         return Ok(declined(app));
     }
-    let terms = ApplyTerms {
+    let settings = ApplySettings {
         by: current_user(),
         reason: args.reason.clone(),
         replica,
     };
-    let (run, driver) = proposal.start(app, terms).await?;
+    let (run, driver) = proposal.start(app, settings).await?;
     let exit = follow_started(app, run, driver, args.detach).await?;
     print_status(app, run, exit).await
 }

@@ -97,7 +97,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         tokio::time::pause();
     }
     let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
-    let planned = args.shape.plan(|shape| workflow.suit(shape))?;
+    let planned = args.shape.plan(|shape| workflow.adapt(shape))?;
     planned.print_notes(&app.ui);
     workflow.for_cluster_at(&planned.shape);
     let clock = SimClock::new(planned.epoch, speed);

@@ -94,8 +94,8 @@ fn check_export(journal: &JournalView, run: RunId, path: &Path) -> Result<(), Fa
     let archive = archive_file::read(path, &mut |record| exported.push(record))?;
     let recorded: Vec<Record> = journal.records_of(run).collect::<Result<_, _>>()?;
     let same = |(one, other): (&Record, &Record)| one.at == other.at && one.event == other.event;
-    let is_whole = exported.len() == recorded.len() && exported.iter().zip(&recorded).all(same);
-    if is_whole && archive.run == run && archive.signer.is_some() {
+    let is_complete = exported.len() == recorded.len() && exported.iter().zip(&recorded).all(same);
+    if is_complete && archive.run == run && archive.signer.is_some() {
         return Ok(());
     }
     Err(Failure::new(

@@ -168,8 +168,8 @@ fn value(argument: &Arg, item: &YamlNode) -> Result<String, Failure> {
         _ => return Ok(text.to_owned()),
     };
     let path = item.place.beside(path);
-    let whole = std::path::absolute(&path).unwrap_or(path);
-    Ok(format!("{before}{}", whole.display()))
+    let full_path = std::path::absolute(&path).unwrap_or(path);
+    Ok(format!("{before}{}", full_path.display()))
 }
 
 /// If it is missing beside the file, it must not be found in the working directory.

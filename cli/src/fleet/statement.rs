@@ -6,7 +6,7 @@ use windlass_workflows::fleet::AppliedFile;
 use super::yaml::YamlNode;
 use crate::files::text_file;
 
-/// The options that name a file of further terms. A change of that file is a change of this one.
+/// The options that name a file of further options. A change of that file is a change of this one.
 const INCLUDES: [&str; 5] = ["canary", "hooks", "operator-rules", "probes", "windows"];
 
 /// Keys that change nothing in a run.

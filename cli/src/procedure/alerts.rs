@@ -1,6 +1,6 @@
 //! `--alerts` and `--silence`.
 
-use windlass_activities::alerts::{AlertMode, AlertTerms, WATCHDOG};
+use windlass_activities::alerts::{AlertMode, AlertSettings, WATCHDOG};
 use windlass_runner::Failure;
 
 use super::words::listed;
@@ -35,7 +35,7 @@ enum AlertOption {
 
 impl AlertArgs {
     /// `None` if no option was given.
-    pub(super) fn terms(&self) -> Result<Option<AlertTerms>, Failure> {
+    pub(super) fn settings(&self) -> Result<Option<AlertSettings>, Failure> {
         let block = listed(&self.block_alert);
         let silenced = listed(&self.silence_alert);
         let accept = listed(&self.accept_alert);
@@ -57,12 +57,12 @@ impl AlertArgs {
         if let Some(name) = block.iter().find(|name| accept.contains(name)) {
             return refuse(format!("--accept-alert {name} contradicts --block-alert"));
         }
-        let terms = AlertTerms {
+        let settings = AlertSettings {
             mode,
             accept,
             block,
             silence: (self.silence || !silenced.is_empty()).then_some(silenced),
         };
-        Ok(Some(terms).filter(|terms| *terms != AlertTerms::default()))
+        Ok(Some(settings).filter(|settings| *settings != AlertSettings::default()))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use windlass_activities::backup::BackupTerms;
+use windlass_activities::backup::BackupSettings;
 use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
 
 use super::central::is_login;
-use super::words::whole;
+use super::words::absolute;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct BackupArgs {
@@ -27,20 +27,20 @@ pub(crate) struct BackupArgs {
 }
 
 impl BackupArgs {
-    pub(super) fn terms(&self) -> Result<Option<BackupTerms>, Failure> {
+    pub(super) fn settings(&self) -> Result<Option<BackupSettings>, Failure> {
         let program = |text: &String| {
             if text.contains('/') {
-                whole(Path::new(text))
+                absolute(Path::new(text))
             } else {
                 text.clone()
             }
         };
-        let terms = BackupTerms {
-            dir: self.etcd_backup.as_deref().map(whole),
+        let settings = BackupSettings {
+            dir: self.etcd_backup.as_deref().map(absolute),
             upload: self.etcd_backup_upload.as_ref().map(program),
             access: self.access()?,
         };
-        if terms.dir.is_none() && terms.upload.is_none() {
+        if settings.dir.is_none() && settings.upload.is_none() {
             return match self.etcd_backup_ssh {
                 None => Ok(None),
                 Some(_) => Err(Failure::usage(
@@ -50,14 +50,16 @@ impl BackupArgs {
             };
         }
         let advice = "name a directory that you may write to, or a program without arguments";
-        terms.check().map_err(|why| Failure::usage(why, advice))?;
+        settings
+            .check()
+            .map_err(|why| Failure::usage(why, advice))?;
         Ok(Some(if self.simulated {
-            BackupTerms {
-                access: terms.access,
-                ..BackupTerms::default()
+            BackupSettings {
+                access: settings.access,
+                ..BackupSettings::default()
             }
         } else {
-            terms
+            settings
         }))
     }
 

@@ -5,7 +5,7 @@ use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
 use windlass_workflows::ovn_central::{
-    CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace,
+    CentralSettings, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace,
 };
 
 use super::accept::AcceptArgs;
@@ -19,7 +19,7 @@ pub(crate) struct CentralArgs {
     #[arg(long, value_name = "NODE")]
     pub(super) node: Option<String>,
     #[command(flatten)]
-    terms: CentralTermsArgs,
+    settings: CentralSettingsArgs,
 }
 
 /// What the exchange of a member is told.
@@ -36,12 +36,12 @@ pub(crate) struct CentralReplaceArgs {
     #[arg(long)]
     add_first: bool,
     #[command(flatten)]
-    terms: CentralTermsArgs,
+    settings: CentralSettingsArgs,
 }
 
 /// What is settled besides.
 #[derive(clap::Args, Clone, Debug)]
-pub(crate) struct CentralTermsArgs {
+pub(crate) struct CentralSettingsArgs {
     /// How to reach the disks of nodes: `pod` for a short-lived pod, or ssh:USER
     #[arg(long, value_name = "pod|ssh:USER", default_value = "pod")]
     host_access: String,
@@ -56,8 +56,8 @@ pub(crate) struct CentralTermsArgs {
     extras: ExtrasArgs,
 }
 
-impl CentralTermsArgs {
-    fn terms(&self) -> Result<CentralTerms, Failure> {
+impl CentralSettingsArgs {
+    fn settings(&self) -> Result<CentralSettings, Failure> {
         let access = match self.host_access.split_once(':') {
             None if self.host_access == "pod" => None,
             Some(("ssh", user)) if is_login(user) => Some(HostAccess::Ssh {
@@ -74,7 +74,7 @@ impl CentralTermsArgs {
                 ));
             }
         };
-        Ok(CentralTerms {
+        Ok(CentralSettings {
             access,
             move_stale: self.move_stale,
             windows: self.calendar.calendar()?,
@@ -113,7 +113,7 @@ impl CentralArgs {
         )?;
         Ok(OvnCentralRemove {
             node,
-            terms: self.terms.terms()?,
+            settings: self.settings.settings()?,
         })
     }
 
@@ -125,7 +125,7 @@ impl CentralArgs {
         )?;
         Ok(OvnCentralAdd {
             node,
-            terms: self.terms.terms()?,
+            settings: self.settings.settings()?,
         })
     }
 }
@@ -145,7 +145,7 @@ impl CentralReplaceArgs {
             node,
             with,
             add_first: self.add_first,
-            terms: self.terms.terms()?,
+            settings: self.settings.settings()?,
         })
     }
 }

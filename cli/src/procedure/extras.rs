@@ -17,7 +17,7 @@ pub(crate) struct ExtrasArgs {
 impl ExtrasArgs {
     pub(super) fn extras(&self) -> Result<Extras, Failure> {
         Ok(Extras {
-            alerts: self.alerts.terms()?,
+            alerts: self.alerts.settings()?,
             hooks: self.hooks.hooks()?,
         })
     }

@@ -25,7 +25,8 @@ impl HookArgs {
 pub(crate) fn read_hooks(path: &Path) -> Result<Hooks, Failure> {
     let text = text_file::read(path, "the hooks")?;
     // A run may be resumed from another directory.
-    let whole = std::path::absolute(path).map_err(|error| Failure::io("finding", path, &error))?;
-    let folder = whole.parent().unwrap_or(&whole);
+    let full_path =
+        std::path::absolute(path).map_err(|error| Failure::io("finding", path, &error))?;
+    let folder = full_path.parent().unwrap_or(&full_path);
     Hooks::parse(&text, folder).map_err(|cause| text_file::wrong(path, &cause))
 }

@@ -12,7 +12,7 @@ mod operators;
 mod plain;
 mod registry;
 mod rhel;
-mod terms;
+mod settings;
 mod vsphere;
 mod words;
 
@@ -21,7 +21,7 @@ use clap::{Args, Subcommand};
 use hosted::HostedProcedure;
 use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
 use plain::PlainProcedure;
-use terms::TermsArgs;
+use settings::UpdateSettingsArgs;
 use windlass_activities::parse;
 use windlass_activities::registry::Image;
 use windlass_activities::update::target::Wanted;
@@ -109,7 +109,7 @@ pub(crate) struct EusUpdateArgs {
     #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
-    terms: TermsArgs,
+    settings: UpdateSettingsArgs,
 }
 
 /// What a cluster update is told.
@@ -129,7 +129,7 @@ pub(crate) struct ClusterUpdateArgs {
     #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
-    terms: TermsArgs,
+    settings: UpdateSettingsArgs,
 }
 
 impl Procedure {
@@ -155,8 +155,8 @@ impl Procedure {
         let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
         match self {
             Self::EusUpdate(args) => {
-                args.terms.simulated = true;
-                args.terms.backup.simulated = true;
+                args.settings.simulated = true;
+                args.settings.backup.simulated = true;
                 if let (None, Ok(here)) = (&args.to, parse::minor(version)) {
                     args.to = Some(here.next_eus().to_string());
                 }
@@ -165,8 +165,8 @@ impl Procedure {
                 }
             }
             Self::ClusterUpdate(args) => {
-                args.terms.simulated = true;
-                args.terms.backup.simulated = true;
+                args.settings.simulated = true;
+                args.settings.backup.simulated = true;
                 if by_digest && args.to.is_none() && args.to_image.is_none() {
                     args.to_image = newest_patch(shape).as_ref().map(Release::image);
                 }
@@ -213,8 +213,8 @@ impl Procedure {
     /// Whether the user listed the layered products to be prompted about.
     pub(crate) fn names_layered(&self) -> bool {
         match self {
-            Self::EusUpdate(args) => args.terms.names_layered(),
-            Self::ClusterUpdate(args) => args.terms.names_layered(),
+            Self::EusUpdate(args) => args.settings.names_layered(),
+            Self::ClusterUpdate(args) => args.settings.names_layered(),
             Self::OvnCentralRemove(_)
             | Self::OvnCentralAdd(_)
             | Self::OvnCentralReplace(_)
@@ -227,33 +227,33 @@ impl Procedure {
     }
 
     /// Adapts a simulated cluster to this workflow.
-    pub(crate) fn suit(&self, shape: &mut ClusterShape) {
+    pub(crate) fn adapt(&self, shape: &mut ClusterShape) {
         match self {
             Self::OvnCentralRemove(_) | Self::OvnCentralAdd(_) | Self::OvnCentralReplace(_) => {
                 shape.kube_ovn.get_or_insert_default();
             }
             Self::SdnToOvn(args) => {
                 shape.network = NetworkPlugin::Sdn;
-                suit_network(shape, args.args.needs_openstack());
+                adapt_network(shape, args.args.needs_openstack());
             }
-            Self::OvnToSdn(args) => suit_network(shape, args.args.needs_openstack()),
+            Self::OvnToSdn(args) => adapt_network(shape, args.args.needs_openstack()),
             Self::KuryrToOvn(_) => {
                 shape.network = NetworkPlugin::Kuryr;
-                shape.suit_kuryr();
+                shape.use_kuryr();
             }
-            Self::Plain(plain) => plain.args().suit(shape),
+            Self::Plain(plain) => plain.args().adapt(shape),
             Self::Hosted(hosted) => {
                 shape.hosted.get_or_insert_default();
-                hosted.args().suit(shape);
+                hosted.args().adapt(shape);
             }
-            Self::EusUpdate(args) => args.terms.ride.suit(shape),
-            Self::ClusterUpdate(args) => args.terms.ride.suit(shape),
+            Self::EusUpdate(args) => args.settings.ride.adapt(shape),
+            Self::ClusterUpdate(args) => args.settings.ride.adapt(shape),
         }
     }
 }
 
 /// Rehearsals include egress on networks that support it.
-fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
+fn adapt_network(shape: &mut ClusterShape, needs_openstack: bool) {
     shape.egress = true;
     if needs_openstack {
         shape.platform = Platform::OpenStack;
@@ -380,7 +380,7 @@ impl EusUpdateArgs {
             images,
             pause_days: self.pause_days,
             planned: None,
-            terms: self.terms.terms()?,
+            settings: self.settings.settings()?,
         })
     }
 }
@@ -410,7 +410,7 @@ impl ClusterUpdateArgs {
             wanted,
             pause_days: self.pause_days,
             planned: None,
-            terms: self.terms.terms()?,
+            settings: self.settings.settings()?,
         })
     }
 }

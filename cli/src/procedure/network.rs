@@ -318,7 +318,7 @@ impl CommonArgs {
             live: false,
             adopt: self.adopt,
             accepted_checks: self.accept.checks(|id| NETWORK_CHECKS.acceptable(id))?,
-            etcd_backup: self.backup.terms()?,
+            etcd_backup: self.backup.settings()?,
             extras: self.extras.extras()?,
         })
     }

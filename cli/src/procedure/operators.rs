@@ -5,7 +5,7 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use windlass_activities::operators::{Catalog, OperatorTerms, Rules};
+use windlass_activities::operators::{Catalog, OperatorSettings, Rules};
 use windlass_activities::update::release::Minor;
 use windlass_input::limits::CATALOG;
 use windlass_runner::Failure;
@@ -38,12 +38,12 @@ pub(crate) struct OperatorArgs {
 
 impl OperatorArgs {
     /// `None` if no option was given.
-    pub(super) fn terms(&self) -> Result<Option<OperatorTerms>, Failure> {
+    pub(super) fn settings(&self) -> Result<Option<OperatorSettings>, Failure> {
         let rules = self.operator_rules.as_deref().map(read_rules).transpose()?;
         let catalogs = self.catalog.iter().map(|typed| read_catalog(typed));
         let catalogs: Vec<Catalog> = catalogs.collect::<Result<_, _>>()?;
         let is_given = self.operators.is_some() || rules.is_some() || !catalogs.is_empty();
-        Ok(is_given.then(|| OperatorTerms {
+        Ok(is_given.then(|| OperatorSettings {
             update: self.operators == Some(OperatorMode::Update),
             rules: rules.unwrap_or_default(),
             catalogs,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use windlass_activities::registry::RegistryAccess;
 use windlass_runner::Failure;
 
-use super::words::whole;
+use super::words::absolute;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct RegistryArgs {
@@ -25,7 +25,7 @@ impl RegistryArgs {
                 format!("there is no file {}", path.display()),
                 format!("correct --{option}"),
             )),
-            Some(_) | None => Ok(path.map(whole)),
+            Some(_) | None => Ok(path.map(absolute)),
         };
         Ok(RegistryAccess {
             auth_file: file("registry-auth", self.registry_auth.as_deref())?,

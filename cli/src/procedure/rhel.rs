@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use windlass_activities::update::rhel::RhelTerms;
+use windlass_activities::update::rhel::RhelSettings;
 
-use super::words::whole;
+use super::words::absolute;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct RhelArgs {
@@ -19,12 +19,16 @@ pub(crate) struct RhelArgs {
 
 impl RhelArgs {
     /// A rehearsal has no person to run the playbook, and the simulator takes any inventory.
-    pub(super) fn terms(&self, is_rehearsal: bool) -> Option<RhelTerms> {
+    pub(super) fn settings(&self, is_rehearsal: bool) -> Option<RhelSettings> {
         let simulated = || is_rehearsal.then(|| "/simulated/hosts".to_owned());
-        let terms = RhelTerms {
-            inventory: self.rhel_inventory.as_deref().map(whole).or_else(simulated),
-            playbooks: self.rhel_playbooks.as_deref().map(whole),
+        let settings = RhelSettings {
+            inventory: self
+                .rhel_inventory
+                .as_deref()
+                .map(absolute)
+                .or_else(simulated),
+            playbooks: self.rhel_playbooks.as_deref().map(absolute),
         };
-        (terms != RhelTerms::default()).then_some(terms)
+        (settings != RhelSettings::default()).then_some(settings)
     }
 }

@@ -76,9 +76,9 @@ impl RideArgs {
         vcenters.goal(version).map(Some)
     }
 
-    pub(super) fn suit(&self, shape: &mut ClusterShape) {
+    pub(super) fn adapt(&self, shape: &mut ClusterShape) {
         if self.vsphere_hardware.is_some() {
-            shape.suit_vsphere();
+            shape.use_vsphere();
         }
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
 }
 
 /// A run may be resumed from another directory.
-pub(super) fn whole(path: &Path) -> String {
+pub(super) fn absolute(path: &Path) -> String {
     std::path::absolute(path)
         .unwrap_or_else(|_| path.to_owned())
         .display()

@@ -24,15 +24,15 @@ struct Exported {
 impl Exported {
     fn of(cli: CliHarness, run: RunId, flags: &[&str]) -> Self {
         let file = cli.path("run.jsonl");
-        let reported = cli.windlass(
+        let output = cli.windlass(
             &[
                 &["export", &run.to_string(), &file.display().to_string()],
                 flags,
             ]
             .concat(),
         );
-        assert_eq!(reported.code, 0, "{}", reported.transcript());
-        let key = reported
+        assert_eq!(output.code, 0, "{}", output.transcript());
+        let key = output
             .err
             .split("--signer ")
             .nth(1)
@@ -50,15 +50,15 @@ impl Exported {
 
     /// Runs a command on the export from another home.
     fn run_on_copy(&self, at: &CliHarness, command: &str, flags: &[&str]) -> CommandOutput {
-        let mut reported =
+        let mut output =
             at.windlass(&[&[command, &self.file.display().to_string()], flags].concat());
-        for text in [&mut reported.out, &mut reported.err] {
+        for text in [&mut output.out, &mut output.err] {
             *text = text
                 .replace(&self.key, "KEY")
                 .replace(&self.cli.path("").display().to_string(), "PLACE/");
             *text = without_line_numbers(text);
         }
-        reported
+        output
     }
 
     /// Modifies the export.
@@ -126,9 +126,9 @@ fn export_verifies_locally_and_elsewhere_with_its_key() {
             .transcript(),
     ];
     insta::assert_snapshot!("verify_file", text.concat());
-    let reported = exported.run_on_copy(&exported.cli, "history", &[]);
+    let output = exported.run_on_copy(&exported.cli, "history", &[]);
     assert_eq!(
-        (reported.code, reported.out),
+        (output.code, output.out),
         (
             0,
             exported.cli.windlass(&["history", &id(1).to_string()]).out
@@ -145,7 +145,7 @@ fn tampering_is_reported_and_not_trusted() {
             .map(|command| exported.run_on_copy(&exported.cli, command, &[]));
         assert!(
             all.iter()
-                .all(|reported| reported.err == all[0].err && reported.out.is_empty()),
+                .all(|output| output.err == all[0].err && output.out.is_empty()),
             "{}",
             all[1].transcript()
         );
@@ -271,14 +271,14 @@ fn invalid_imports_are_refused() {
     let refused = |exported: &Exported, other: &CliHarness| {
         let count = |cli: &CliHarness| cli.windlass(&["verify"]).out;
         let before = count(other);
-        let reported = exported.run_on_copy(other, "import", &["--signer", &exported.key]);
-        assert_eq!(count(other), before, "{}", reported.transcript());
+        let output = exported.run_on_copy(other, "import", &["--signer", &exported.key]);
+        assert_eq!(count(other), before, "{}", output.transcript());
         assert!(
             !other.journal().join("import.json").exists(),
             "{}",
-            reported.transcript()
+            output.transcript()
         );
-        reported.transcript()
+        output.transcript()
     };
     let other = CliHarness::new();
     let mut journal = open(&other.journal());
@@ -300,8 +300,8 @@ fn invalid_imports_are_refused() {
     insta::assert_snapshot!("import_refused", text.concat());
     let held = open(&other.journal());
     let exported = crafted_with(1, &[]);
-    let reported = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
-    assert_eq!(reported.code, 5, "{}", reported.transcript());
+    let output = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
+    assert_eq!(output.code, 5, "{}", output.transcript());
     drop(held);
 }
 
@@ -322,12 +322,12 @@ fn partially_imported_run_is_not_driven() {
         vec!["resume".to_owned()],
         vec!["resume".to_owned(), run.to_string()],
     ] {
-        let reported = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
+        let output = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
         let expect = format!(
             "error: the import of run {run:#} was interrupted, so its history may be incomplete\n"
         );
         assert_eq!(
-            (reported.code, reported.err),
+            (output.code, output.err),
             (3, format!("{expect}next: windlass import {from}\n"))
         );
     }
@@ -339,12 +339,12 @@ fn partially_imported_run_is_not_driven() {
         3,
         "one at a time"
     );
-    let reported = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
+    let output = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
     assert_eq!(
-        (reported.code, mark.exists()),
+        (output.code, mark.exists()),
         (0, false),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
     assert_eq!(
         other.windlass(&["resume"]).err,
@@ -388,15 +388,15 @@ fn redaction_is_reported_and_order_stays_verified() {
     insta::assert_snapshot!("file_redacted", words.concat());
     let refused = |flags: &[&str]| {
         let file = exported.cli.path("other.jsonl");
-        let reported = exported.cli.windlass(
+        let output = exported.cli.windlass(
             &[
                 &["export", &id(1).to_string(), &file.display().to_string()],
                 flags,
             ]
             .concat(),
         );
-        assert!(!file.exists(), "{}", reported.transcript());
-        reported.transcript()
+        assert!(!file.exists(), "{}", output.transcript());
+        output.transcript()
     };
     let text = [
         refused(&["--redact", "NoteAdded"]),
@@ -423,20 +423,20 @@ fn damaged_journal_is_exported_up_to_the_damage() {
     bytes[at] ^= 1;
     std::fs::write(&segment, bytes).expect("it can be written");
     let file = cli.path("run.jsonl");
-    let reported = cli.windlass(&["export", &id(1).to_string(), &file.display().to_string()]);
-    assert_eq!(reported.code, 6, "{}", reported.transcript());
-    let reported = cli.windlass(&["verify", &file.display().to_string()]);
+    let output = cli.windlass(&["export", &id(1).to_string(), &file.display().to_string()]);
+    assert_eq!(output.code, 6, "{}", output.transcript());
+    let output = cli.windlass(&["verify", &file.display().to_string()]);
     assert!(
-        reported.code == 0 && reported.out.starts_with("16 events of run "),
+        output.code == 0 && output.out.starts_with("16 events of run "),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
     assert!(
-        reported
+        output
             .out
             .contains("incomplete, its journal was damaged: the journal is damaged at record 17"),
         "{}",
-        reported.out
+        output.out
     );
     assert_eq!(
         cli.windlass(&["import", &file.display().to_string()]).code,

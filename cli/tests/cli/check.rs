@@ -18,7 +18,7 @@ fn bring(cli: &CliHarness, from: &Path) -> RunId {
     let records = JournalReader::open(from)
         .expect("it is there")
         .records()
-        .map(|record| record.expect("it is whole"));
+        .map(|record| record.expect("it is intact"));
     let events: Vec<NewEvent> = records
         .map(|record| NewEvent {
             run: record.run,

@@ -8,9 +8,9 @@ use crate::support::{CliHarness, append, id, open, started};
 
 fn succeed(cli: &CliHarness, line: &str) -> String {
     let args = shlex::split(line).expect("it is quoted well");
-    let reported = cli.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
-    assert_eq!(reported.code, 0, "{line}: {}", reported.transcript());
-    reported.out
+    let output = cli.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(output.code, 0, "{line}: {}", output.transcript());
+    output.out
 }
 
 fn objects(cli: &CliHarness, line: &str) -> Vec<Value> {

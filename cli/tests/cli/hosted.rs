@@ -6,9 +6,9 @@ use crate::support::CliHarness;
 
 fn rehearse(words: &str) -> Value {
     let line = format!("rehearse {words} -o json");
-    let reported = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
-    assert_eq!(reported.code, 0, "{}", reported.transcript());
-    let report: Value = serde_json::from_str(&reported.out).unwrap();
+    let output = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.code, 0, "{}", output.transcript());
+    let report: Value = serde_json::from_str(&output.out).unwrap();
     assert_eq!(report["state"], "completed", "{report}");
     assert_eq!(report["violations"], serde_json::json!([]), "{report}");
     assert_eq!(report["still_held"], serde_json::json!([]), "{report}");
@@ -44,8 +44,8 @@ fn options_that_a_rehearsal_has_too_go_to_the_workflow() {
 #[test]
 fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
     let words = "rbac hosted-etcd-restore --cluster clusters/shop -o json";
-    let reported = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
-    let objects: Vec<Value> = serde_json::from_str(&reported.out).unwrap();
+    let output = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
+    let objects: Vec<Value> = serde_json::from_str(&output.out).unwrap();
     let writing = objects.iter().filter(|role| {
         let rules = role["rules"].to_string();
         ["create", "patch", "delete"]
@@ -81,9 +81,9 @@ fn creating_and_scaling_name_the_vendors_command() {
         ("hosted-create", "hcp create cluster"),
         ("hosted-scale", "oc scale nodepool"),
     ] {
-        let reported = CliHarness::new().windlass(&["start", task]);
-        assert_eq!(reported.code, 2, "{}", reported.transcript());
-        assert!(reported.err.contains(command), "{}", reported.err);
+        let output = CliHarness::new().windlass(&["start", task]);
+        assert_eq!(output.code, 2, "{}", output.transcript());
+        assert!(output.err.contains(command), "{}", output.err);
     }
 }
 

@@ -82,15 +82,15 @@ fn history_reads_like_a_logbook() {
 /// Catches: `--follow` waits although there is no worker.
 #[test]
 fn following_a_run_that_is_not_running_ends_at_once() {
-    let reported = cli().windlass(&["history", &short(7), "--follow"]);
+    let output = cli().windlass(&["history", &short(7), "--follow"]);
     assert_eq!(
-        (reported.code, reported.out.lines().count()),
+        (output.code, output.out.lines().count()),
         (3, 3),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
     assert_eq!(
-        reported.err,
+        output.err,
         "run 77777777 is not running\nnext: windlass resume 77777777\n"
     );
 }
@@ -99,9 +99,9 @@ fn following_a_run_that_is_not_running_ends_at_once() {
 fn history_starts_at_the_requested_point() {
     let cli = cli();
     let lines = |args: &[&str]| {
-        let reported = cli.windlass(&[&["history", "11111111"], args].concat());
-        assert_eq!(reported.code, 0, "{}", reported.transcript());
-        reported
+        let output = cli.windlass(&[&["history", "11111111"], args].concat());
+        assert_eq!(output.code, 0, "{}", output.transcript());
+        output
             .out
             .lines()
             .filter(|line| !line.starts_with(' '))
@@ -177,8 +177,8 @@ fn history_omits_internal_details() {
         .collect();
     append(&mut open(&cli.journal()), id(1), 1, events);
     let words = |args: &[&str]| {
-        let reported = cli.windlass(args);
-        reported
+        let printed = cli.windlass(args);
+        printed
             .out
             .lines()
             .skip(1)
@@ -202,7 +202,7 @@ fn all_times_are_in_one_zone_that_is_named() {
         1,
         vec![(0, started()), (3600, failed)],
     );
-    let reported = |args: &[&str]| {
+    let printed = |args: &[&str]| {
         let output = cli
             .command(args)
             .env("TZ", "Europe/Berlin")
@@ -210,7 +210,7 @@ fn all_times_are_in_one_zone_that_is_named() {
             .expect("the binary runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let history = reported(&["history"]);
+    let history = printed(&["history"]);
     assert!(
         history.starts_with("── 2026-03-02 CET ──\n22:00:00 "),
         "{history}"
@@ -219,7 +219,7 @@ fn all_times_are_in_one_zone_that_is_named() {
         history.ends_with("failed: the API server is away since 2026-03-02 22:34 CET\n"),
         "{history}"
     );
-    let list = reported(&["list"]);
+    let list = printed(&["list"]);
     assert!(
         list.contains("STARTED (CET)") && list.contains("2026-03-02 22:00 "),
         "{list}"
@@ -253,15 +253,12 @@ fn a_run_need_not_be_named_where_one_is_open() {
     let cli = CliHarness::new();
     append_waiting_run(&cli);
     let check = |args: &[&str], code: i32, expect: &str| {
-        let reported = cli.windlass(args);
+        let output = cli.windlass(args);
         assert_eq!(
-            (
-                reported.code,
-                reported.err.lines().next().unwrap_or_default()
-            ),
+            (output.code, output.err.lines().next().unwrap_or_default()),
             (code, expect),
             "{args:?}: {}",
-            reported.transcript()
+            output.transcript()
         );
     };
     check(
@@ -321,14 +318,14 @@ fn explain_shows_the_cause_and_next_command() {
 fn export_writes_events_verbatim() {
     let cli = cli();
     let file = cli.path("run.jsonl").display().to_string();
-    let reported = cli.windlass(&["export", &short(1), &file]);
+    let output = cli.windlass(&["export", &short(1), &file]);
     assert!(
-        reported.code == 0
-            && reported
+        output.code == 0
+            && output
                 .err
                 .starts_with("19 events written to PLACE/run.jsonl\n"),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
     let text = std::fs::read_to_string(&file).expect("it is there");
     assert_eq!(text.lines().count(), 21, "a header, the events, a trailer");
@@ -346,9 +343,9 @@ fn export_writes_events_verbatim() {
 
 #[test]
 fn verify_counts_intact_records() {
-    let reported = cli().windlass(&["verify"]);
+    let output = cli().windlass(&["verify"]);
     assert_eq!(
-        (reported.code, reported.out.lines().next()),
+        (output.code, output.out.lines().next()),
         (0, Some("37 records of 7 runs in 1 segment, all valid"))
     );
 }
@@ -389,23 +386,21 @@ fn partial_id_must_be_unambiguous() {
 fn locked_journal_is_left_to_its_worker() {
     let cli = cli();
     let held = open(&cli.journal());
-    let reported = cli.windlass(&["approve", &short(2), "release-pool-worker"]);
-    assert_eq!(reported.code, 5, "{}", reported.err);
+    let output = cli.windlass(&["approve", &short(2), "release-pool-worker"]);
+    assert_eq!(output.code, 5, "{}", output.err);
     assert!(
-        reported
-            .err
-            .contains(&format!("pid {}", std::process::id())),
+        output.err.contains(&format!("pid {}", std::process::id())),
         "{}",
-        reported.err
+        output.err
     );
     assert!(
-        reported
+        output
             .err
             .lines()
             .last()
             .is_some_and(|line| line.starts_with("next: ")),
         "{}",
-        reported.err
+        output.err
     );
     // Readers need no lock.
     assert_eq!(cli.windlass(&["list"]).code, 0);
@@ -433,21 +428,21 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
         &["approve", &short(2), "release-pool-worker"],
     ];
     for args in commands {
-        let reported = cli.windlass(args);
+        let output = cli.windlass(args);
         assert_eq!(
-            reported.code,
+            output.code,
             if args[0] == "history" && args[1] == short(1) {
                 0
             } else {
                 6
             },
             "{args:?}: {}",
-            reported.transcript()
+            output.transcript()
         );
         assert!(
-            reported.code == 0 || reported.err.contains("damaged at record 34"),
+            output.code == 0 || output.err.contains("damaged at record 34"),
             "{args:?}: {}",
-            reported.err
+            output.err
         );
     }
     let list = cli.windlass(&["list"]);

@@ -68,7 +68,7 @@ impl Drop for Served {
 }
 
 /// The rafts need a few seconds to form.
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
+const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
 /// Catches: a modelled raft is served regardless of the option.
 #[test]
@@ -119,7 +119,11 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         if planned.code == 0 {
             break planned;
         }
-        assert!(started.elapsed() < WHOLE_WITHIN, "{}", planned.transcript());
+        assert!(
+            started.elapsed() < HEALTHY_WITHIN,
+            "{}",
+            planned.transcript()
+        );
         std::thread::sleep(Duration::from_millis(200));
     };
     assert!(

@@ -8,9 +8,9 @@ pub(crate) const NIGHTS: &str = "Sat,Sun 22:00-06:00 Europe/Berlin";
 fn a_rehearsal_is_the_same_each_time() {
     let report = || {
         let cli = CliHarness::new();
-        let reported = cli.windlass(&["rehearse", "eus-update"]);
-        assert_eq!(reported.code, 0, "{}", reported.transcript());
-        (reported.out, cli.windlass(&["list"]).out)
+        let output = cli.windlass(&["rehearse", "eus-update"]);
+        assert_eq!(output.code, 0, "{}", output.transcript());
+        (output.out, cli.windlass(&["list"]).out)
     };
     let (out, list) = report();
     assert_eq!(report(), (out.clone(), list.clone()));
@@ -20,19 +20,19 @@ fn a_rehearsal_is_the_same_each_time() {
 #[test]
 fn interactive_rehearsal_stops_at_its_gates() {
     let cli = CliHarness::new();
-    let reported = cli.windlass(&["rehearse", "eus-update", "--ask"]);
-    assert_eq!(reported.code, 3, "{}", reported.transcript());
+    let output = cli.windlass(&["rehearse", "eus-update", "--ask"]);
+    assert_eq!(output.code, 3, "{}", output.transcript());
     assert!(
-        reported.err.contains("next: windlass approve"),
+        output.err.contains("next: windlass approve"),
         "{}",
-        reported.err
+        output.err
     );
 }
 
 #[test]
 fn rehearsal_json_is_one_object() {
     let cli = CliHarness::new();
-    let reported = cli.windlass(&[
+    let output = cli.windlass(&[
         "rehearse",
         "eus-update",
         "--nodes",
@@ -45,10 +45,10 @@ fn rehearsal_json_is_one_object() {
         "7",
     ]);
     let report: serde_json::Value =
-        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+        serde_json::from_str(&output.out).expect("stdout is one JSON value");
     assert_eq!(
         (
-            reported.code,
+            output.code,
             report["state"].as_str(),
             report["violations"].as_array().map(Vec::len)
         ),
@@ -60,14 +60,14 @@ fn rehearsal_json_is_one_object() {
 #[test]
 fn invariants_hold_under_many_faults() {
     let cli = CliHarness::new();
-    let reported = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
+    let output = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
     let report: serde_json::Value =
-        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+        serde_json::from_str(&output.out).expect("stdout is one JSON value");
     assert_eq!(
-        (reported.code, report["state"].as_str()),
+        (output.code, report["state"].as_str()),
         (0, Some("completed")),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
     let retried = report["steps"]
         .as_array()
@@ -85,9 +85,9 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
         cli.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat())
     };
     let refused = |more: &[&str], code: i32, expect: &str| {
-        let reported = rehearse(more);
-        assert_eq!(reported.code, code, "{}", reported.transcript());
-        assert!(reported.err.contains(expect), "{}", reported.err);
+        let output = rehearse(more);
+        assert_eq!(output.code, code, "{}", output.transcript());
+        assert!(output.err.contains(expect), "{}", output.err);
     };
     refused(
         &[],
@@ -114,13 +114,13 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
         2,
         "--reason 'why it is safe here'",
     );
-    let reported = rehearse(&[
+    let output = rehearse(&[
         "--accept-check",
         "P13",
         "--reason",
         "it is renewed tomorrow",
     ]);
-    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    assert_eq!(output.code, 0, "{}", output.transcript());
     let history = cli.windlass(&["history"]);
     assert!(
         history.out.contains("check certificates accepted by ")
@@ -173,7 +173,7 @@ fn migrations_and_ovn_central_take_accepted_checks() {
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {
     let cli = CliHarness::new();
-    let reported = cli.windlass(&[
+    let output = cli.windlass(&[
         "rehearse",
         "eus-update",
         "--nodes",
@@ -181,13 +181,13 @@ fn nodes_and_pools_that_contradict_each_other_are_refused() {
         "--pools",
         "worker=10",
     ]);
-    assert_eq!(reported.code, 2, "{}", reported.transcript());
+    assert_eq!(output.code, 2, "{}", output.transcript());
     assert!(
-        reported
+        output
             .err
             .contains("--nodes 3+6 and --pools worker=10 contradict each other"),
         "{}",
-        reported.err
+        output.err
     );
 }
 
@@ -233,11 +233,11 @@ fn migrations_are_rehearsed_live_and_back() {
         "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m",
     ] {
         let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
-        let reported = CliHarness::new().windlass(&args);
+        let output = CliHarness::new().windlass(&args);
         assert!(
-            reported.code == 0 && reported.out.contains("Verified: network migrated"),
+            output.code == 0 && output.out.contains("Verified: network migrated"),
             "{line}: {}",
-            reported.transcript()
+            output.transcript()
         );
     }
 }
@@ -246,11 +246,11 @@ fn migrations_are_rehearsed_live_and_back() {
 fn a_rollout_that_outlasts_its_window_is_reported() {
     let line = "rehearse cluster-update --to latest --nodes 3+2 --expect-hop 20m --window";
     let args: Vec<&str> = line.split(' ').chain(["daily 09:00-09:37 UTC"]).collect();
-    let reported = CliHarness::new().windlass(&args);
+    let output = CliHarness::new().windlass(&args);
     assert!(
-        reported.code == 0 && reported.out.contains("overran: the drain of master-"),
+        output.code == 0 && output.out.contains("overran: the drain of master-"),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
 }
 
@@ -259,9 +259,9 @@ fn a_rollout_that_outlasts_its_window_is_reported() {
 fn a_large_pool_is_rehearsed_over_several_nights_with_no_further_option() {
     let line = "rehearse eus-update --nodes 3+70 --pools worker=70 -o json --window";
     let args: Vec<&str> = line.split(' ').chain([NIGHTS]).collect();
-    let reported = CliHarness::new().windlass(&args);
-    assert_eq!(reported.code, 0, "{}", reported.transcript());
-    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("it is JSON");
+    let output = CliHarness::new().windlass(&args);
+    assert_eq!(output.code, 0, "{}", output.transcript());
+    let report: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");
     let reboots = report["reboots"].as_object().expect("it has the nodes");
     let workers = reboots
         .iter()
@@ -278,7 +278,7 @@ fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal() {
     let late = "world: [{kind: node-silent, node: worker-0, when: {after_minutes: 600}}]\n";
     std::fs::write(&faults, late).expect("it can be written");
     let faults = faults.display().to_string();
-    let reported = cli.windlass(&[
+    let output = cli.windlass(&[
         "rehearse",
         "cluster-update",
         "--to",
@@ -288,9 +288,9 @@ fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal() {
     ]);
     let failed = "FAILED: the deletion of the machine of worker-0 by a health check";
     assert!(
-        reported.code == 1 && reported.out.contains(failed) && !reported.out.contains("Verified"),
+        output.code == 1 && output.out.contains(failed) && !output.out.contains("Verified"),
         "{}",
-        reported.transcript()
+        output.transcript()
     );
 }
 
@@ -298,10 +298,10 @@ fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal() {
 fn a_disconnected_cluster_is_updated_by_digest_with_no_further_option() {
     let cli = CliHarness::new();
     let line = "rehearse eus-update --with disconnected --nodes 3+2 --pools worker=2 -o json";
-    let reported = cli.windlass(&line.split(' ').collect::<Vec<_>>());
-    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let output = cli.windlass(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.code, 0, "{}", output.transcript());
     let report: serde_json::Value =
-        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+        serde_json::from_str(&output.out).expect("stdout is one JSON value");
     assert_eq!(report["reboots"]["worker-0"], 1);
 }
 

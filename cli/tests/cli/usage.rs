@@ -132,8 +132,8 @@ fn a_shell_completes_runs_gates_and_contexts() {
 fn each_command_has_a_man_page() {
     let cli = CliHarness::new();
     let dir = cli.path("man/man1");
-    let reported = cli.windlass(&["man", &dir.display().to_string()]);
-    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let output = cli.windlass(&["man", &dir.display().to_string()]);
+    assert_eq!(output.code, 0, "{}", output.transcript());
     for page in [
         "windlass.1",
         "windlass-plan.1",
@@ -219,18 +219,18 @@ fn usage_error_is_one_line_with_a_suggestion() {
     ];
     let mut text = String::new();
     for args in wrong {
-        let reported = cli.windlass(args);
-        assert_eq!(reported.code, 2, "{args:?}: {}", reported.transcript());
+        let output = cli.windlass(args);
+        assert_eq!(output.code, 2, "{args:?}: {}", output.transcript());
         assert!(
-            reported
+            output
                 .err
                 .lines()
                 .last()
                 .is_some_and(|line| line.starts_with("next: ")),
             "{args:?}: {}",
-            reported.err
+            output.err
         );
-        text.extend(["$ windlass ", &args.join(" "), "\n", &reported.transcript()]);
+        text.extend(["$ windlass ", &args.join(" "), "\n", &output.transcript()]);
     }
     insta::assert_snapshot!("usage", text);
 }
@@ -254,15 +254,10 @@ fn a_wrong_kubeconfig_is_named() {
     let broken = broken.display().to_string();
     let missing = cli.path("missing").display().to_string();
     let check = |flags: &[&str], code: i32| {
-        let reported = cli.windlass(&[flags, &["start", "eus-update", "--to", "4.18"]].concat());
-        assert_eq!(reported.code, code, "{flags:?}: {}", reported.transcript());
-        assert_eq!(
-            reported.err.lines().count(),
-            2,
-            "{flags:?}: {}",
-            reported.err
-        );
-        reported.transcript()
+        let output = cli.windlass(&[flags, &["start", "eus-update", "--to", "4.18"]].concat());
+        assert_eq!(output.code, code, "{flags:?}: {}", output.transcript());
+        assert_eq!(output.err.lines().count(), 2, "{flags:?}: {}", output.err);
+        output.transcript()
     };
     let text = [
         check(&["--kubeconfig", &missing], 2),

@@ -166,12 +166,14 @@ impl Runner {
         let first = fleet_of(&view.by).and_then(|parent| journal.records_of(parent).next()?.ok());
         let parent = first.as_ref().and_then(OpenRun::begin);
         let is_of_namesake = parent.is_some_and(|parent| is_fleet_named(&parent, fleet));
-        let has_same_terms = digest_of_options(&state.input) == digest_of_options(input);
-        let is_outdated = !has_same_terms && has_goal(workflow);
-        Ok((is_of_namesake || has_same_terms).then_some(AdoptableRun {
-            adoption: Adoption { run, is_outdated },
-            is_of_namesake,
-        }))
+        let has_same_settings = digest_of_options(&state.input) == digest_of_options(input);
+        let is_outdated = !has_same_settings && has_goal(workflow);
+        Ok(
+            (is_of_namesake || has_same_settings).then_some(AdoptableRun {
+                adoption: Adoption { run, is_outdated },
+                is_of_namesake,
+            }),
+        )
     }
 
     /// `ours` takes the place of the run's input.

@@ -60,29 +60,29 @@ async fn evidence(
     input: &WorkflowInput,
 ) -> Result<Vec<String>, ActivityError> {
     let mut evidence = vec!["the API server answers".to_owned()];
-    let mut terms = input.terms().cloned().unwrap_or_default();
+    let mut settings = input.settings().cloned().unwrap_or_default();
     if let WorkflowInput::Hosted(_, input) = input {
         if let Some(probes) = input.options.get("probes") {
-            terms.probes = serde_json::from_value(probes.clone()).permanent("unreadable")?;
+            settings.probes = serde_json::from_value(probes.clone()).permanent("unreadable")?;
         }
         let health = AwaitHostedHealthy {
-            cluster: input.terms.target(),
+            cluster: input.settings.target(),
             with_api: false,
             before_minor: false,
             steady_pool: None,
         };
         evidence.push(health.run(cx.clone()).await?);
     } else if cx.world().check_openshift().is_ok() {
-        let mut accepted = terms.accepted_checks.iter();
+        let mut accepted = settings.accepted_checks.iter();
         let health = CheckHealth {
             before_hop: false,
             ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
         };
         evidence.push(health.run(cx.clone()).await?.evidence);
     }
-    if !terms.probes.is_empty() {
+    if !settings.probes.is_empty() {
         let probes = ProbeHealth {
-            probes: terms.probes,
+            probes: settings.probes,
             label: "the end of the soak time".to_owned(),
         };
         evidence.extend(probes.run(cx.clone()).await?.evidence);

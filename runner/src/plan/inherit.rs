@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde::Deserialize as _;
-use windlass_activities::alerts::AlertTerms;
+use windlass_activities::alerts::AlertSettings;
 use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::pools::PoolChoice;
-use windlass_activities::operators::OperatorTerms;
+use windlass_activities::operators::OperatorSettings;
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::ListPools;
 use windlass_activities::update::release::Minor;
@@ -161,7 +161,11 @@ async fn continued_run(
 fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
     let input = WorkflowInput::parse(&run.workflow, &run.input).ok();
     matches!(run.ended, Some(RunEnd::Failed(_) | RunEnd::Cancelled(_)))
-        && input.is_some_and(|input| input.terms().is_some_and(|terms| terms.rhel.is_some()))
+        && input.is_some_and(|input| {
+            input
+                .settings()
+                .is_some_and(|settings| settings.rhel.is_some())
+        })
 }
 
 #[derive(PartialEq)]
@@ -173,11 +177,15 @@ enum RolloutGoal {
 fn rollout_of(workflow: &str, input: &Json) -> Option<(HostedName, PoolChoice, RolloutGoal)> {
     if workflow == HOSTED_CONFIG {
         let it: HostedConfig = input.to().ok()?;
-        return Some((it.terms.cluster, it.pools, RolloutGoal::Changes(it.changes)));
+        return Some((
+            it.settings.cluster,
+            it.pools,
+            RolloutGoal::Changes(it.changes),
+        ));
     }
     let it: HostedUpdate = input.to().ok()?;
     Some((
-        it.terms.cluster,
+        it.settings.cluster,
         it.pools,
         RolloutGoal::Minor(it.query.to.minor()),
     ))
@@ -214,7 +222,7 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
     {
         parts.push(WINDOWS);
     }
-    let is_chosen = |terms: &&AlertTerms| **terms != AlertTerms::default();
+    let is_chosen = |settings: &&AlertSettings| **settings != AlertSettings::default();
     let ours = &mut input.extras_mut().alerts;
     if let Some(theirs) = earlier.extras_mut().alerts.as_ref().filter(is_chosen)
         && ours.as_ref().is_none_or(|given| !is_chosen(&given))
@@ -222,7 +230,7 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
         *ours = Some(theirs.clone());
         parts.push(ALERTS);
     }
-    if let Some((ours, theirs)) = input.terms_mut().zip(earlier.terms()) {
+    if let Some((ours, theirs)) = input.settings_mut().zip(earlier.settings()) {
         if ours.probes.is_empty() && !theirs.probes.is_empty() {
             refuse_missing_programs(&theirs.probes)?;
             ours.probes.clone_from(&theirs.probes);
@@ -248,7 +256,7 @@ fn take_over(input: &mut WorkflowInput, earlier: &OpenRun) -> Result<Vec<&'stati
             && theirs
                 .operators
                 .iter()
-                .any(|it| *it != OperatorTerms::default())
+                .any(|it| *it != OperatorSettings::default())
         {
             ours.operators.clone_from(&theirs.operators);
             parts.push(OPERATORS);

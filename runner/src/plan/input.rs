@@ -1,7 +1,7 @@
 //! The input of any workflow: the user's arguments and the values pinned by the plan.
 
 use windlass_activities::hooks::Hooks;
-use windlass_activities::operators::OperatorTerms;
+use windlass_activities::operators::OperatorSettings;
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::estimate::Estimates;
@@ -24,7 +24,7 @@ use windlass_workflows::plain::PlainInput;
 use windlass_workflows::plan::Draft;
 use windlass_workflows::{
     CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, Extras, KURYR_TO_OVN, OVN_CENTRAL_ADD,
-    OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
+    OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, UpdateSettings,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -49,10 +49,10 @@ impl WorkflowInput {
     pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
         let mut input = Self::parse(workflow, json)?;
         refuse_bad_hooks(&input.extras_mut().hooks)?;
-        if let Some(terms) = input.terms() {
+        if let Some(settings) = input.settings() {
             // A plan may have been made on another machine.
-            refuse_missing_programs(&terms.probes)?;
-            terms
+            refuse_missing_programs(&settings.probes)?;
+            settings
                 .canary
                 .as_ref()
                 .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
@@ -133,7 +133,7 @@ impl WorkflowInput {
 
     /// Whether the run works on this machine alone.
     pub fn is_without_cluster(&self) -> bool {
-        matches!(self, Self::Plain(_, input) if input.terms.without_cluster)
+        matches!(self, Self::Plain(_, input) if input.settings.without_cluster)
     }
 
     /// Its effects on the local machine.
@@ -162,10 +162,10 @@ impl WorkflowInput {
     }
 
     /// An update's settings other than its target.
-    pub(crate) fn terms(&self) -> Option<&Terms> {
+    pub(crate) fn settings(&self) -> Option<&UpdateSettings> {
         match self {
-            Self::Eus(input) => Some(&input.terms),
-            Self::Cluster(input) => Some(&input.terms),
+            Self::Eus(input) => Some(&input.settings),
+            Self::Cluster(input) => Some(&input.settings),
             Self::Remove(_)
             | Self::Add(_)
             | Self::Replace(_)
@@ -180,13 +180,12 @@ impl WorkflowInput {
     /// `None` for the workflows that never continue another run.
     pub(super) fn calendar_mut(&mut self) -> Option<&mut Option<Calendar>> {
         match self {
-            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
-                Some(&mut terms.windows)
-            }
+            Self::Eus(EusUpdate { settings, .. })
+            | Self::Cluster(ClusterUpdate { settings, .. }) => Some(&mut settings.windows),
             Self::ToOvn(input) | Self::ToSdn(input) => Some(&mut input.windows),
             Self::FromKuryr(input) => Some(&mut input.migration.windows),
-            Self::Hosted(_, input) => Some(&mut input.terms.windows),
-            Self::Plain(_, input) => Some(&mut input.terms.windows),
+            Self::Hosted(_, input) => Some(&mut input.settings.windows),
+            Self::Plain(_, input) => Some(&mut input.settings.windows),
             Self::Remove(_) | Self::Add(_) | Self::Replace(_) => None,
         }
     }
@@ -194,23 +193,22 @@ impl WorkflowInput {
     /// Its hooks, and what it does about alerts.
     pub fn extras_mut(&mut self) -> &mut Extras {
         match self {
-            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
-                &mut terms.extras
-            }
-            Self::Remove(OvnCentralRemove { terms, .. })
-            | Self::Add(OvnCentralAdd { terms, .. })
-            | Self::Replace(OvnCentralReplace { terms, .. }) => &mut terms.extras,
+            Self::Eus(EusUpdate { settings, .. })
+            | Self::Cluster(ClusterUpdate { settings, .. }) => &mut settings.extras,
+            Self::Remove(OvnCentralRemove { settings, .. })
+            | Self::Add(OvnCentralAdd { settings, .. })
+            | Self::Replace(OvnCentralReplace { settings, .. }) => &mut settings.extras,
             Self::ToOvn(input) | Self::ToSdn(input) => &mut input.extras,
             Self::FromKuryr(input) => &mut input.migration.extras,
-            Self::Hosted(_, input) => &mut input.terms.extras,
-            Self::Plain(_, input) => &mut input.terms.extras,
+            Self::Hosted(_, input) => &mut input.settings.extras,
+            Self::Plain(_, input) => &mut input.settings.extras,
         }
     }
 
-    pub(super) fn terms_mut(&mut self) -> Option<&mut Terms> {
+    pub(super) fn settings_mut(&mut self) -> Option<&mut UpdateSettings> {
         match self {
-            Self::Eus(input) => Some(&mut input.terms),
-            Self::Cluster(input) => Some(&mut input.terms),
+            Self::Eus(input) => Some(&mut input.settings),
+            Self::Cluster(input) => Some(&mut input.settings),
             Self::Remove(_)
             | Self::Add(_)
             | Self::Replace(_)
@@ -229,69 +227,69 @@ impl WorkflowInput {
         estimates: Estimates,
         layered: Option<Vec<String>>,
     ) {
-        let Some(terms) = self.terms_mut() else {
+        let Some(settings) = self.settings_mut() else {
             return;
         };
-        terms.deadlines = true;
-        terms.rounds = terms.windows.is_some();
-        terms.credentials.get_or_insert_default();
-        terms.longest_window_seconds = terms
+        settings.deadlines = true;
+        settings.rounds = settings.windows.is_some();
+        settings.credentials.get_or_insert_default();
+        settings.longest_window_seconds = settings
             .windows
             .as_ref()
             .map(|calendar| calendar.longest(now).as_secs());
-        let given = terms.estimates.take();
-        terms.estimates = Some(merged(estimates, given));
+        let given = settings.estimates.take();
+        settings.estimates = Some(merged(estimates, given));
         if let Some(mut layered) = layered {
-            layered.retain(|product| terms.operators.iter().all(|it| it.leaves(product)));
-            terms.layered = layered;
+            layered.retain(|product| settings.operators.iter().all(|it| it.leaves(product)));
+            settings.layered = layered;
         }
     }
 
     /// Asks for a forecast if any packages are installed, and keeps only those in its catalogs.
     pub(crate) fn fit_operators(&mut self, installed: &[String]) {
-        match self.terms_mut().map(|terms| &mut terms.operators) {
+        match self.settings_mut().map(|settings| &mut settings.operators) {
             Some(Some(operators)) => operators.keep_packages(installed),
-            Some(none) if !installed.is_empty() => *none = Some(OperatorTerms::default()),
+            Some(none) if !installed.is_empty() => *none = Some(OperatorSettings::default()),
             Some(None) | None => {}
         }
     }
 
     /// Only a cluster with RHEL nodes gets the steps for them, with or without an inventory.
     pub(crate) fn fit_rhel(&mut self, has_rhel_nodes: bool) {
-        if let Some(terms) = self.terms_mut() {
-            let given = terms.rhel.take();
-            terms.rhel = has_rhel_nodes.then(|| given.unwrap_or_default());
+        if let Some(settings) = self.settings_mut() {
+            let given = settings.rhel.take();
+            settings.rhel = has_rhel_nodes.then(|| given.unwrap_or_default());
         }
     }
 
     /// Continues with the pools that earlier runs left paused.
     pub(crate) fn inherit_paused_pools(&mut self, left_paused: &[PoolName]) {
-        if let Some(terms) = self.terms_mut() {
-            terms.left_paused = left_paused.to_vec();
+        if let Some(settings) = self.settings_mut() {
+            settings.left_paused = left_paused.to_vec();
         }
     }
 
     /// Takes over what an earlier run has marked in the cluster, whatever became of its journal.
     pub(crate) fn inherit_marks(&mut self, left_waves: Vec<Wave>, is_pause_enforced: bool) {
-        if let Some(terms) = self.terms_mut() {
-            terms.left_waves = left_waves;
-            terms.enforce_pause |= is_pause_enforced;
+        if let Some(settings) = self.settings_mut() {
+            settings.left_waves = left_waves;
+            settings.enforce_pause |= is_pause_enforced;
         }
     }
 
     /// Removes the pinned values, as the basis for a new plan.
     pub(crate) fn unpinned(mut self) -> Self {
-        if let Some(terms) = self.terms_mut() {
-            terms.planned.clear();
+        if let Some(settings) = self.settings_mut() {
+            settings.planned.clear();
         }
         match &mut self {
             Self::Eus(input) => input.planned = None,
             Self::Cluster(input) => input.planned = None,
-            Self::Remove(OvnCentralRemove { terms, .. })
-            | Self::Add(OvnCentralAdd { terms, .. })
-            | Self::Replace(OvnCentralReplace { terms, .. }) => terms.planned = None,
-            Self::Hosted(_, input) => input.terms.planned.clear(),
-            Self::Plain(_, input) => input.terms.planned.clear(),
+            Self::Remove(OvnCentralRemove { settings, .. })
+            | Self::Add(OvnCentralAdd { settings, .. })
+            | Self::Replace(OvnCentralReplace { settings, .. }) => settings.planned = None,
+            Self::Hosted(_, input) => input.settings.planned.clear(),
+            Self::Plain(_, input) => input.settings.planned.clear(),
             Self::ToOvn(_) | Self::ToSdn(_) | Self::FromKuryr(_) => {}
         }
         self
@@ -301,17 +299,17 @@ impl WorkflowInput {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, draft: &Draft) -> Self {
         if let Self::Hosted(_, input) = &mut self {
-            input.terms.planned.clone_from(&draft.findings.pins);
+            input.settings.planned.clone_from(&draft.findings.pins);
         } else if let Self::Plain(_, input) = &mut self {
-            input.terms.planned.clone_from(&draft.findings.pins);
-        } else if let Some(terms) = self.terms_mut() {
-            terms.planned.clone_from(&draft.findings.pins);
+            input.settings.planned.clone_from(&draft.findings.pins);
+        } else if let Some(settings) = self.settings_mut() {
+            settings.planned.clone_from(&draft.findings.pins);
         }
-        for deed in &draft.dry_run.deeds {
+        for timed in draft.steps() {
             let DryRunStep::Activity {
                 asked,
                 result: Ok(output),
-            } = &deed.what
+            } = &timed.what
             else {
                 continue;
             };
@@ -319,12 +317,12 @@ impl WorkflowInput {
             match &mut self {
                 Self::Eus(input) if is(ResolvePath::NAME) => input.planned = output.to().ok(),
                 Self::Cluster(input) if is(ResolveTarget::NAME) => input.planned = output.to().ok(),
-                Self::Remove(OvnCentralRemove { terms, .. })
-                | Self::Add(OvnCentralAdd { terms, .. })
-                | Self::Replace(OvnCentralReplace { terms, .. })
+                Self::Remove(OvnCentralRemove { settings, .. })
+                | Self::Add(OvnCentralAdd { settings, .. })
+                | Self::Replace(OvnCentralReplace { settings, .. })
                     if is(CheckCentral::NAME) =>
                 {
-                    terms.planned = output.to().ok().as_ref().map(Pins::of);
+                    settings.planned = output.to().ok().as_ref().map(Pins::of);
                 }
                 _ => {}
             }

@@ -232,7 +232,7 @@ impl BlockingRun {
         let WorkflowInput::Hosted(workflow, input) = input else {
             return false;
         };
-        let wanted = &input.terms.cluster;
+        let wanted = &input.settings.cluster;
         let is_other = |ours: &HostedName| {
             let differs = |wanted: &str, ours: &str| !wanted.is_empty() && wanted != ours;
             differs(&wanted.name, &ours.name) || differs(&wanted.namespace, &ours.namespace)

@@ -88,7 +88,7 @@ impl Planner {
         })
     }
 
-    /// Fills in the terms that depend on the cluster.
+    /// Fills in the settings that depend on the cluster.
     pub(crate) fn resolve(
         &self,
         mut input: WorkflowInput,
@@ -96,7 +96,7 @@ impl Planner {
     ) -> RunnerFuture<'_, (WorkflowInput, Inventory)> {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
-            if input.terms().is_some() {
+            if input.settings().is_some() {
                 cluster.check_openshift()?;
             }
             if input.is_without_cluster() && !cluster.is_none() && self.learns_from.is_some() {
@@ -114,7 +114,7 @@ impl Planner {
                     Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows")
                 })?;
             }
-            if input.terms().is_none() {
+            if input.settings().is_none() {
                 return Ok((input, Inventory::default()));
             }
             let survey = Survey { cluster, clock };
@@ -152,7 +152,7 @@ impl Planner {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
             let mut inventory = Inventory::default();
-            if input.terms().is_some() {
+            if input.settings().is_some() {
                 inventory = Survey { cluster, clock }.read(ReadInventory {}).await?;
                 self.take_leftovers(&mut input, &inventory).await?;
             }
@@ -164,19 +164,19 @@ impl Planner {
     pub(crate) async fn resolve_hosted(&self, input: &mut WorkflowInput) -> Result<(), Failure> {
         if let WorkflowInput::Hosted(_, input) = input {
             let Self { cluster, clock, .. } = self;
-            let given = input.terms.cluster.clone();
-            input.terms.cluster = Survey { cluster, clock }
+            let given = input.settings.cluster.clone();
+            input.settings.cluster = Survey { cluster, clock }
                 .read(ResolveHosted { given })
                 .await?;
         }
         Ok(())
     }
 
-    /// Plans an input whose terms are resolved.
+    /// Plans an input whose settings are resolved.
     pub fn replan(&self, input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
             let Self { cluster, clock, .. } = self;
-            let inventory = match input.terms() {
+            let inventory = match input.settings() {
                 Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
                 None => Inventory::default(),
             };
@@ -193,8 +193,8 @@ async fn plan_for(
     let Planner { cluster, clock, .. } = planner;
     let asked = input.unpinned();
     let workflow = asked.workflow();
-    let estimates = match asked.terms() {
-        Some(terms) => terms.estimates.clone().unwrap_or_default(),
+    let estimates = match asked.settings() {
+        Some(settings) => settings.estimates.clone().unwrap_or_default(),
         None if matches!(asked, WorkflowInput::Hosted(..)) => Estimates::default(),
         // A migration of the network takes as long as the machines need to reboot.
         None if cluster.check_openshift().is_ok() => {
@@ -254,7 +254,9 @@ async fn plan_for(
 
 /// An address that the cluster would refuse only once the run has started.
 pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
-    let url = input.terms().and_then(|terms| terms.upstream.as_deref());
+    let url = input
+        .settings()
+        .and_then(|settings| settings.upstream.as_deref());
     url.map_or(Ok(()), check_address).map_err(|error| {
         Failure::with_advice(
             FailureClass::Usage,
@@ -266,7 +268,7 @@ pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> 
 
 /// The error for an unreachable user-specified update service. Changing the channel would not help.
 fn upstream_failure(input: &WorkflowInput, error: &DryRunError<ActivityError>) -> Option<Failure> {
-    let named = input.terms()?.upstream.as_ref()?;
+    let named = input.settings()?.upstream.as_ref()?;
     let DryRunError::Oracle(error) = error else {
         return None;
     };

@@ -25,7 +25,7 @@ impl Planner {
             let survey = Survey { cluster, clock };
             let mut estimates = Estimates::default();
             let mut rhel_nodes = Vec::new();
-            if input.terms().is_some() {
+            if input.settings().is_some() {
                 cluster.check_openshift()?;
                 refuse_bad_upstream(&input)?;
                 estimates = survey.read(ReadEstimates {}).await?;
@@ -46,23 +46,23 @@ impl Planner {
                     report.checks.extend(check_mirror(&survey, eus).await?);
                     report.checks.sort_by(|a, b| a.number.cmp(&b.number));
                 }
-                if let Some(terms) = eus.terms.operators.clone() {
+                if let Some(settings) = eus.settings.operators.clone() {
                     let version = cluster.must_get::<ClusterVersion>(None, "version").await;
                     let from = version.and_then(|version| present(&version));
                     let from = Minor::of(&from.map_err(|e| survey_failure(&e))?.version);
                     let forecast = ForecastOperators {
-                        terms,
+                        settings,
                         from,
                         hops: from.path_to(eus.target),
                         hosted: false,
                     };
                     let findings = survey.read(forecast).await?.findings;
-                    (report.checks).extend(findings.report(&eus.terms.accepted_checks).checks);
+                    (report.checks).extend(findings.report(&eus.settings.accepted_checks).checks);
                 }
-                let rhel = eus.terms.rhel.clone();
-                if let Some(terms) = rhel.filter(|terms| terms.inventory.is_some()) {
+                let rhel = eus.settings.rhel.clone();
+                if let Some(settings) = rhel.filter(|settings| settings.inventory.is_some()) {
                     let find = FindRhelProblems {
-                        terms,
+                        settings,
                         nodes: rhel_nodes.into_iter().map(|node| node.name).collect(),
                         target: eus.target,
                     };
@@ -89,7 +89,7 @@ async fn check_mirror(survey: &Survey<'_>, eus: &EusUpdate) -> Result<Vec<Check>
         Err(why) if eus.images.is_empty() => return Ok(vec![FindMirrored::unpinned(&why.message)]),
         path => path?,
     };
-    let find = FindMirrored::of(&path.hops, &eus.terms.registry);
+    let find = FindMirrored::of(&path.hops, &eus.settings.registry);
     let findings = survey.read(find).await?.findings;
-    Ok(findings.report(&eus.terms.accepted_checks).checks)
+    Ok(findings.report(&eus.settings.accepted_checks).checks)
 }

@@ -111,7 +111,7 @@ impl Planner {
         };
         let Self { cluster, clock, .. } = self;
         let check = CheckHostedUpdate {
-            cluster: update.terms.target(),
+            cluster: update.settings.target(),
             query: update.query,
             pools: update.pools,
             updates_engine: false,
@@ -124,7 +124,7 @@ impl Planner {
                 && found.pools.is_empty()
                 && found.config.iter().all(|work| work.is_done)
         });
-        let name = update.terms.cluster;
+        let name = update.settings.cluster;
         Ok(at_rest.map(|path| format!("hosted cluster {name} is at {}", path.from.version)))
     }
 
@@ -135,7 +135,7 @@ impl Planner {
         };
         let Self { cluster, clock, .. } = self;
         let found = Box::pin(Survey { cluster, clock }.read(config.check())).await?;
-        let done = format!("hosted cluster {} has the changes", config.terms.cluster);
+        let done = format!("hosted cluster {} has the changes", config.settings.cluster);
         Ok(found.work.is_done.then_some(done))
     }
 }
@@ -145,14 +145,17 @@ async fn hardware_reached(
     input: &WorkflowInput,
 ) -> Result<Option<String>, Failure> {
     // The plan reports an unreadable input.
-    let Ok(VsphereHardware { terms, goal }) = input.json()?.to() else {
+    let Ok(VsphereHardware { settings, goal }) = input.json()?.to() else {
         return Ok(None);
     };
     let version = goal.version;
     let found = Box::pin(survey.read(CheckHardware(goal))).await?;
     let is_done = found.nodes.is_empty()
         && found.templates.is_empty()
-        && found.findings.blockers(&terms.accepted_checks).is_empty();
+        && found
+            .findings
+            .blockers(&settings.accepted_checks)
+            .is_empty();
     Ok(is_done.then(|| format!("no VM is below hardware version {version}")))
 }
 
@@ -182,7 +185,7 @@ impl WorkflowInput {
             let planned = update.planned.as_ref()?;
             update.wanted = Wanted::Version(planned.release.version.clone());
             let is_of_target = |name: &String| planned.risks.iter().any(|risk| risk.name == *name);
-            update.terms.accepted_risks.retain(is_of_target);
+            update.settings.accepted_risks.retain(is_of_target);
         } else if let Self::Hosted(HOSTED_UPDATE, hosted) = &mut input {
             let to = hosted.options.get_mut("to")?;
             let target = HostedTarget::try_from(to.as_str()?.to_owned());

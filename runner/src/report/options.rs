@@ -237,7 +237,7 @@ fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
             .step(command)
             .is_some_and(|step| step.state == StepState::Running)
     };
-    let grounds = DecisionContext {
+    let context = DecisionContext {
         registry: details.registry,
         under_way: &|command| driven && began(command),
     };
@@ -247,5 +247,5 @@ fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
         reason: Some("…".to_owned()),
         what,
     };
-    decide(Some(state), &request, &grounds)
+    decide(Some(state), &request, &context)
 }

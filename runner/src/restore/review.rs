@@ -118,7 +118,7 @@ pub(crate) fn ends_for_lost_stop(event: &Event) -> bool {
     matches!(event, Event::RunCancelled { error } if error.contains(&format!("{RESTORED}{LOST_STOP}")))
 }
 
-/// An ended run is whole in any backup. If it lacks events, they were damaged and set aside.
+/// An ended run is complete in any backup. If it lacks events, they were damaged and set aside.
 fn ends_without_recovery(event: &Event) -> bool {
     event.ends_run() && !matches!(event, Event::RunCancelled { error } if error.contains(RESTORED))
 }

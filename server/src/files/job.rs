@@ -17,7 +17,7 @@ use windlass_runner::{Failure, FailureClass, Runner, on_own_thread_with};
 use super::listing::{latest_runs, name_of, served};
 use super::outcome::{FileJob, FileOutcome, as_refusal, mark};
 use super::source::{
-    ApplyPlan, FileAction, FilePlan, FileTerms, MaintenanceFile, MaintenanceFiles,
+    ApplyPlan, FileAction, FilePlan, FileSettings, MaintenanceFile, MaintenanceFiles,
 };
 use super::view::FileView;
 use super::{FileWork, ServedFiles};
@@ -201,12 +201,12 @@ impl JobResult {
         if action == FileAction::Start {
             caller.check_rules_are_recorded(&runner.approval_rules()?)?;
         }
-        let terms = FileTerms {
+        let settings = FileSettings {
             by: caller.name.clone(),
             reason: consent.reason,
             with_approvals: plan.void_approvals(caller).is_none(),
         };
-        self.started = apply(terms).await?;
+        self.started = apply(settings).await?;
         if matches!(action, FileAction::Start | FileAction::Replace) {
             self.plan = None;
         }

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 pub(crate) use job::{PlanConsent, submit};
 pub(crate) use listing::{find, list};
 pub use source::{
-    ApplyPlan, FileAction, FilePlan, FileSummary, FileTerms, MaintenanceFile, MaintenanceFiles,
+    ApplyPlan, FileAction, FilePlan, FileSettings, FileSummary, MaintenanceFile, MaintenanceFiles,
 };
 pub(crate) use view::{FileStage, FileView};
 

@@ -27,7 +27,7 @@ pub trait MaintenanceFiles: Send + Sync {
 
 /// Returns the file's open run; `None` if it has only ended one, or had nothing to do.
 pub type ApplyPlan<'a> =
-    Box<dyn FnOnce(FileTerms) -> LocalBoxFuture<'a, Result<Option<RunId>, Failure>> + 'a>;
+    Box<dyn FnOnce(FileSettings) -> LocalBoxFuture<'a, Result<Option<RunId>, Failure>> + 'a>;
 
 #[derive(Clone)]
 pub struct MaintenanceFile {
@@ -71,7 +71,7 @@ pub struct FilePlan {
     pub obstacle: Option<Failure>,
 }
 
-pub struct FileTerms {
+pub struct FileSettings {
     pub by: String,
     /// Replaces the file's.
     pub reason: Option<String>,

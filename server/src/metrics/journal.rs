@@ -6,7 +6,7 @@ use super::exposition::Exposition;
 
 pub(super) fn write(out: &mut Exposition, member: Option<&JournalMember>) {
     let server = member.map(JournalMember::server_report).unwrap_or_default();
-    let reported = |bytes: u64| (bytes > 0).then_some(bytes);
+    let nonzero = |bytes: u64| (bytes > 0).then_some(bytes);
     let gauges = [
         (
             "windlass_journal_writable",
@@ -16,12 +16,12 @@ pub(super) fn write(out: &mut Exposition, member: Option<&JournalMember>) {
         (
             "windlass_journal_database_bytes",
             "The size of etcd's database, if etcd tells this user.",
-            reported(server.database_bytes),
+            nonzero(server.database_bytes),
         ),
         (
             "windlass_journal_quota_bytes",
             "The quota of etcd's database, if etcd reports it.",
-            reported(server.quota_bytes),
+            nonzero(server.quota_bytes),
         ),
         (
             "windlass_journal_damaged_runs",

@@ -37,8 +37,8 @@ impl Tracker {
             records => records?,
         };
         RunRedactor::default().history(&mut records);
-        let is_whole = records.len() == wanted;
-        is_whole.then(|| self.fold(run, &records)).transpose()
+        let is_complete = records.len() == wanted;
+        is_complete.then(|| self.fold(run, &records)).transpose()
     }
 
     /// Resolves an id, a part of one, or `latest`. With etcd it does so from memory.

@@ -315,16 +315,16 @@ mod tests {
             field(5, b"All"),
         ]
         .concat();
-        let reported = json!({
+        let decoded = json!({
             "gracePeriodSeconds": 400,
             "preconditions": { "uid": "u" },
             "dryRun": ["All"],
         });
-        check("DeleteOptions", &options, &Ok(reported.clone()));
+        check("DeleteOptions", &options, &Ok(decoded.clone()));
         check(
             "Eviction",
             &field(2, &options),
-            &Ok(json!({ "deleteOptions": reported })),
+            &Ok(json!({ "deleteOptions": decoded })),
         );
         check("Deployment", &[], &Err(415));
         check("ConfigMap", &[0x0a, 9, 1], &Err(400));

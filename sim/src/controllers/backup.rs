@@ -76,12 +76,12 @@ impl Controller for BackupController {
         if !is_asked_for || ordinal_of(cx.store, "etcd") > LAST {
             return None;
         }
-        let reported = match cx.store.get(&PODS, Some(NAMESPACE), POD) {
+        let value = match cx.store.get(&PODS, Some(NAMESPACE), POD) {
             Some(pod) => finish(cx, &pod),
             None => self.begin(cx, text(&version, "/status/desired/version"))?,
         };
         cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| {
-            set_condition(o, CONDITION, &reported, cx.now);
+            set_condition(o, CONDITION, &value, cx.now);
         });
         self.done_at.filter(|at| *at > cx.now)
     }

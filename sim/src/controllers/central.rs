@@ -195,7 +195,7 @@ impl CentralController {
                 );
                 Some(cx.now + POLL_INTERVAL)
             }
-            Health::Ended(reported) => {
+            Health::Ended(message) => {
                 let doubled = i32::try_from(1_u64 << container.restarts.min(5)).unwrap_or(i32::MAX);
                 let wait = (FIRST_BACK_OFF * doubled).min(MAX_BACK_OFF);
                 container.back_at = Some(cx.now + wait);
@@ -206,7 +206,7 @@ impl CentralController {
                     &ContainerReport {
                         ready: false,
                         restarts: container.restarts,
-                        ended: Some((reported, wait)),
+                        ended: Some((message, wait)),
                     },
                 );
                 container.back_at
@@ -293,7 +293,7 @@ fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport)
                 status["started"] = json!(true);
             }
             None => {}
-            Some((reported, wait)) => {
+            Some((message, wait)) => {
                 let held = format!(
                     "back-off {}s restarting failed container={CENTRAL} pod={name}_{ns}({})",
                     wait.num_seconds(),
@@ -311,7 +311,7 @@ fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport)
                     },
                 });
                 if shows_log {
-                    status["lastState"]["terminated"]["message"] = json!(reported);
+                    status["lastState"]["terminated"]["message"] = json!(message);
                 }
             }
         }

@@ -277,9 +277,9 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     }
 }
 
-fn degrade(cx: &ReconcileContext<'_>, operator: &str, reported: &ConditionValue) {
+fn degrade(cx: &ReconcileContext<'_>, operator: &str, value: &ConditionValue) {
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
-        set_condition(o, "Degraded", reported, cx.now);
+        set_condition(o, "Degraded", value, cx.now);
     });
 }
 

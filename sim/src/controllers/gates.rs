@@ -75,10 +75,10 @@ fn sync_upgradeable(
         .flatten()
         .find(|v| v["name"] == "operator");
     let version = parse(version.map_or("", |v| text(v, "/version")));
-    let reported = verdict(&version)
+    let value = verdict(&version)
         .unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
-        set_condition(o, "Upgradeable", &reported, cx.now);
+        set_condition(o, "Upgradeable", &value, cx.now);
     });
 }
 

@@ -221,9 +221,9 @@ fn request_certificate(cx: &ReconcileContext<'_>, node: &str) {
 }
 
 fn approve(cx: &ReconcileContext<'_>, request: &str) {
-    let reported = ConditionValue::new("True", "ApprovedByAdministrator", "approved by hand");
+    let value = ConditionValue::new("True", "ApprovedByAdministrator", "approved by hand");
     cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| {
-        set_condition(r, "Approved", &reported, cx.now);
+        set_condition(r, "Approved", &value, cx.now);
     });
 }
 

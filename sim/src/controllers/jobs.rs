@@ -236,8 +236,8 @@ impl JobProgress {
         );
         if let Some([announced, last, reason, message]) = ending {
             for kind in [announced, last] {
-                let reported = ConditionValue::new("True", reason, message);
-                set_condition(job, kind, &reported, now);
+                let value = ConditionValue::new("True", reason, message);
+                set_condition(job, kind, &value, now);
             }
         }
     }

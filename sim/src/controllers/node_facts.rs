@@ -34,9 +34,9 @@ pub(super) struct NodeFacts {
 
 impl NodeFacts {
     pub(super) fn read(node: &Value) -> Self {
-        let reported = |key: &str| annotation(node, &mco(key));
+        let annotated = |key: &str| annotation(node, &mco(key));
         let is = |role: &str| label(node, &format!("node-role.kubernetes.io/{role}")).is_some();
-        let same = |one: &str, other: &str| reported(one) == reported(other);
+        let same = |one: &str, other: &str| annotated(one) == annotated(other);
         let zone = label(node, "topology.kubernetes.io/zone");
         let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
         Self {
@@ -52,13 +52,13 @@ impl NodeFacts {
             ready: node_ready(node),
             cordoned: cordoned(node),
             has_waiting_taint: taints.any(|taint| taint["key"] == WAITING_TAINT),
-            done: reported("state") == "Done"
+            done: annotated("state") == "Done"
                 && same("currentConfig", "desiredConfig")
                 && same("currentImage", "desiredImage"),
-            failure: (reported("state") == "Degraded").then(|| reported("reason").to_owned()),
-            current_config: reported("currentConfig").to_owned(),
-            desired_config: reported("desiredConfig").to_owned(),
-            desired_image: reported("desiredImage").to_owned(),
+            failure: (annotated("state") == "Degraded").then(|| annotated("reason").to_owned()),
+            current_config: annotated("currentConfig").to_owned(),
+            desired_config: annotated("desiredConfig").to_owned(),
+            desired_image: annotated("desiredImage").to_owned(),
         }
     }
 

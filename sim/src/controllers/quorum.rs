@@ -78,7 +78,7 @@ impl QuorumReports {
         });
         let mut due = None;
         for (operator, minutes) in INERTIA {
-            let reported = match unready {
+            let value = match unready {
                 None if self.degraded.remove(operator) => {
                     let message = "NodeControllerDegraded: All master nodes are ready";
                     ConditionValue::new("False", "AsExpected", message)
@@ -98,7 +98,7 @@ impl QuorumReports {
                 }
             };
             cx.modify(&CLUSTEROPERATORS, None, operator, |object| {
-                set_condition(object, "Degraded", &reported, cx.now);
+                set_condition(object, "Degraded", &value, cx.now);
             });
         }
         due

@@ -40,12 +40,12 @@ impl FitErrors {
             (self.memory, "Insufficient memory"),
             (self.pods, "Too many pods"),
         ];
-        let reported: Vec<String> = reasons
+        let counted: Vec<String> = reasons
             .iter()
             .filter(|(n, _)| *n > 0)
             .map(|(n, why)| format!("{n} {why}"))
             .collect();
-        format!("0/{nodes} nodes are available: {}.", reported.join(", "))
+        format!("0/{nodes} nodes are available: {}.", counted.join(", "))
     }
 }
 

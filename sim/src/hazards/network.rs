@@ -115,7 +115,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 47,
         title: "a load balancer of Kuryr goes into ERROR when it is deleted",
         apply: |shape| {
-            shape.suit_kuryr();
+            shape.use_kuryr();
             shape.kuryr.stubborn_balancer = true;
         },
         scenario: no_faults,
@@ -124,7 +124,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 48,
         title: "the object that refers to a network of Kuryr was deleted, but the network was not",
         apply: |shape| {
-            shape.suit_kuryr();
+            shape.use_kuryr();
             shape.kuryr.forgotten_network = true;
         },
         scenario: no_faults,

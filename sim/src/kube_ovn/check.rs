@@ -43,10 +43,10 @@ impl KubeOvn {
         }
         let clients = [self.store.list(&DEPLOYMENTS), self.store.list(&DAEMONSETS)].concat();
         for client in &clients {
-            let reported = environment(client, "OVN_DB_IPS");
-            let reported =
-                reported.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
-            if reported.is_some_and(|reported| reported != wanted) {
+            let configured = environment(client, "OVN_DB_IPS");
+            let configured =
+                configured.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
+            if configured.is_some_and(|configured| configured != wanted) {
                 broken.push(format!(
                     "{} does not have the addresses of ovn-central",
                     name(client)

@@ -201,7 +201,7 @@ impl StoredRepository {
         self.manifests.get(digest)
     }
 
-    /// The first digest that is missing for an image to be whole.
+    /// The first digest that is missing for an image to be complete.
     pub(super) fn lacks<'a>(&self, image: &'a StoredImage) -> Option<&'a str> {
         if !self.manifests.contains_key(image.digest()) {
             return Some(image.digest());

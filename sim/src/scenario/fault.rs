@@ -379,7 +379,7 @@ pub enum PayloadFailure {
 
 impl WorldFault {
     pub fn when(&self) -> When {
-        self.terms().when
+        self.parameters().when
     }
 
     /// How often it strikes; `None` if there is no limit.
@@ -432,7 +432,7 @@ impl WorldFault {
     }
 
     /// Its start, duration and targets.
-    pub fn terms(&self) -> FaultParameters<'_> {
+    pub fn parameters(&self) -> FaultParameters<'_> {
         let minutes = self.minutes();
         match self {
             Self::DrainBlocked { when, node, .. }

@@ -53,8 +53,8 @@ fn resolve_node(fault: &mut WorldFault, shape: &ClusterShape) {
 }
 
 fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Result<(), UnknownName> {
-    let terms = fault.terms();
-    if let Some(node) = terms.node
+    let parameters = fault.parameters();
+    if let Some(node) = parameters.node
         && shape.node_named(node).is_none()
     {
         return Err(unknown(
@@ -66,7 +66,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
                 .flat_map(|(_, nodes)| nodes),
         ));
     }
-    if let Some(operator) = terms.operator
+    if let Some(operator) = parameters.operator
         && !OPERATORS.iter().any(|known| known.name == operator)
     {
         return Err(unknown(
@@ -75,7 +75,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
             OPERATORS.iter().map(|o| o.name.to_owned()),
         ));
     }
-    if let Some(pool) = terms.pool
+    if let Some(pool) = parameters.pool
         && !shape.nodes_by_pool().iter().any(|(known, _)| known == pool)
     {
         return Err(unknown(
@@ -84,7 +84,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
             shape.nodes_by_pool().into_iter().map(|(pool, _)| pool),
         ));
     }
-    for release in terms.releases.into_iter().flatten() {
+    for release in parameters.releases.into_iter().flatten() {
         let family = format!("{release}.");
         if !graph
             .releases
@@ -136,7 +136,7 @@ mod tests {
         };
         let seen = scenario.resolved(&ClusterShape::default());
         let seen = seen
-            .map(|s| s.world[0].terms().node.map(str::to_owned))
+            .map(|s| s.world[0].parameters().node.map(str::to_owned))
             .map_err(|e| e.to_string());
         match (seen, expect) {
             (Ok(node), Ok(expected)) => assert_eq!(node.as_deref(), expected),

@@ -555,13 +555,13 @@ fn operator_version(co: &Value) -> Value {
 }
 
 fn operator_message(co: &Value) -> Value {
-    let reported = |kind: &str| condition(co, kind).map(|c| &c["message"]);
+    let found = |kind: &str| condition(co, kind).map(|c| &c["message"]);
     if condition(co, "Available").is_some_and(|c| c["status"] == "False") {
-        or_text(reported("Available"), "")
+        or_text(found("Available"), "")
     } else if is_true(co, "Degraded") {
-        or_text(reported("Degraded"), "")
+        or_text(found("Degraded"), "")
     } else if is_true(co, "Progressing") {
-        or_text(reported("Progressing"), "")
+        or_text(found("Progressing"), "")
     } else {
         json!("")
     }

@@ -122,11 +122,11 @@ impl Release {
     /// The same, as written by this minor release's version operator. Newer ones flag a multi-arch
     /// payload.
     pub fn reported_by(&self, running: u64) -> Value {
-        let mut reported = self.to_value();
+        let mut value = self.to_value();
         if self.multi && running >= REPORTS_ARCHITECTURE_SINCE {
-            reported["architecture"] = json!("Multi");
+            value["architecture"] = json!("Multi");
         }
-        reported
+        value
     }
 
     /// The parsed version; `0.0.0` if invalid.

@@ -106,7 +106,7 @@ impl ConditionValue {
 pub(crate) fn set_condition(
     object: &mut Value,
     kind: &str,
-    reported: &ConditionValue,
+    value: &ConditionValue,
     now: DateTime<Utc>,
 ) {
     if !object["status"]["conditions"].is_array() {
@@ -118,19 +118,19 @@ pub(crate) fn set_condition(
     let fresh = |since: &str| {
         let mut condition = Map::new();
         condition.insert("type".into(), json!(kind));
-        condition.insert("status".into(), json!(reported.status));
+        condition.insert("status".into(), json!(value.status));
         condition.insert("lastTransitionTime".into(), json!(since));
-        if !reported.reason.is_empty() {
-            condition.insert("reason".into(), json!(reported.reason));
+        if !value.reason.is_empty() {
+            condition.insert("reason".into(), json!(value.reason));
         }
-        if !reported.message.is_empty() {
-            condition.insert("message".into(), json!(reported.message));
+        if !value.message.is_empty() {
+            condition.insert("message".into(), json!(value.message));
         }
         Value::Object(condition)
     };
     match list.iter_mut().find(|c| c["type"] == kind) {
         Some(old) => {
-            let same = old["status"] == reported.status;
+            let same = old["status"] == value.status;
             let since = if same {
                 text(old, "/lastTransitionTime").to_owned()
             } else {

@@ -454,7 +454,7 @@ impl ClusterShape {
     }
 
     /// Adapts the shape for Kuryr: OpenStack, and a release that still supports it.
-    pub fn suit_kuryr(&mut self) {
+    pub fn use_kuryr(&mut self) {
         self.network = NetworkPlugin::Kuryr;
         self.platform = Platform::OpenStack;
         let version = super::graph::parse(&self.version);

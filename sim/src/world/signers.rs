@@ -19,8 +19,8 @@ pub(crate) struct Signer {
     installed: Option<&'static str>,
     /// Lifetime of the first certificate.
     first_days: i64,
-    /// Terms for later certificates, by the first minor release they apply to.
-    terms: &'static [CertificateLifetime],
+    /// Lifetimes for later certificates, by the first minor release they apply to.
+    lifetimes: &'static [CertificateLifetime],
 }
 
 /// A certificate's lifetime and rotation age, in days.
@@ -31,7 +31,7 @@ struct CertificateLifetime {
     refresh_days: i64,
 }
 
-const fn terms(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime {
+const fn lifetime(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime {
     CertificateLifetime {
         since,
         days,
@@ -48,52 +48,56 @@ pub(crate) const SIGNERS: [Signer; 7] = [
         secret: None,
         installed: Some("admin-kubeconfig-signer"),
         first_days: 3650,
-        terms: &[],
+        lifetimes: &[],
     },
     Signer {
         secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer")),
         installed: None,
         first_days: 1,
-        terms: &[terms(0, 30, 15)],
+        lifetimes: &[lifetime(0, 30, 15)],
     },
     Signer {
         secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer-signer")),
         installed: Some("kubelet-signer"),
         first_days: 1,
-        terms: &[terms(0, 60, 30)],
+        lifetimes: &[lifetime(0, 60, 30)],
     },
     Signer {
         secret: Some((KUBE_APISERVER, "kube-apiserver-to-kubelet-signer")),
         installed: Some("kube-apiserver-to-kubelet-signer"),
         first_days: 365,
-        terms: &[terms(0, 365, 292), terms(19, 365, 30), terms(22, 365, 292)],
+        lifetimes: &[
+            lifetime(0, 365, 292),
+            lifetime(19, 365, 30),
+            lifetime(22, 365, 292),
+        ],
     },
     Signer {
         secret: Some((KUBE_APISERVER, "kube-control-plane-signer")),
         installed: Some("kube-control-plane-signer"),
         first_days: 365,
-        terms: &[terms(0, 60, 30)],
+        lifetimes: &[lifetime(0, 60, 30)],
     },
     Signer {
         secret: None,
         installed: Some("kubelet-bootstrap-kubeconfig-signer"),
         first_days: 3650,
-        terms: &[],
+        lifetimes: &[],
     },
     Signer {
         secret: Some((KUBE_APISERVER, "node-system-admin-signer")),
         installed: None,
         first_days: 365,
-        terms: &[terms(0, 365, 292), terms(19, 1095, 876)],
+        lifetimes: &[lifetime(0, 365, 292), lifetime(19, 1095, 876)],
     },
 ];
 
 impl Signer {
-    fn terms(&self, ordinal: u64) -> Option<CertificateLifetime> {
-        self.terms
+    fn lifetime(&self, ordinal: u64) -> Option<CertificateLifetime> {
+        self.lifetimes
             .iter()
             .rev()
-            .find(|terms| terms.since <= ordinal)
+            .find(|lifetime| lifetime.since <= ordinal)
             .copied()
     }
 
@@ -121,8 +125,8 @@ impl Certificate {
     /// When it is rotated: after the release's period, or at the latest with a fifth of its
     /// lifetime left.
     pub(crate) fn renewal(&self, ordinal: u64) -> Option<DateTime<Utc>> {
-        let terms = SIGNERS[self.signer].terms(ordinal)?;
-        Some((self.starts + TimeDelta::days(terms.refresh_days)).min(self.last_renewal()))
+        let lifetime = SIGNERS[self.signer].lifetime(ordinal)?;
+        Some((self.starts + TimeDelta::days(lifetime.refresh_days)).min(self.last_renewal()))
     }
 
     /// When a fifth of its lifetime is left. Past this point, its rotation is broken.
@@ -205,13 +209,13 @@ impl ClientCa {
 
     /// Gives a signer a new certificate; the old one stays in the bundle until it expires.
     pub(crate) fn renew(&mut self, signer: usize, ordinal: u64, now: DateTime<Utc>) {
-        let Some(terms) = SIGNERS[signer].terms(ordinal) else {
+        let Some(lifetime) = SIGNERS[signer].lifetime(ordinal) else {
             return;
         };
         let now = now.trunc_subsecs(0);
         let subject = format!("CN={}", SIGNERS[signer].renewed(now));
         let place = self.certificates.partition_point(|c| c.signer <= signer);
-        let ends = now + TimeDelta::days(terms.days);
+        let ends = now + TimeDelta::days(lifetime.days);
         self.certificates.insert(
             place,
             Certificate {

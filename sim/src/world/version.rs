@@ -66,7 +66,7 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
     let version = &plan.release.version;
     let installed = plan.now - CLUSTER_AGE;
     let applied = plan.now - RELEASE_AGE;
-    for (kind, reported, since) in [
+    for (kind, value, since) in [
         (
             "ImplicitlyEnabledCapabilities",
             ConditionValue::new("False", "AsExpected", "Capabilities match configured spec"),
@@ -89,7 +89,7 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
             applied,
         ),
     ] {
-        set_condition(&mut object, kind, &reported, since);
+        set_condition(&mut object, kind, &value, since);
     }
     object
 }
@@ -203,7 +203,7 @@ fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
         Some(o) => ConditionValue::new("False", &o.reason, &o.message),
         None => ConditionValue::new("True", "AsExpected", "All is well"),
     };
-    for (kind, reported) in [
+    for (kind, value) in [
         (
             "Degraded",
             ConditionValue::new("False", "AsExpected", degraded),
@@ -218,7 +218,7 @@ fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
         ),
         ("Upgradeable", upgradeable),
     ] {
-        set_condition(&mut object, kind, &reported, plan.now - RELEASE_AGE);
+        set_condition(&mut object, kind, &value, plan.now - RELEASE_AGE);
     }
     if op.name == "etcd" && plan.release.ordinal() <= backup::LAST {
         set_condition(

@@ -32,12 +32,12 @@ async fn host_pod(sim: &Sim, node: &str, path: &str) -> String {
 }
 
 fn text(output: &Output) -> (i32, String) {
-    let reported = if output.code == 0 {
+    let printed = if output.code == 0 {
         &output.stdout
     } else {
         &output.stderr
     };
-    (output.code, String::from_utf8_lossy(reported).into_owned())
+    (output.code, String::from_utf8_lossy(printed).into_owned())
 }
 
 /// Catches: a mount points to another node's disk.
@@ -82,10 +82,10 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
         (0, String::new())
     );
     assert!(!central(&sim).directory(NODES[1]).expect("a disk").exists());
-    let reported = "mv: cannot stat '/host/origin/ovn': No such file or directory\n";
+    let output = "mv: cannot stat '/host/origin/ovn': No such file or directory\n";
     assert_eq!(
         run(&["mv", "-T", "-n", directory, "/host/origin/ovn.other"]).await,
-        (1, reported.into())
+        (1, output.into())
     );
     assert_eq!(
         run(&["ls", "-1A", "/host/origin"]).await,
@@ -121,9 +121,9 @@ async fn data_outlives_its_leader_and_is_in_a_backup() {
         .await,
         (0, String::new())
     );
-    let (code, reported) = add(NODES[1], &["ovn-nbctl", "ls-add", "red"]).await;
+    let (code, output) = add(NODES[1], &["ovn-nbctl", "ls-add", "red"]).await;
     assert_eq!(
-        (code, reported.as_str()),
+        (code, output.as_str()),
         (
             1,
             "ovn-nbctl: unix:/var/run/ovn/ovnnb_db.sock: database connection failed ()\n"

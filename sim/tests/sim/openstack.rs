@@ -404,8 +404,8 @@ async fn server_reboots_its_node_once_and_records_the_action() {
     );
     let path = format!("/compute/v2.1/servers/{id}");
     let reboot = |kind: &str| json!({ "reboot": { "type": kind } });
-    let reported = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
-    assert_eq!((reported.code, reported.body), (202, Value::Null));
+    let reply = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
+    assert_eq!((reply.code, reply.body), (202, Value::Null));
     assert_eq!(
         cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"],
         "rebooting"
@@ -425,7 +425,7 @@ async fn server_reboots_its_node_once_and_records_the_action() {
         cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"],
         Value::Null
     );
-    assert_one_reboot_action(&cloud, &path, &reported.request_id).await;
+    assert_one_reboot_action(&cloud, &path, &reply.request_id).await;
     assert_eq!(
         cloud
             .post(&format!("{path}/action"), reboot("HARD"))

@@ -136,8 +136,8 @@ async fn hazards_corrupt_a_snapshot_fill_the_disk_and_break_reads() {
     assert_eq!(file(&full, "snapshot_"), None);
     take(&breaking).await;
     let (path, snapshot) = file(&breaking, "snapshot_").expect("a snapshot");
-    for is_whole in [false, false, true] {
+    for is_complete in [false, false, true] {
         let read = run(&breaking, &format!("dd if={path} bs=1048576 count=1"));
-        assert_eq!([read.code == 0, read.stdout == snapshot], [is_whole; 2]);
+        assert_eq!([read.code == 0, read.stdout == snapshot], [is_complete; 2]);
     }
 }

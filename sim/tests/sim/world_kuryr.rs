@@ -49,13 +49,13 @@ async fn migrate(sim: &Sim) {
             .as_str()
             .and_then(|id| id.strip_prefix("openstack:///"))
             .expect("a server");
-        let reported = cloud
+        let reply = cloud
             .post(
                 &format!("/compute/v2.1/servers/{server}/action"),
                 json!({ "reboot": { "type": "SOFT" } }),
             )
             .await;
-        assert_eq!(reported.code, 202);
+        assert_eq!(reply.code, 202);
     }
     until(sim, 60, "the outage", |sim| {
         !sim.ledger().api_outages.is_empty()

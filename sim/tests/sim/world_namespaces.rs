@@ -20,14 +20,14 @@ async fn namespace_remains_until_its_contents_are_finalized() {
     )
     .await;
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0", None).await;
-    let reported = |sim: &windlass_sim::Sim| {
+    let is_found = |sim: &windlass_sim::Sim| {
         condition(
             &get(sim, &NAMESPACES, None, "shop-0"),
             "NamespaceFinalizersRemaining",
         )
         .0 == "True"
     };
-    until(&sim, 5, "what is left", reported).await;
+    until(&sim, 5, "what is left", is_found).await;
     let namespace = get(&sim, &NAMESPACES, None, "shop-0");
     assert_eq!(namespace["status"]["phase"], "Terminating");
     let (_, reason, message) = condition(&namespace, "NamespaceContentRemaining");

@@ -276,10 +276,10 @@ async fn a_node_in_two_custom_pools_is_in_none() {
     let counts = ["canary", "gpu", "worker"].map(|p| count(&sim, p));
     assert_eq!(counts, [0, 0, 3]);
     let events = sim.store().list(&EVENTS);
-    let reported = events.iter().any(|e| {
+    let is_found = events.iter().any(|e| {
         e["message"] == "node worker-0 belongs to 2 custom roles, cannot proceed with this Node"
     });
-    assert!(reported, "{events:?}");
+    assert!(is_found, "{events:?}");
     label(&sim, "worker-0", "gpu", Value::Null).await;
     until(&sim, 10, "the canary", |sim| count(sim, "canary") == 1).await;
 }

@@ -86,8 +86,8 @@ impl Workstation {
         let output = tokio::time::timeout(TIMEOUT, command.output()).await;
         let output = output.unwrap_or_else(|_| panic!("{line} hangs"));
         let output = output.expect("it is installed");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{line}: {said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{line}: {printed}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 }

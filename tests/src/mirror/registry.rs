@@ -52,13 +52,13 @@ impl RealRegistry {
         let mut server = command.spawn().expect("it is installed");
         let listening = async {
             loop {
-                let said = std::fs::read_to_string(&log).expect("it is text");
-                let rest = said.split_once("listening on ");
+                let output = std::fs::read_to_string(&log).expect("it is text");
+                let rest = output.split_once("listening on ");
                 if let Some((host, _)) = rest.and_then(|it| it.1.split_once(',')) {
                     return host.to_owned();
                 }
                 let end = server.try_wait().expect("a child can be asked");
-                assert!(end.is_none(), "the registry has ended: {said}");
+                assert!(end.is_none(), "the registry has ended: {output}");
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
@@ -77,8 +77,8 @@ impl RealRegistry {
              {options} https://{}/v2/{path}",
             self.host
         );
-        let said = site.run(&line).await;
-        let (status, headers) = said.split_at(3);
+        let output = site.run(&line).await;
+        let (status, headers) = output.split_at(3);
         let headers: Value = serde_json::from_str(headers).expect("curl writes JSON");
         let header = |name: &str| headers[name][0].as_str().unwrap_or_default().to_owned();
         RegistryReply {

@@ -296,7 +296,7 @@ impl Served {
             return Vec::new();
         };
         let records = reader.records().collect::<Result<_, _>>();
-        records.expect("the journal is whole")
+        records.expect("the journal is intact")
     }
 
     /// Preflight has blockers until the operators of a new cluster have reported.

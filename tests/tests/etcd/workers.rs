@@ -280,9 +280,12 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     let follower = Daemon::spawn(follow, &site.laptop.path("follow"));
 
     let resume = site.laptop.run(&["resume"]);
-    let said = String::from_utf8_lossy(&resume.stderr);
+    let output = String::from_utf8_lossy(&resume.stderr);
     let driver = format!("is driven by pid {}", first.pid());
-    assert!(resume.status.success() && said.contains(&driver), "{said}");
+    assert!(
+        resume.status.success() && output.contains(&driver),
+        "{output}"
+    );
 
     // The second server passes the request on.
     let note = json!({"text": "from the other page"});
@@ -392,8 +395,8 @@ fn without_a_server_one_start_drives_the_run_and_another_machine_resumes_it() {
         }
         site.approve(run, &gate.name);
         let resumed = other.run(&["resume"]);
-        let said = String::from_utf8_lossy(&resumed.stderr);
-        assert!(said.contains("is waiting for approval"), "{said}");
+        let output = String::from_utf8_lossy(&resumed.stderr);
+        assert!(output.contains("is waiting for approval"), "{output}");
         None
     });
 }
@@ -450,9 +453,9 @@ fn an_etcd_on_a_node_of_the_cluster_is_refused() {
     site.call("PATCH", &format!("/api/v1/nodes/{name}/status"), &status);
 
     let refused = site.laptop.command(&[]).args(args).output().unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(2), "{said}");
-    assert!(said.contains("has the address of node"), "{said}");
+    let output = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(2), "{output}");
+    assert!(output.contains("has the address of node"), "{output}");
     assert_eq!(site.etcd.keys("/"), [""; 0]);
 }
 

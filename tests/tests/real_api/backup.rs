@@ -7,7 +7,7 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_activities::backup::{
-    AwaitEtcdBackup, BackupTerms, CopyEtcdBackup, FindBackupHost, RemoveBackupScratch,
+    AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, FindBackupHost, RemoveBackupScratch,
     StartEtcdBackup,
 };
 use windlass_cluster::hosts::HostAccess;
@@ -85,7 +85,7 @@ async fn back_up(sim: &Sim, sshd: &Sshd, dir: &Path) -> Result<(PathBuf, Option<
     };
     let client = kube::Client::new(sim.service(), "default");
     let cluster = &Arc::new(Cluster::from_client(client, settings).await?);
-    let terms = BackupTerms {
+    let settings = BackupSettings {
         dir: Some(dir.display().to_string()),
         upload: None,
         access: HostAccess::Ssh {
@@ -93,7 +93,7 @@ async fn back_up(sim: &Sim, sshd: &Sshd, dir: &Path) -> Result<(PathBuf, Option<
         },
     };
     let find = FindBackupHost {
-        access: terms.access.clone(),
+        access: settings.access.clone(),
         failed: Vec::new(),
     };
     let host = run(cluster, find).await?;
@@ -109,10 +109,10 @@ async fn back_up(sim: &Sim, sshd: &Sshd, dir: &Path) -> Result<(PathBuf, Option<
     let copy = CopyEtcdBackup {
         host: host.clone(),
         backup: backup.clone(),
-        terms: terms.clone(),
+        settings: settings.clone(),
     };
     let kept = PathBuf::from(run(cluster, copy).await?);
-    run(cluster, RemoveBackupScratch { host, terms }).await?;
+    run(cluster, RemoveBackupScratch { host, settings }).await?;
     Ok((kept.join(backup.snapshot.name), backup.revision))
 }
 

@@ -83,8 +83,8 @@ impl Harness {
             output: Arc::default(),
         };
         harness
-            .until("both databases to be whole", |central| {
-                central.databases.iter().all(Raft::is_whole)
+            .until("both databases to be healthy", |central| {
+                central.databases.iter().all(Raft::is_healthy)
             })
             .await?;
         Ok(Some(harness))
@@ -421,8 +421,8 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
         Database::Northbound.schema(),
         &id,
     ];
-    let reported = kube_ovn.exec(&node(leads), &words).await.context("a pod")?;
-    ensure!(reported.stdout == b"started removal\n", "{reported:?}");
+    let output = kube_ovn.exec(&node(leads), &words).await.context("a pod")?;
+    ensure!(output.stdout == b"started removal\n", "{output:?}");
     kube_ovn.kill(&node(leads));
     for other in &others {
         kube_ovn.cut(&node(*other), false);

@@ -47,7 +47,7 @@ async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<(
     else {
         return Ok(());
     };
-    let (mut input, gates) = real.terms();
+    let (mut input, gates) = real.input_and_gates();
     input["add_first"] = true.into();
     let run = Box::pin(real.writing(real.cluster.start(&input, &gates, None, None)));
     let ((driven, written), lapses) =

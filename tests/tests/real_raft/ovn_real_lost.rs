@@ -15,7 +15,7 @@ use windlass_tests::real::try_all;
 use windlass_tests::{RunOutcome, TestCluster};
 
 async fn await_healthy(ovn: &KubeOvn, members: usize) -> Result<()> {
-    until("ovn-central to be whole", async || {
+    until("ovn-central to be healthy", async || {
         let violations = ovn.violations().await;
         ensure!(violations.is_empty(), "{violations:?}");
         ensure!(ovn.central_nodes().len() == members, "other pods");

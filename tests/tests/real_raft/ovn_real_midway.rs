@@ -118,7 +118,7 @@ impl InjectFault {
             "cluster/failure-test",
             test,
         ];
-        let reported = std::thread::scope(|scope| {
+        let output = std::thread::scope(|scope| {
             let run = || {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()
@@ -130,7 +130,7 @@ impl InjectFault {
             scope.spawn(run).join().expect("it does not panic")
         });
         assert!(
-            reported.is_some_and(|reported| reported.code == 0),
+            output.is_some_and(|output| output.code == 0),
             "a server can be cut off"
         );
     }

@@ -95,15 +95,15 @@ fn a_wrong_target_is_refused_before_anything_starts() {
         configure(&mut served, &json!({"targets": {"mine": target}}));
         // The port is in use, so a server that accepts the target ends, too.
         let output = served.run(&["serve", "--listen", &receiver.address.to_string()]);
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{printed}");
         assert!(
-            said.contains("line 5: target mine: ") && said.contains(fault),
-            "{said}"
+            printed.contains("line 5: target mine: ") && printed.contains(fault),
+            "{printed}"
         );
         assert!(
-            !said.contains(URL_SECRET) && !said.contains(&key()),
-            "{said}"
+            !printed.contains(URL_SECRET) && !printed.contains(&key()),
+            "{printed}"
         );
         assert!(!served.journal().exists());
     }

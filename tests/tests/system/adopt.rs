@@ -245,7 +245,7 @@ fn records(journal: &Path) -> Vec<Record> {
     let reader = JournalReader::open(journal).expect("there is a journal");
     reader
         .records()
-        .map(|record| record.expect("the journal is whole"))
+        .map(|record| record.expect("the journal is intact"))
         .collect()
 }
 

@@ -88,11 +88,11 @@ async fn shut_down(simulated: &TestCluster, node: &str) {
         max_bytes: 1 << 16,
     };
     // Retry on a broken connection, like the vendor's script.
-    let mut reported = false;
+    let mut is_found = false;
     for _ in 0..3 {
-        reported = reported || cluster.exec(&exec).await.is_ok_and(|ended| ended.code == 0);
+        is_found = is_found || cluster.exec(&exec).await.is_ok_and(|ended| ended.code == 0);
     }
-    assert!(reported, "{node} can't be told");
+    assert!(is_found, "{node} can't be told");
 }
 
 /// Performs the vendor's manual steps up to `stop`.
@@ -252,7 +252,7 @@ fn run_continues_from_each_manual_stopping_point() {
             simulated
                 .start(&input(), &approvals, None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             assert_eq!(
                 simulated.ending(),
                 RunOutcome::Completed,
@@ -290,7 +290,7 @@ fn nothing_changes_before_the_findings_are_approved() {
         simulated
             .start(&input(), &[], None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             simulated.ending(),
             RunOutcome::AtGates(vec!["adopt".to_owned()])
@@ -326,7 +326,7 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
                 None,
             )
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             simulated.ending(),
             RunOutcome::AtGates(vec!["adopt".to_owned()])
@@ -384,7 +384,7 @@ fn assert_blocked(stop: Stop, edit: &dyn Fn(&TestCluster), part: &str) {
         simulated
             .start(&input(), &["adopt".to_owned()], None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         let RunOutcome::Failed(error) = simulated.ending() else {
             panic!("{stop:?}: {:?}", simulated.ending())
         };

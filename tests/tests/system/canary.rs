@@ -119,7 +119,7 @@ async fn driven(spec: Value, shape: ClusterShape) -> TestCluster {
     cluster
         .start(&json!({"spec": spec}), &[], None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     cluster
 }
 
@@ -275,7 +275,7 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
         cluster.ending(),
         RunOutcome::AtGates(vec!["canary-canary".to_owned()])
     );
-    let reported = |event: Event| {
+    let text_of = |event: Event| {
         if let Event::GateOpened { text, .. } = event {
             Some(text)
         } else {
@@ -285,7 +285,7 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
     let question = cluster
         .history()
         .into_iter()
-        .find_map(|record| reported(record.event))
+        .find_map(|record| text_of(record.event))
         .unwrap();
     assert!(
         question.starts_with(
@@ -444,12 +444,12 @@ async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
     let RunOutcome::Failed(error) = cluster.ending() else {
         panic!("{:?}", cluster.ending())
     };
-    for reported in [
+    for text_of in [
         "stopped the run after canary wave canary failed",
         "windlass start eus-update --to 4.18",
         "oc delete mcp workerpool-canary",
     ] {
-        assert!(error.contains(reported), "{reported}: {error}");
+        assert!(error.contains(text_of), "{text_of}: {error}");
     }
     let rebooted: Vec<String> = cluster
         .sim

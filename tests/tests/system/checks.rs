@@ -88,8 +88,8 @@ fn a_blocker_of_a_migration_is_accepted_by_its_own_id() {
 #[test]
 fn an_unknown_version_of_kube_ovn_is_accepted() {
     let input = |accepted: Value| {
-        let terms = json!({"accepted_checks": accepted});
-        json!({"node": "control-plane-2", "with": "worker-0", "add_first": true, "terms": terms})
+        let settings = json!({"accepted_checks": accepted});
+        json!({"node": "control-plane-2", "with": "worker-0", "add_first": true, "terms": settings})
     };
     on_paused_time(async {
         assert_blocked(&on_kube_ovn("nightly"), &input(json!([])), "the image ").await;
@@ -103,8 +103,8 @@ fn an_unknown_version_of_kube_ovn_is_accepted() {
 fn a_blocker_that_guards_data_or_quorum_stays_when_an_input_accepts_it() {
     on_paused_time(async {
         for check in ["ovn-central", "unknown-version"] {
-            let terms = json!({"accepted_checks": accepting(check)});
-            let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": terms});
+            let settings = json!({"accepted_checks": accepting(check)});
+            let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": settings});
             assert_blocked(&on_kube_ovn("1.16.1"), &input, "Kube-OVN 1.16.1 deletes").await;
         }
         let cluster = on_sdn();

@@ -25,7 +25,7 @@ async fn rejected_at(
     cluster
         .start(input, &gates(approvals), None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
     cluster
         .send(Action::Reject {
@@ -33,7 +33,7 @@ async fn rejected_at(
         })
         .expect("the journal works")
         .expect("the gate is open");
-    cluster.resume(None).await.expect("the stage works");
+    cluster.resume(None).await.expect("the worker runs");
     let ending = cluster.ending();
     let failed = if let RunOutcome::Failed(error) = ending {
         Ok(error)
@@ -57,7 +57,7 @@ async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> T
     cluster
         .start(input, &gates(approvals), None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(
         cluster.ending(),
         RunOutcome::Completed,

@@ -28,7 +28,7 @@ fn management(name: &str) -> ClusterShape {
 }
 
 /// A healthy cluster, and an input for the workflow.
-fn scene(workflow: &str) -> (ClusterShape, Value) {
+fn shape_and_input(workflow: &str) -> (ClusterShape, Value) {
     let hosted = |mut options: Value| {
         options["terms"] = json!({"cluster": "clusters/shop"});
         (management("shop"), options)
@@ -90,7 +90,7 @@ fn scene(workflow: &str) -> (ClusterShape, Value) {
 }
 
 fn stage(workflow: &'static str) -> (TestCluster, Value) {
-    let (shape, input) = scene(workflow);
+    let (shape, input) = shape_and_input(workflow);
     (TestCluster::new(workflow, shape, Scenario::calm()), input)
 }
 
@@ -297,7 +297,7 @@ async fn a_migration_does_not_start_while_an_update_is_requested() {
 
 #[tokio::test(start_paused = true)]
 async fn a_migration_of_a_management_cluster_judges_its_hosted_clusters() {
-    let (shape, input) = scene("sdn-to-ovn");
+    let (shape, input) = shape_and_input("sdn-to-ovn");
     let shape = ClusterShape {
         network: shape.network,
         ..management("shop")

@@ -20,7 +20,7 @@ use windlass_workflows::plan::draft;
 const DENIED: &str = r#"admission webhook "freeze.example.com" denied the request: not today"#;
 
 /// What a plan has heard from the server.
-struct Heard {
+struct PlanOutcome {
     blockers: String,
     warnings: String,
     summary: String,
@@ -33,7 +33,7 @@ async fn settled(workflow: &'static str, shape: ClusterShape) -> TestCluster {
 }
 
 /// Plans an EUS update on a server that refuses the dry runs whose path has `part`.
-async fn eus_plan(part: &'static str, code: u16, message: &str, terms: Value) -> Heard {
+async fn eus_plan(part: &'static str, code: u16, message: &str, settings: Value) -> PlanOutcome {
     let test_cluster = settled("eus-update", ClusterShape::default()).await;
     let service = test_cluster.sim.service();
     let status = json!({"kind": "Status", "code": code, "message": message}).to_string();
@@ -53,7 +53,7 @@ async fn eus_plan(part: &'static str, code: u16, message: &str, terms: Value) ->
     let client = kube::Client::new(server, "default");
     let cluster = Cluster::from_client(client, Settings::simulated(clock.clone())).await;
     let cluster = Arc::new(cluster.unwrap());
-    let input = Json::of(&eus_input(&terms)).unwrap();
+    let input = Json::of(&eus_input(&settings)).unwrap();
     let estimates = Estimates::default();
     let draft = draft(&cluster, clock, "eus-update", &input, &estimates).await;
     let mut draft = draft.unwrap();
@@ -66,15 +66,15 @@ async fn eus_plan(part: &'static str, code: u16, message: &str, terms: Value) ->
     };
     let blockers = ours(&mut draft.preflight.blockers());
     let warnings = ours(&mut draft.preflight.warnings());
-    Heard {
+    PlanOutcome {
         blockers,
         warnings,
         summary: draft.server_answer.unwrap(),
     }
 }
 
-fn eus_input(terms: &Value) -> Value {
-    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms})
+fn eus_input(settings: &Value) -> Value {
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings})
 }
 
 #[tokio::test(start_paused = true)]

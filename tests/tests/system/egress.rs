@@ -38,7 +38,7 @@ async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> T
     cluster
         .start(&input, &GATES.map(str::to_owned), None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     cluster
 }
 
@@ -239,7 +239,7 @@ fn rejecting_the_gate_keeps_the_migration_open() {
             })
             .expect("a journal")
             .expect("an open gate");
-        cluster.resume(None).await.expect("the stage works");
+        cluster.resume(None).await.expect("the worker runs");
         assert!(
             matches!(cluster.ending(), RunOutcome::Failed(_)),
             "{:?}",
@@ -307,7 +307,7 @@ fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
                 None,
             )
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         cluster.approve("adopt").await.expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
@@ -327,7 +327,7 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
         cluster
             .start(&json!({}), &GATES.map(str::to_owned), None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::AtGates(vec!["take-back-migration".to_owned()])

@@ -10,8 +10,8 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 fn input() -> Value {
-    let terms = json!({"enforce_pause": true});
-    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms})
+    let settings = json!({"enforce_pause": true});
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings})
 }
 
 /// An update from 4.16 that waits before its second hop.

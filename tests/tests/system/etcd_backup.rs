@@ -9,7 +9,7 @@ use chrono::Timelike as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::backup::{
-    AwaitEtcdBackup, BackupTerms, CopyEtcdBackup, EtcdFile, FindBackupHost, StartEtcdBackup,
+    AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, EtcdFile, FindBackupHost, StartEtcdBackup,
 };
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::control::Action;
@@ -102,13 +102,13 @@ impl BackedUp {
         Self { cluster, dir }
     }
 
-    fn input(&self, mut terms: Value) -> Value {
-        terms["etcd_backup"]["dir"] = json!(self.dir.path());
-        json!({"wanted": "newest", "pause_days": 14, "terms": terms})
+    fn input(&self, mut settings: Value) -> Value {
+        settings["etcd_backup"]["dir"] = json!(self.dir.path());
+        json!({"wanted": "newest", "pause_days": 14, "terms": settings})
     }
 
-    async fn start(&self, terms: Value) {
-        let input = self.input(terms);
+    async fn start(&self, settings: Value) {
+        let input = self.input(settings);
         self.cluster
             .start(&input, &gates(), None, None)
             .await
@@ -158,9 +158,9 @@ impl BackedUp {
 fn each_release_of_an_eus_update_is_backed_up_in_the_window_of_its_hop() {
     on_paused_time(async {
         let run = BackedUp::of(TestCluster::new("eus-update", small(), Scenario::default()));
-        let terms = &run.input(nights("04:00"))["terms"];
+        let settings = &run.input(nights("04:00"))["terms"];
         let input =
-            json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
+            json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings});
         let plan = run.cluster.plan(&input).await.unwrap();
         assert!(
             plan.warnings.iter().all(|line| !line.contains("backup")),
@@ -246,12 +246,12 @@ fn slow_backups_do_not_postpone_a_hop_for_ever() {
         on_paused_time(async {
             let run = BackedUp::patch_update(&[]);
             let BackedUp { cluster, .. } = &run;
-            let mut terms = nights("04:00");
+            let mut settings = nights("04:00");
             if is_weekly {
-                terms["windows"]["slots"][0]["days"] = json!(["tue"]);
+                settings["windows"]["slots"][0]["days"] = json!(["tue"]);
             }
             let slow = Arc::new(SlowBackups(cluster.sim.clock().clone()));
-            let input = run.input(terms);
+            let input = run.input(settings);
             (cluster.start(&input, &gates(), None, Some(slow)).await).unwrap();
             if is_weekly {
                 assert_eq!(times_of(cluster, "request-update"), []);
@@ -294,8 +294,8 @@ fn a_bad_backup_is_taken_again_elsewhere_and_a_bad_copy_is_made_again() {
         on_paused_time(async {
             let scenario = with_faults(&[fails(how, times)]);
             let run = BackedUp::of(TestCluster::new("sdn-to-ovn", to_ovn().shape, scenario));
-            let terms = json!({"dir": run.dir.path(), "access": {"ssh": {"user": "core"}}});
-            let input = json!({"etcd_backup": terms});
+            let settings = json!({"dir": run.dir.path(), "access": {"ssh": {"user": "core"}}});
+            let input = json!({"etcd_backup": settings});
             run.cluster.start(&input, &[], None, None).await.unwrap();
             let gate = "prepare-nodes".to_owned();
             assert_eq!(
@@ -399,14 +399,14 @@ fn a_killed_copy_is_continued_from_its_last_whole_block() {
             attempt,
         };
         let backup = cluster.run_alone(wait, drop).await.unwrap();
-        let terms = BackupTerms {
+        let settings = BackupSettings {
             dir: Some(dir.path().display().to_string()),
-            ..BackupTerms::default()
+            ..BackupSettings::default()
         };
         let copy = CopyEtcdBackup {
             host,
             backup,
-            terms,
+            settings,
         };
 
         let (sender, mut progress) = tokio::sync::watch::channel(String::new());
@@ -470,7 +470,7 @@ async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
 
 #[test]
 fn a_run_that_could_not_keep_its_backups_changes_nothing() {
-    for (terms, expected) in [
+    for (settings, expected) in [
         (
             json!({"dir": "/dev/null/backups"}),
             "can't be written to /dev/null/backups",
@@ -483,7 +483,7 @@ fn a_run_that_could_not_keep_its_backups_changes_nothing() {
         on_paused_time(async {
             let BackedUp { cluster, .. } = BackedUp::patch_update(&[]);
             let input =
-                json!({"wanted": "newest", "pause_days": 14, "terms": {"etcd_backup": terms}});
+                json!({"wanted": "newest", "pause_days": 14, "terms": {"etcd_backup": settings}});
             assert!(cluster.blockers(&input).await.unwrap()[0].contains(expected));
             cluster.start(&input, &gates(), None, None).await.unwrap();
             assert!(matches!(cluster.ending(), RunOutcome::Failed(why) if why.contains(expected)));

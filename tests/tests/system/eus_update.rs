@@ -30,8 +30,8 @@ fn proof() -> Proof {
 
 /// The same with every option: a canary wave, windows, credentials, and concurrent deadline
 /// monitoring.
-fn proof_with_terms() -> Proof {
-    let terms = json!({
+fn proof_with_settings() -> Proof {
+    let settings = json!({
         "windows": {
             "zone": "Europe/Berlin",
             "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}],
@@ -41,7 +41,7 @@ fn proof_with_terms() -> Proof {
         "deadlines": true,
     });
     let mut proof = proof();
-    proof.input["terms"] = terms;
+    proof.input["terms"] = settings;
     proof
         .approvals
         .push("release-pool-workerpool-first".to_owned());
@@ -49,7 +49,7 @@ fn proof_with_terms() -> Proof {
 }
 
 proofs!(plain, proof(), assert_changes_recorded);
-proofs!(with_terms, proof_with_terms(), |_, _| ());
+proofs!(with_settings, proof_with_settings(), |_, _| ());
 
 proofs!(one_hop, cluster_update(), |_, _| ());
 

@@ -25,7 +25,7 @@ fn windows() -> Value {
     json!({"zone": "UTC", "slots": [{"days": ["sun"], "from": "20:00", "until": "08:00"}]})
 }
 
-fn terms() -> Value {
+fn settings() -> Value {
     let spread = |minutes: u64| json!({"p50_seconds": minutes * 30, "p90_seconds": minutes * 60});
     json!({
         "windows": windows(),
@@ -49,7 +49,7 @@ fn early_writes(
         test_cluster
             .start(input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             test_cluster.ending(),
             RunOutcome::Completed,
@@ -72,7 +72,8 @@ fn early_writes(
 #[test]
 fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     let none = Vec::<String>::new();
-    let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+    let eus =
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     let pools = ["release-pool-infra", "release-pool-worker"];
     let of_eus = [["ack-hop-1", "ack-hop-2"], pools].concat();
     assert_eq!(
@@ -87,7 +88,7 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
         early_writes("eus-update", &canary, &of_canary, ClusterShape::default()),
         none
     );
-    let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
+    let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": settings()});
     assert_eq!(
         early_writes("cluster-update", &cluster, &pools, ClusterShape::default()),
         none
@@ -133,7 +134,7 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
         let test_cluster =
             TestCluster::beginning_at(friday(), "eus-update", shape, Scenario::default());
         let mut input =
-            json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+            json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
         // One hop fits a night, not two.
         input["terms"]["windows"]["slots"][0]["until"] = json!("24:00");
         tokio::time::sleep(std::time::Duration::from_secs(120)).await;
@@ -155,7 +156,7 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
         test_cluster
             .start(&input, &[], None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             test_cluster.ending(),
             RunOutcome::AtGates(vec!["credentials-hop-1".to_owned()])

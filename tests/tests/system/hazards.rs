@@ -336,7 +336,7 @@ impl Harness {
             plan: None,
         };
         let run = RunId::new(self.clock.now(), [7; 10]);
-        let reported = handle
+        let sent = handle
             .send(Request {
                 run,
                 by: "tester".to_owned(),
@@ -344,7 +344,7 @@ impl Harness {
                 what,
             })
             .await;
-        reported.expect("a worker").expect("a run");
+        sent.expect("a worker").expect("a run");
     }
 
     /// Drives an update until the message appears. Returns its delay after the hazard became

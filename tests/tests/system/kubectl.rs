@@ -688,10 +688,10 @@ async fn a_wrong_token_is_refused() -> Result<()> {
     let Some(harness) = Harness::start().await? else {
         return Ok(());
     };
-    let reported = harness.refused(&["get", "nodes", "--token=wrong"])?;
+    let output = harness.refused(&["get", "nodes", "--token=wrong"])?;
     ensure!(
-        reported.contains("Unauthorized") || reported.contains("provide credentials"),
-        "{reported}"
+        output.contains("Unauthorized") || output.contains("provide credentials"),
+        "{output}"
     );
     let mode = |path: &Path| {
         use std::os::unix::fs::PermissionsExt;

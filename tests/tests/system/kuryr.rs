@@ -73,7 +73,7 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
             cluster
                 .start(&input, &approvals, None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -113,7 +113,7 @@ fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
             cluster
                 .start(&input, &approvals, None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -122,7 +122,10 @@ fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
             );
             assert_migrated(&cluster);
             assert!(
-                cluster.progress_log().iter().any(|reported| reported.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")),
+                cluster
+                    .progress_log()
+                    .iter()
+                    .any(|text| text.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")),
                 "{way}"
             );
         });
@@ -150,7 +153,7 @@ async fn approve(cluster: &TestCluster, gates: Vec<String>) {
             .expect("the journal works")
             .expect("the gate is open");
     }
-    cluster.resume(None).await.expect("the stage works");
+    cluster.resume(None).await.expect("the worker runs");
 }
 
 /// Drives a run to its clean-up gate.
@@ -166,7 +169,7 @@ async fn at_the_gate(shape: ClusterShape) -> TestCluster {
     cluster
         .start(&input, &approvals, None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(
         cluster.ending(),
         RunOutcome::AtGates(vec!["clean-up-kuryr".to_owned()]),
@@ -198,7 +201,7 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::AtGates(vec!["switch-network".to_owned()])
@@ -280,7 +283,7 @@ fn blocked_tunnels_stop_the_migration_before_any_change() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         let ending = cluster.ending();
         assert!(
             matches!(&ending, RunOutcome::Failed(why) if why.contains(words))
@@ -354,7 +357,7 @@ fn deleted_router_does_not_count_as_a_second_router() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -406,7 +409,7 @@ fn manually_started_migration_is_adopted() {
             cluster
                 .start(&input, &gates, None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::Completed,
@@ -454,7 +457,7 @@ async fn run(cluster: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
     cluster
         .start(&input, &approvals, None, hook)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
 }
 
 /// The completed run's manual follow-up tasks.
@@ -571,7 +574,7 @@ fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_names_remaining(&cluster);
         assert_contains(
             &cluster.gate_text("clean-up-kuryr"),
@@ -710,7 +713,7 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_names_remaining(&cluster);
         assert_migrated(&cluster);
     });

@@ -589,7 +589,7 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
         options,
     );
     let handle = worker.handle();
-    let reported = async {
+    let requests = async {
         if begins {
             let approvals = [
                 "ack-hop-1",
@@ -607,7 +607,7 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
                 .expect("it is new");
         }
     };
-    let ((), report) = futures::future::join(reported, worker.run()).await;
+    let ((), report) = futures::future::join(requests, worker.run()).await;
     report.expect("the journal works");
 }
 

@@ -96,10 +96,10 @@ impl Harness {
             .await
             .expect("it does not hang")
             .expect("it runs");
-        let reported =
+        let printed =
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {reported}");
-        reported
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+        printed
     }
 
     /// The replica's `status` output, as text and JSON.
@@ -186,16 +186,16 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     );
     moved(&harness.path("two"), &harness.path("away"));
     for place in ["cluster", "one", "none"] {
-        let reported = harness.expect(1, &["resume", "--mirror", place]).await;
+        let output = harness.expect(1, &["resume", "--mirror", place]).await;
         let two = harness.path("two").display().to_string();
         let expect = format!(
             "the mirror {two} is still marked as required, and that can't be changed: there is no \
              such directory"
         );
         assert!(
-            reported.contains(&expect)
-                && reported.contains(&format!("next: make {two} reachable, then retry")),
-            "{place}: {reported}"
+            output.contains(&expect)
+                && output.contains(&format!("next: make {two} reachable, then retry")),
+            "{place}: {output}"
         );
         assert_eq!(
             harness.mirror().await.1["target"],
@@ -232,12 +232,12 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
 async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place, "--mirror-required"]).await;
-        let reported = harness
+        let output = harness
             .expect(2, &["resume", "--mirror", "none", "--mirror-required"])
             .await;
         assert!(
-            reported.contains("--mirror-required needs a mirror"),
-            "{reported}"
+            output.contains("--mirror-required needs a mirror"),
+            "{output}"
         );
         harness.expect(3, &["resume", "--mirror", "none"]).await;
         let vouches = if place == "one" {
@@ -279,10 +279,10 @@ async fn status_reports_replica_lag_and_its_cause() {
         (&json!(1), &Value::Null, true)
     );
     moved(&harness.path("one"), &harness.path("away"));
-    let reported = harness.expect(3, &["resume"]).await;
+    let output = harness.expect(3, &["resume"]).await;
     assert!(
-        reported.contains("there is no such directory; it will be updated later"),
-        "{reported}"
+        output.contains("there is no such directory; it will be updated later"),
+        "{output}"
     );
     let (row, object) = harness.mirror().await;
     assert!(
@@ -321,17 +321,17 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         }],
     });
     let missing = "permission missing: list secrets in namespace windlass";
-    let reported = harness.expect(1, &["resume", "--mirror", "cluster"]).await;
+    let output = harness.expect(1, &["resume", "--mirror", "cluster"]).await;
     let next =
         "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
     assert!(
-        reported.contains(missing) && reported.contains(next) && harness.is_free(),
-        "{reported}"
+        output.contains(missing) && output.contains(next) && harness.is_free(),
+        "{output}"
     );
-    let reported = harness.expect(3, &["resume"]).await;
+    let output = harness.expect(3, &["resume"]).await;
     assert!(
-        reported.contains(missing) && reported.contains("it will be updated later"),
-        "{reported}"
+        output.contains(missing) && output.contains("it will be updated later"),
+        "{output}"
     );
     let (row, object) = harness.mirror().await;
     assert!(
@@ -342,18 +342,18 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         object["behind"].as_u64().is_some_and(|behind| behind > 0),
         "{object}"
     );
-    let reported = harness.expect(1, &["adopt", "--from", "cluster"]).await;
+    let output = harness.expect(1, &["adopt", "--from", "cluster"]).await;
     assert!(
-        reported.contains(missing) && reported.contains(next),
-        "{reported}"
+        output.contains(missing) && output.contains(next),
+        "{output}"
     );
     harness.sim.faults().clear();
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.mirror().await.0, "cluster: up to date");
-    let reported = harness
+    let output = harness
         .expect(0, &["rbac", "eus-update", "--mirror", "cluster"])
         .await;
-    assert!(reported.contains("- secrets"), "{reported}");
+    assert!(output.contains("- secrets"), "{output}");
 }
 
 /// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused
@@ -376,12 +376,12 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
         harness.expect(3, &["resume"]).await;
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
-        let reported = harness.expect(1, &["resume"]).await;
+        let output = harness.expect(1, &["resume"]).await;
         assert!(
-            reported.contains("adopt the run from it first")
-                && reported.contains("next: take over its runs with `windlass --journal ")
-                && reported.contains(" adopt --from "),
-            "{place}: {reported}"
+            output.contains("adopt the run from it first")
+                && output.contains("next: take over its runs with `windlass --journal ")
+                && output.contains(" adopt --from "),
+            "{place}: {output}"
         );
         harness
             .expect(

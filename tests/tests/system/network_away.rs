@@ -138,7 +138,7 @@ fn appends_during_outage() -> Vec<u64> {
     };
     on_paused_time(async {
         let cluster = test_cluster();
-        begin(&cluster, listener).await.expect("the stage works");
+        begin(&cluster, listener).await.expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -181,7 +181,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
         match worker {
             Worker::Lives => begin(&cluster, cut(&cluster, append, stretch))
                 .await
-                .expect("the stage works"),
+                .expect("the worker runs"),
             Worker::DiesInTheMiddle => {
                 let died = async {
                     while cluster.journal.appends() < append {
@@ -190,7 +190,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
                     tokio::time::sleep(stretch / 2).await;
                 };
                 tokio::select! {
-                    driven = begin(&cluster, cut(&cluster, append, stretch)) => driven.expect("the stage works"),
+                    driven = begin(&cluster, cut(&cluster, append, stretch)) => driven.expect("the worker runs"),
                     () = died => {}
                 }
             }
@@ -199,7 +199,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
                 cluster
                     .start(&proof.input, &proof.approvals, Some(append), None)
                     .await
-                    .expect("the stage works");
+                    .expect("the worker runs");
                 cut(&cluster, 0, stretch)(0, &[]);
             }
         }
@@ -299,22 +299,22 @@ fn hosts_are_checked_during_the_api_outage() {
         let cluster = test_cluster();
         begin(&cluster, Arc::new(|_, _| ()))
             .await
-            .expect("the stage works");
-        let reported = cluster.progress_log();
-        let looks: Vec<&String> = reported
+            .expect("the worker runs");
+        let log = cluster.progress_log();
+        let looks: Vec<&String> = log
             .iter()
             .filter(|text| text.starts_with("the API server has been unreachable for"))
             .collect();
         assert!(
             looks.iter().any(|text| text.contains("of 5 hosts")
                 && text.contains(" of 3 on 6443; not answering: ")),
-            "{reported:?}"
+            "{log:?}"
         );
         assert!(
             looks
                 .iter()
                 .any(|text| text.contains("none of 5 hosts answers")),
-            "{reported:?}"
+            "{log:?}"
         );
     });
 }

@@ -38,7 +38,7 @@ async fn start(cluster: &TestCluster, crash_after: Option<u64>) {
     cluster
         .start(&json!({}), &approvals, crash_after, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
 }
 
 fn paused(cluster: &TestCluster) -> usize {
@@ -61,7 +61,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         .send(Action::Cancel)
         .expect("the journal works")
         .expect("an open run");
-    cluster.resume(None).await.expect("the stage works");
+    cluster.resume(None).await.expect("the worker runs");
     let error = match cluster.ending() {
         RunOutcome::Failed(error) => error,
         ending @ (RunOutcome::Completed

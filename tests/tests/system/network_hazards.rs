@@ -100,9 +100,9 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
     let (cluster, input) = cluster_with_hazard(number);
     let plan = cluster.plan(&input).await.expect("a plan");
     if let Told(part) = comes {
-        let reported =
+        let matching =
             plan.blockers.is_empty() && plan.warnings.iter().any(|line| line.contains(part));
-        return (!reported).then(|| {
+        return (!matching).then(|| {
             format!(
                 "F{number}: the plan warns of {:?}, and refuses {:?}",
                 plan.warnings, plan.blockers
@@ -120,7 +120,7 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
     cluster
         .start(&input, &approvals, None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &cluster, gate, parts).await;
     }
@@ -138,7 +138,7 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
         }
         Told(_) | AsksLate(..) => false,
         Passes(part) => {
-            ending == RunOutcome::Completed && output.contains(part) && is_whole(&cluster)
+            ending == RunOutcome::Completed && output.contains(part) && rebooted_each_node(&cluster)
         }
         Parks(parts) => {
             matches!(ending, RunOutcome::Parked(_))
@@ -154,14 +154,14 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
 }
 
 /// Whether each host got one reboot request and no Kuryr cloud resources remain.
-fn is_whole(cluster: &TestCluster) -> bool {
+fn rebooted_each_node(cluster: &TestCluster) -> bool {
     let nodes = cluster.sim.reboot_counts().len();
-    let reported = cluster
+    let matching = cluster
         .effects()
         .iter()
         .filter(|effect| effect.contains("/exec?"))
         .count();
-    reported == nodes
+    matching == nodes
         && cluster
             .sim
             .openstack()
@@ -188,7 +188,7 @@ async fn asks_late(
     if !gate.starts_with(beginning) || !parts.iter().all(|part| question.contains(part)) {
         return Some(format!("F{number}: at {gate} a person reads: {question}"));
     }
-    cluster.approve(gate).await.expect("the stage works");
+    cluster.approve(gate).await.expect("the worker runs");
     (cluster.ending() != RunOutcome::Completed).then(|| {
         format!(
             "F{number}, approved: {:?}; {}",

@@ -101,7 +101,7 @@ fn a_paused_pool_is_named_and_the_migration_continues_once_it_is_unpaused() {
         let cluster = cluster_for(&to_ovn());
         pause_by_hand(&cluster, "worker", true).await;
         start_by_hand(&cluster).await;
-        let (tell, reported) = std::sync::mpsc::channel();
+        let (tell, log) = std::sync::mpsc::channel();
         let wait = cluster.run_alone(wait_for(LivePhase::MtuReady), move |line| {
             tell.send(line).unwrap();
         });
@@ -110,7 +110,7 @@ fn a_paused_pool_is_named_and_the_migration_continues_once_it_is_unpaused() {
                 .await
                 .is_err()
         );
-        let last = reported.try_iter().last().unwrap();
+        let last = log.try_iter().last().unwrap();
         assert!(
             last.contains("pool worker is paused") && last.contains("the network operator reports"),
             "{last}"

@@ -92,7 +92,7 @@ fn externally_requested_migration_is_reverted_after_approval() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::AtGates(vec!["take-back-migration".to_owned()])
@@ -112,7 +112,7 @@ fn externally_requested_migration_is_reverted_after_approval() {
             })
             .expect("the journal works")
             .expect("the gate is open");
-        cluster.resume(None).await.expect("the stage works");
+        cluster.resume(None).await.expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -146,7 +146,7 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -211,7 +211,7 @@ fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
         cluster
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         let RunOutcome::Failed(why) = cluster.ending() else {
             panic!("{:?}", cluster.ending())
         };
@@ -263,7 +263,7 @@ fn failing_reboot_request_does_not_delay_other_hosts() {
         cluster
             .start(&input, &approvals, None, Some(Arc::new(hook)))
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -330,7 +330,7 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
             cluster
                 .start(&input, &approvals, crash_after, Some(looked.clone()))
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             let gate = "reboot-again".to_owned();
             let is_asked = || cluster.ending() == RunOutcome::AtGates(vec![gate.clone()]);
             if !is_asked() {
@@ -349,7 +349,7 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
             }
             cluster.drive(Box::new(journal), None, None).await.unwrap();
             if cluster.ending() != RunOutcome::Completed {
-                cluster.resume(None).await.expect("the stage works");
+                cluster.resume(None).await.expect("the worker runs");
             }
             assert_eq!(
                 cluster.ending(),
@@ -464,7 +464,7 @@ fn network_operator_blockers_are_shown_within_a_minute() {
                     found["status"]["conditions"] = degraded;
                 })
                 .unwrap();
-            let (tell, reported) = std::sync::mpsc::channel();
+            let (tell, log) = std::sync::mpsc::channel();
             let wait = AwaitNetworkOperator {
                 applied: NetworkPlugin::OvnKubernetes,
                 migration: None,
@@ -475,7 +475,7 @@ fn network_operator_blockers_are_shown_within_a_minute() {
                 .ok();
             assert_eq!(ended.is_some(), ends, "{reason}");
             let output = ended.map_or_else(
-                || reported.try_iter().collect(),
+                || log.try_iter().collect(),
                 |ended| ended.unwrap_err().message,
             );
             assert!(output.contains(expect), "{reason}: {output}");

@@ -103,7 +103,7 @@ fn history(dir: &Path) -> Vec<Record> {
     let reader = JournalReader::open(dir).expect("the journal is there");
     reader
         .records()
-        .map(|record| record.expect("it is whole"))
+        .map(|record| record.expect("it is intact"))
         .collect()
 }
 

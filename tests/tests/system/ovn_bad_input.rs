@@ -240,7 +240,7 @@ async fn refusals_of(bad: &BadInput) -> String {
     cluster
         .start(&bad.input, &[gate], None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(
         cluster.changes()[changes..],
         Vec::<String>::new(),

@@ -116,7 +116,7 @@ fn member_without_a_node_is_removed_by_address() {
             cluster
                 .start(&input, &[], None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             assert_eq!(
                 cluster.ending(),
                 RunOutcome::AtGates(vec!["kick-172.18.0.5".to_owned()]),
@@ -194,7 +194,7 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
                 .send(Action::Cancel)
                 .expect("a journal")
                 .expect("an open run");
-            cluster.resume(None).await.expect("the stage works");
+            cluster.resume(None).await.expect("the worker runs");
             assert!(
                 matches!(cluster.ending(), RunOutcome::Failed(_)),
                 "{:?}",
@@ -231,7 +231,7 @@ fn slow_image_pull_does_not_time_out() {
         cluster
             .start(&json!({"node": "worker-0"}), &[], None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -243,7 +243,7 @@ fn slow_image_pull_does_not_time_out() {
             cluster
                 .progress_log()
                 .iter()
-                .any(|reported| reported.starts_with("waiting for a pod on worker-0")),
+                .any(|text| text.starts_with("waiting for a pod on worker-0")),
             "{:?}",
             cluster.progress_log()
         );
@@ -272,7 +272,7 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         cluster
             .start(&input, &["kick-control-plane-2".to_owned()], None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
     };
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
@@ -312,13 +312,10 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
             },
         );
         start(&cluster).await;
-        let RunOutcome::Failed(reported) = cluster.ending() else {
+        let RunOutcome::Failed(text) = cluster.ending() else {
             panic!("{:?}", cluster.ending())
         };
-        assert!(
-            reported.contains("not safe to remove 172.18.0.5"),
-            "{reported}"
-        );
+        assert!(text.contains("not safe to remove 172.18.0.5"), "{text}");
         assert_eq!(
             (cluster.changes(), held(&cluster)),
             (Vec::new(), Vec::new())

@@ -33,7 +33,7 @@ async fn draft_of(test_cluster: &TestCluster, workflow: &str, input: &Value) -> 
         &Estimates::default(),
     )
     .await
-    .expect("the run can be foreseen");
+    .expect("the run can be planned");
     (
         draft,
         windlass_workflows::register(Registry::new(), &cluster),
@@ -45,7 +45,7 @@ fn shown(draft: &Draft, registry: &Registry) -> Shown {
         steps: Vec::new(),
         requests: Vec::new(),
     };
-    for step in &draft.dry_run.deeds {
+    for step in draft.steps() {
         let DryRunStep::Activity { asked, .. } = &step.what else {
             continue;
         };
@@ -60,17 +60,13 @@ fn shown(draft: &Draft, registry: &Registry) -> Shown {
 }
 
 fn gates(draft: &Draft) -> Vec<String> {
-    let gates = draft
-        .dry_run
-        .deeds
-        .iter()
-        .filter_map(|step| match &step.what {
-            DryRunStep::Gate { gate, .. } => Some(gate.clone()),
-            DryRunStep::Activity { .. }
-            | DryRunStep::Sleep
-            | DryRunStep::Hold { .. }
-            | DryRunStep::GiveBack { .. } => None,
-        });
+    let gates = draft.steps().iter().filter_map(|step| match &step.what {
+        DryRunStep::Gate { gate, .. } => Some(gate.clone()),
+        DryRunStep::Activity { .. }
+        | DryRunStep::Sleep
+        | DryRunStep::Hold { .. }
+        | DryRunStep::GiveBack { .. } => None,
+    });
     gates.collect()
 }
 
@@ -131,7 +127,7 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
         test_cluster
             .start(input, &gates(&draft), None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(test_cluster.ending(), RunOutcome::Completed);
         assert_eq!(
             known(&done(&test_cluster)),

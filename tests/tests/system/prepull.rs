@@ -16,9 +16,9 @@ fn shape() -> ClusterShape {
     small().with_version("4.20.8")
 }
 
-fn patch_update(mut terms: Value) -> Value {
-    terms["prepull"] = json!(true);
-    json!({"wanted": "newest", "pause_days": 14, "terms": terms})
+fn patch_update(mut settings: Value) -> Value {
+    settings["prepull"] = json!(true);
+    json!({"wanted": "newest", "pause_days": 14, "terms": settings})
 }
 
 fn assert_nothing_left(cluster: &TestCluster, what: &str) {
@@ -88,9 +88,9 @@ fn nodes_pull_what_they_need_ahead_of_each_window() {
             .modify(&PODS, namespace, name.unwrap(), run_dns)
             .unwrap();
 
-        let terms = &patch_update(nights("04:00"))["terms"];
+        let settings = &patch_update(nights("04:00"))["terms"];
         let input =
-            json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 14, "terms": terms});
+            json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 14, "terms": settings});
         cluster.start(&input, &gates(), None, None).await.unwrap();
         assert_eq!(
             notices(&cluster, "--prepull"),
@@ -196,11 +196,11 @@ fn the_plan_says_if_the_cluster_has_no_pinned_image_sets() {
 
 /// A backup and a list of images may be made twice.
 fn with_backups() -> Proof {
-    let mut terms = nights("06:00");
-    terms["etcd_backup"] = json!({});
+    let mut settings = nights("06:00");
+    settings["etcd_backup"] = json!({});
     Proof {
         workflow: "cluster-update",
-        input: patch_update(terms),
+        input: patch_update(settings),
         approvals: gates(),
         shape: shape(),
         hooks: Hooks {

@@ -232,7 +232,7 @@ async fn used(
     cluster
         .start(&input, &approvals, None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
     let mut used = cluster.sim.audit().accesses();
     // The simulated server picks the verb by what a command does; a real one may require either.
@@ -249,7 +249,7 @@ async fn used(
     used
 }
 
-fn terms() -> Value {
+fn settings() -> Value {
     json!({
         "windows": {
             "zone": "UTC",
@@ -271,8 +271,9 @@ fn terms() -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn update_roles_match_usage() {
-    let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
-    let patch = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
+    let eus =
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
+    let patch = json!({"wanted": "newest", "pause_days": 14, "terms": settings()});
     let gates = [
         "ack-hop-1",
         "ack-hop-2",
@@ -301,7 +302,7 @@ async fn update_roles_match_usage() {
 #[tokio::test(start_paused = true)]
 async fn the_role_for_an_enforced_pause_matches_usage() {
     let mut eus =
-        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
     eus["terms"]["enforce_pause"] = json!(true);
     let gates = [
@@ -317,7 +318,7 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
 #[tokio::test(start_paused = true)]
 async fn the_roles_for_backups_and_pulls_match_usage() {
     let mut eus =
-        json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 60, "terms": terms()});
+        json!({"channel": "eus-4.22", "target": "4.22", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
     eus["terms"]["windows"]["slots"][0]["until"] = json!("05:00");
     eus["terms"]["etcd_backup"] = json!({});
@@ -336,7 +337,7 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
 #[tokio::test(start_paused = true)]
 async fn the_role_for_rhel_nodes_matches_usage() {
     let mut eus =
-        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
     eus["terms"]["rhel"] = json!({"inventory": "/hosts"});
     let gates = [
@@ -361,9 +362,9 @@ async fn the_role_for_operators_matches_usage() {
     let shape = crate::operators::shape(&[Gantry, Lantern, Odf, Sriov, Virtualization]);
     let shape = shape.with_olm_trouble(windlass_sim::shape::OlmTrouble::StalePlan);
     let mut eus =
-        json!({"channel": "eus-4.20", "target": "4.20", "pause_days": 60, "terms": terms()});
+        json!({"channel": "eus-4.20", "target": "4.20", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
-    eus["terms"]["operators"] = crate::operators::terms();
+    eus["terms"]["operators"] = crate::operators::settings();
     let gates = [
         "ack-hop-1",
         "ack-hop-2",
@@ -518,7 +519,7 @@ async fn migration_roles_match_usage() {
 #[tokio::test(start_paused = true)]
 async fn kuryr_migration_roles_match_usage() {
     let mut shape = ClusterShape::default();
-    shape.suit_kuryr();
+    shape.use_kuryr();
     compare(
         "kuryr-to-ovn",
         &used(

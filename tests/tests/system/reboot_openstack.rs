@@ -54,17 +54,17 @@ fn requests(simulated: &TestCluster) -> Vec<CloudRecord> {
 
 fn assert_one_reboot_request(simulated: &TestCluster) {
     assert_migrated(simulated);
-    let mut reported: BTreeMap<String, usize> = BTreeMap::new();
+    let mut reboots: BTreeMap<String, usize> = BTreeMap::new();
     for record in requests(simulated) {
         assert_eq!(record.body["reboot"]["type"], "SOFT", "{record:?}");
-        *reported.entry(record.path).or_default() += usize::from(record.status < 300);
+        *reboots.entry(record.path).or_default() += usize::from(record.status < 300);
     }
     assert_eq!(
-        reported.len(),
+        reboots.len(),
         simulated.sim.reboot_counts().len(),
-        "{reported:?}"
+        "{reboots:?}"
     );
-    assert!(reported.values().all(|times| *times == 1), "{reported:?}");
+    assert!(reboots.values().all(|times| *times == 1), "{reboots:?}");
 }
 
 // Catches: Nova's request history is not checked; a host is abandoned after one failure.
@@ -149,7 +149,7 @@ async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
     simulated
         .start(&input, &approvals, None, hook)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(
         simulated.ending(),
         RunOutcome::Completed,
@@ -367,7 +367,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         simulated
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         let RunOutcome::Failed(why) = simulated.ending() else {
             panic!("{:?}", simulated.ending())
         };
@@ -422,8 +422,8 @@ fn a_plan_shows_the_request_to_each_server() {
         .await;
         let registry = windlass_workflows::register(Registry::new(), &harness.cluster);
         let mut shown = Vec::new();
-        for deed in draft.expect("the run can be foreseen").dry_run.deeds {
-            if let DryRunStep::Activity { asked, .. } = deed.what
+        for timed in draft.expect("the run can be planned").dry_run.deeds {
+            if let DryRunStep::Activity { asked, .. } = timed.what
                 && asked.activity == "reboot-server"
             {
                 shown.extend(registry.requests(&asked.activity, &asked.input));
@@ -498,7 +498,7 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
         simulated
             .start(&input, &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             simulated.ending(),
             RunOutcome::Completed,

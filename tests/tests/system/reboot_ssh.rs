@@ -158,11 +158,10 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
         (harness.sshd.units(&at)?, harness.waiting()?),
         (vec![UNIT.to_owned()], 1)
     );
-    let reported = harness.sshd.command_log(&at);
+    let log = harness.sshd.command_log(&at);
     assert!(
-        reported.lines().count() == 1
-            && reported.starts_with(&format!("--unit={UNIT} --on-active=")),
-        "{reported}"
+        log.lines().count() == 1 && log.starts_with(&format!("--unit={UNIT} --on-active=")),
+        "{log}"
     );
     harness.sshd.elapse(&at, "another-boot")?;
     assert_eq!((harness.sshd.reboots(&at), harness.waiting()?), (1, 0));

@@ -22,7 +22,7 @@ async fn health_check_writes(nodes: &str) -> Vec<String> {
     cluster
         .start(&input, &approvals, None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}");
     let broken: Vec<String> = before
         .check_update(&cluster.sim, &["4.17.11", "4.18.5"])

@@ -72,7 +72,7 @@ fn migrate(verify: impl Fn(&TestCluster)) {
         cluster
             .start(&json!({}), &approvals, None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         assert_eq!(
             cluster.ending(),
             RunOutcome::Completed,
@@ -104,13 +104,13 @@ fn results<T: serde::de::DeserializeOwned>(cluster: &TestCluster) -> Vec<T> {
 #[test]
 fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
     migrate(|cluster| {
-        let reported: Vec<String> = cluster
+        let reboots: Vec<String> = cluster
             .effects()
             .into_iter()
             .filter(|effect| effect.contains("/exec?"))
             .collect();
-        assert_eq!(reported.len(), 5, "each host once: {reported:?}");
-        for one in &reported {
+        assert_eq!(reboots.len(), 5, "each host once: {reboots:?}");
+        for one in &reboots {
             assert!(
                 one.contains("systemd-run") && one.contains("on-active") && one.contains("boot_id"),
                 "{one}"
@@ -135,13 +135,13 @@ fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
 fn row_001_column_of_the_node() {
     migrate(|cluster| {
         let boots = results::<Boots>(cluster).into_iter().next();
-        let reported: Vec<String> = cluster
+        let reboots: Vec<String> = cluster
             .effects()
             .into_iter()
             .filter(|effect| effect.contains("/exec?"))
             .collect();
         for boot in boots.expect("they were read").all() {
-            let own: Vec<&String> = reported
+            let own: Vec<&String> = reboots
                 .iter()
                 .filter(|one| one.contains(&boot.boot_id))
                 .collect();

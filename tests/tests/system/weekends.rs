@@ -112,7 +112,7 @@ async fn drive_to_end(cluster: &TestCluster) {
             return;
         }
         fix(cluster).await;
-        cluster.resume(None).await.expect("the stage works");
+        cluster.resume(None).await.expect("the worker runs");
     }
 }
 
@@ -128,15 +128,13 @@ async fn fix(cluster: &TestCluster) {
         RunOutcome::AtGates(gates) => {
             tokio::time::sleep(FIX_TIME).await;
             for gate in gates {
-                let reported = cluster.send(Action::Approve {
+                let sent = cluster.send(Action::Approve {
                     gate,
                     in_advance: false,
                     seen: None,
                     plan: None,
                 });
-                reported
-                    .expect("the journal works")
-                    .expect("the gate is open");
+                sent.expect("the journal works").expect("the gate is open");
             }
         }
         RunOutcome::Parked(_) => cluster
@@ -177,7 +175,7 @@ fn completes_within_four_windows() {
         cluster
             .start(&input(), &approvals(), None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         drive_to_end(&cluster).await;
         assert_eq!(cluster.ending(), RunOutcome::Completed);
         let started: Vec<(String, String)> = weekends(&cluster.history());
@@ -211,7 +209,7 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
         cluster
             .start(&input(), &approvals(), None, None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         drive_to_end(&cluster).await;
         cluster.effects()
     });
@@ -220,7 +218,7 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
         cluster
             .start(&input(), &approvals(), Some(1), None)
             .await
-            .expect("the stage works");
+            .expect("the worker runs");
         let mut kills = 1;
         while cluster.ending() != RunOutcome::Completed {
             assert!(
@@ -234,7 +232,7 @@ fn kills_at_every_journal_boundary_produce_the_same_writes() {
             cluster
                 .drive(Box::new(journal), None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             kills += 1;
         }
         (kills, cluster.effects())

@@ -69,7 +69,7 @@ hooks:
 
 fn proof() -> Proof {
     let hooks = windlass_activities::hooks::Hooks::parse(HOOKS_IN_THE_CLUSTER, Path::new("/"));
-    let terms = json!({
+    let settings = json!({
         "operators": {"update": true},
         "etcd_backup": {},
         "extras": {"alerts": {"mode": "block", "silence": []}, "hooks": hooks.unwrap()},
@@ -77,7 +77,7 @@ fn proof() -> Proof {
     let gates = "ack-hop-1 operators-hop-1 ack-hop-2 operators-hop-2 release-pool-worker";
     Proof {
         workflow: "eus-update",
-        input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 30, "terms": terms}),
+        input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 30, "terms": settings}),
         approvals: gates.split(' ').map(str::to_owned).collect(),
         shape: shape(),
         hooks: Hooks {
@@ -268,8 +268,8 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
         if is_off || is_day() {
             skip_to_the_evening(harness);
         }
-        let said = harness.beside("stderr");
-        let stderr = Stdio::from(std::fs::File::create(&said).unwrap());
+        let output = harness.beside("stderr");
+        let stderr = Stdio::from(std::fs::File::create(&output).unwrap());
         let before = writes(harness);
         let mut worker = harness.command().stderr(stderr).spawn().unwrap();
         let next_write = async {
@@ -281,8 +281,8 @@ async fn run_with_kills(harness: &CliHarness) -> usize {
         };
         tokio::select! {
             status = worker.wait() => {
-                let said = std::fs::read_to_string(said).unwrap();
-                assert!(status.unwrap().success(), "after {kills} kills: {said}");
+                let output = std::fs::read_to_string(output).unwrap();
+                assert!(status.unwrap().success(), "after {kills} kills: {output}");
             }
             wrote = tokio::time::timeout(TIMEOUT, next_write) => {
                 assert!(wrote.is_ok(), "it hangs: {:#?}", harness.records().last());

@@ -90,7 +90,7 @@ fn done(
     let registry = Registry::new().workflow("prepare", 1, prepare_hop_1);
     let input = Json::of(&(release(), spec)).unwrap();
     let mut oracle = Script(script);
-    let foresight = futures::executor::block_on(dry_run(
+    let predicted = futures::executor::block_on(dry_run(
         &registry,
         "prepare",
         &input,
@@ -98,11 +98,11 @@ fn done(
         &mut oracle,
     ))
     .unwrap();
-    foresight.end.unwrap();
+    predicted.end.unwrap();
     let mut steps = Vec::new();
     let mut gates = Vec::new();
-    for deed in foresight.deeds {
-        match deed.what {
+    for timed in predicted.deeds {
+        match timed.what {
             DryRunStep::Activity { asked, .. } => steps.push(asked.activity),
             DryRunStep::Gate { gate, text } => {
                 steps.push(format!("gate {gate}"));

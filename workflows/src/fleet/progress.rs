@@ -40,7 +40,7 @@ pub struct MemberProgress {
     pub at_target: Option<String>,
     /// The changed plan that a person has approved.
     pub(super) plan: Option<Json>,
-    /// Whether its run was adopted with other terms.
+    /// Whether its run was adopted with other settings.
     is_outdated: bool,
     /// How often its turn has come.
     pub turns: u32,

@@ -12,15 +12,16 @@ use windlass_activities::hosted::interference::HostedChange;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
-use super::terms::HostedTerms;
 use super::velero::{BACKUP_ACTIVITIES, take_backup};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedBackup {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     /// How long Velero keeps the backup.
     pub keep_seconds: u64,
     /// Saves a snapshot of etcd beside the journal instead.
@@ -43,7 +44,7 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
     revision: 1,
     summary: "back up a hosted cluster with OADP, or only its etcd",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         BACKUP_ACTIVITIES,
         SNAPSHOT_ACTIVITIES,
         &[Activities::Always(cards! {
@@ -52,14 +53,14 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
-    options: |input| Ok(input.to::<HostedBackup>()?.terms.into()),
+    options: |input| Ok(input.to::<HostedBackup>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_backup),
 };
 
 const BACKUP_P90: Duration = Duration::from_secs(30 * 60);
 
 async fn hosted_backup(run: Run, input: HostedBackup) -> WorkflowResult<HostedBackedUp> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let cluster = &run.cluster;
     let scope = Latest::default();
     let window = run.disruption("backup", "back up the hosted cluster", BACKUP_P90);
@@ -109,7 +110,7 @@ async fn check(run: &HostedRun) -> WorkflowResult<BackupScope> {
     let cluster = run.target();
     let mut survey = run.step(CheckBackup { cluster }).await?;
     run.require_with_etcd(&mut survey.findings).await?;
-    run.terms
+    run.settings
         .refuse_interference(run, HostedChange::Backup)
         .await?;
     Ok(survey.scope)

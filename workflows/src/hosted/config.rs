@@ -10,14 +10,15 @@ use windlass_cluster::HostedName;
 use windlass_engine::WorkflowResult;
 
 use super::rollout::{Pace, PoolRollout};
+use super::settings::HostedSettings;
 use super::steps::HostedRun;
-use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedConfig {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     pub changes: ConfigChanges,
     #[serde(default)]
     pub pools: PoolChoice,
@@ -35,7 +36,7 @@ pub struct HostedConfig {
 impl HostedConfig {
     pub fn check(&self) -> CheckHostedConfig {
         CheckHostedConfig {
-            cluster: self.terms.target(),
+            cluster: self.settings.target(),
             changes: self.changes.clone(),
             pools: self.pools.clone(),
         }
@@ -58,7 +59,7 @@ pub(crate) const HOSTED_CONFIG: Declaration = Declaration {
     revision: 1,
     summary: "change the configuration of a hosted cluster's nodes, pool by pool",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         super::rollout::ACTIVITIES,
         &[Activities::Always(cards! {
             hosted::config::{CheckHostedConfig, CreateNodeConfigMap},
@@ -70,7 +71,7 @@ pub(crate) const HOSTED_CONFIG: Declaration = Declaration {
 };
 
 async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedConfigReport> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let found = preflight(&run, &input).await?;
     let rollout = PoolRollout {
         run: &run,
@@ -99,7 +100,7 @@ async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedCo
 
     evidence.extend(run.evidence());
     Ok(HostedConfigReport {
-        cluster: input.terms.cluster.clone(),
+        cluster: input.settings.cluster.clone(),
         pools: rollout.pool_names(),
         evidence,
         follow_up: rollout.leave_holds(),
@@ -109,13 +110,13 @@ async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedCo
 async fn preflight(run: &HostedRun, input: &HostedConfig) -> WorkflowResult<ConfigFindings> {
     run.status("checking the hosted cluster before anything is changed");
     let found = run.step(input.check()).await?;
-    run.terms.require(&found.findings)?;
+    run.settings.require(&found.findings)?;
     let change = HostedChange::Update {
         hops: Vec::new(),
         pools: Vec::new(),
         with_api: found.with_api,
         config: Some(found.work.clone()),
     };
-    run.terms.refuse_interference(run, change).await?;
+    run.settings.refuse_interference(run, change).await?;
     Ok(found)
 }

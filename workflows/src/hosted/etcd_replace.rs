@@ -7,22 +7,23 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::etcd::replace::{
     AddEtcdMember, CheckEtcdReplace, DeleteEtcdClaim, DeleteEtcdPod, MemberRef,
 };
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdSnapshot, EtcdStatus, claim_name};
+use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdSnapshot, EtcdStatus, claim_name};
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::pause::{AwaitHostedPause, ReadHostedPause};
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::etcd_snapshot::{SNAPSHOT_ACTIVITIES, take_snapshot};
-use super::etcd_steps::{self, await_repair, await_whole, failed_repair_task, local_copy_task};
+use super::etcd_steps::{self, await_healthy, await_repair, failed_repair_task, local_copy_task};
+use super::settings::HostedSettings;
 use super::steps::HostedRun;
 use super::suspension;
-use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Disruption, Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedEtcdReplace {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     /// The member's pod: `etcd-1`.
     pub member: String,
 }
@@ -44,7 +45,7 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
     revision: 1,
     summary: "replace one broken etcd member of a hosted cluster",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         suspension::ACTIVITIES,
         etcd_steps::ACTIVITIES,
         SNAPSHOT_ACTIVITIES,
@@ -54,7 +55,7 @@ pub(crate) const HOSTED_ETCD_REPLACE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
-    options: |input| Ok(input.to::<HostedEtcdReplace>()?.terms.into()),
+    options: |input| Ok(input.to::<HostedEtcdReplace>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_etcd_replace),
 };
 
@@ -65,7 +66,7 @@ async fn hosted_etcd_replace(
     run: Run,
     input: HostedEtcdReplace,
 ) -> WorkflowResult<EtcdMemberReplaced> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let name = &input.member;
     let member = Member::new(&run, name);
     let disruption = run
@@ -74,7 +75,7 @@ async fn hosted_etcd_replace(
         .relying_on(&[Rank::HostedPause], || member.pause_operator());
 
     let first = member.check().await?;
-    run.terms
+    run.settings
         .refuse_interference(&run, HostedChange::EtcdRepair)
         .await?;
     await_repair(&run).await?;
@@ -83,7 +84,7 @@ async fn hosted_etcd_replace(
         return member.leave_alone(None).await;
     }
     let approval = member.approve(&shown).await?;
-    let latest_start = match run.terms.windows {
+    let latest_start = match run.settings.windows {
         Some(_) => disruption.ready().await?,
         None => None,
     };
@@ -122,7 +123,7 @@ impl<'a> Member<'a> {
     async fn check(&self) -> WorkflowResult<EtcdStatus> {
         let member = self.id.clone();
         let report = self.run.step(CheckEtcdReplace { member }).await?;
-        self.run.terms.require(&report.findings)?;
+        self.run.settings.require(&report.findings)?;
         Ok(report.status)
     }
 
@@ -130,7 +131,7 @@ impl<'a> Member<'a> {
         &self,
         snapshot: Option<EtcdSnapshot>,
     ) -> WorkflowResult<EtcdMemberReplaced> {
-        let whole = await_whole(self.run, AwaitEtcdWhole::of(&self.id.cluster)).await?;
+        let healthy = await_healthy(self.run, AwaitEtcdHealthy::of(&self.id.cluster)).await?;
         let note = format!(
             "{} was repaired by the operator or recovered; this run deleted nothing",
             self.id.name
@@ -138,7 +139,7 @@ impl<'a> Member<'a> {
         Ok(EtcdMemberReplaced {
             replaced: false,
             snapshot,
-            evidence: vec![note, whole],
+            evidence: vec![note, healthy],
             follow_up: Vec::new(),
         })
     }
@@ -178,11 +179,11 @@ impl<'a> Member<'a> {
             let pod = DeleteEtcdPod { member, uid };
             run.step(pod).or_ask("delete-pod").await?;
         }
-        let whole = await_whole(run, AwaitEtcdWhole::of(cluster)).await?;
+        let healthy = await_healthy(run, AwaitEtcdHealthy::of(cluster)).await?;
         run.mark_reverted(key);
         Ok(EtcdMemberReplaced {
             replaced: true,
-            evidence: vec![whole, snapshot.summary()],
+            evidence: vec![healthy, snapshot.summary()],
             snapshot: Some(snapshot),
             follow_up: Vec::from_iter(failed_repair_task(cluster, found)),
         })

@@ -12,22 +12,23 @@ use windlass_activities::hosted::etcd::restore::{
     CheckEtcdRestore, CopyEtcdDatabase, EtcdRestoreReport, InspectEtcdVolumes, MemberVolume,
     ResumeEtcdWriter, StageEtcdData, StagedData, StopEtcdRepair, SwapEtcdData,
 };
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile, STATEFUL_SET, WRITERS};
+use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdFile, STATEFUL_SET, WRITERS};
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::scale::{PlaneWorkload, ScalePlaneWorkload};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::etcd_steps::{self, await_repair, await_whole};
+use super::etcd_steps::{self, await_healthy, await_repair};
 use super::restart::RESTART_ACTIVITIES;
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
-use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Rank, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedEtcdRestore {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     /// The absolute path of a snapshot; `None` restores from the best volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -48,7 +49,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
     revision: 1,
     summary: "restore the etcd of a hosted cluster that has lost its quorum",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         suspension::ACTIVITIES,
         etcd_steps::ACTIVITIES,
         RESTART_ACTIVITIES,
@@ -67,13 +68,13 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
 const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
 
 async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResult<EtcdRestored> {
-    let mut run = HostedRun::new(run, &input.terms);
+    let mut run = HostedRun::new(run, &input.settings);
     let from = input.from.as_deref();
     let first = check(&run, from).await?;
     let question = question(&run.cluster, &first);
     run.ask("restore-etcd", question).await?;
     // The approval is for this file, even in a run without a plan.
-    run.terms.planned.extend(first.findings.pins.clone());
+    run.settings.planned.extend(first.findings.pins.clone());
     let report = Latest::new(first);
     let outage = run
         .disruption("etcd-restore", "restore etcd", RESTORE_P90)
@@ -110,12 +111,12 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
 
 async fn check(run: &HostedRun, from: Option<&str>) -> WorkflowResult<EtcdRestoreReport> {
     let check = CheckEtcdRestore {
-        cluster: run.terms.cluster.clone(),
+        cluster: run.settings.cluster.clone(),
         from: from.map(str::to_owned),
     };
     let report = run.step(check).await?;
-    run.terms.require(&report.findings)?;
-    run.terms
+    run.settings.require(&report.findings)?;
+    run.settings
         .refuse_interference(run, HostedChange::EtcdRepair)
         .await?;
     Ok(report)
@@ -269,11 +270,11 @@ impl Restore {
             run.stop_keeping(&run.replicas_key(&writer));
         }
         run.revert_one(&run.replicas_key(&etcd())).await?;
-        await_whole(run, self.whole(staged)).await
+        await_healthy(run, self.healthy(staged)).await
     }
 
-    fn whole(&self, staged: &StagedData) -> AwaitEtcdWhole {
-        AwaitEtcdWhole {
+    fn healthy(&self, staged: &StagedData) -> AwaitEtcdHealthy {
+        AwaitEtcdHealthy {
             cluster: self.run.target(),
             min_revision: staged.revision + staged.bump,
         }
@@ -303,7 +304,7 @@ impl Restore {
             return Ok(());
         };
         let resume = ResumeEtcdWriter {
-            whole: self.whole(staged),
+            healthy: self.healthy(staged),
             scale: ScalePlaneWorkload {
                 cluster: self.run.target(),
                 workload: workload.clone(),

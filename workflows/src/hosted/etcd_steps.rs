@@ -2,7 +2,7 @@
 
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::etcd::{
-    AwaitEtcdRepair, AwaitEtcdWhole, EtcdStatus, OperatorRepair,
+    AwaitEtcdHealthy, AwaitEtcdRepair, EtcdStatus, OperatorRepair,
 };
 use windlass_engine::WorkflowResult;
 
@@ -11,7 +11,7 @@ use crate::declaration::{Activities, cards};
 use crate::run::Run;
 
 pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(
-    cards! { hosted::etcd::{AwaitEtcdRepair, AwaitEtcdWhole} },
+    cards! { hosted::etcd::{AwaitEtcdRepair, AwaitEtcdHealthy} },
 )];
 
 pub(super) async fn await_repair(run: &HostedRun) -> WorkflowResult<String> {
@@ -20,7 +20,7 @@ pub(super) async fn await_repair(run: &HostedRun) -> WorkflowResult<String> {
     run.step(wait).or_ask("etcd-repair").await
 }
 
-pub(super) async fn await_whole(run: &Run, wait: AwaitEtcdWhole) -> WorkflowResult<String> {
+pub(super) async fn await_healthy(run: &Run, wait: AwaitEtcdHealthy) -> WorkflowResult<String> {
     let step = run.step(wait).fail_when_exhausted();
     step.or_ask("etcd-whole").await
 }

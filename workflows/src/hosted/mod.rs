@@ -11,13 +11,13 @@ pub mod relocate;
 pub mod restart;
 pub mod restore;
 mod rollout;
+mod settings;
 mod steps;
 mod suspension;
-mod terms;
 pub mod update;
 mod velero;
 
-pub use terms::{HostedInput, HostedTerms, hosted_cluster};
+pub use settings::{HostedInput, HostedSettings, hosted_cluster};
 
 /// Starts the key of a recorded change that a run completes, and never reverts.
 pub const UNFINISHED: &str = "unfinished/";

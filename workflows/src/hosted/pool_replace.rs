@@ -17,14 +17,15 @@ use windlass_activities::update::canary::{CordonNode, UncordonNode};
 use windlass_cluster::{HostedName, NodeName};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest, p90, was_shown};
-use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Change, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedPoolReplace {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     pub pool: String,
     /// The new pool's name.
     pub name: String,
@@ -46,7 +47,7 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
     revision: 1,
     summary: "replace a node pool of a hosted cluster with a changed one",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         &[Activities::Always(cards! {
             hosted::health::{AwaitHostedHealthy},
             hosted::pools::{AwaitNodePool, ListPoolMachines},
@@ -56,7 +57,7 @@ pub(crate) const HOSTED_POOL_REPLACE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
-    options: |input| Ok(input.to::<HostedPoolReplace>()?.terms.into()),
+    options: |input| Ok(input.to::<HostedPoolReplace>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_pool_replace),
 };
 
@@ -67,7 +68,7 @@ async fn hosted_pool_replace(
     run: Run,
     input: HostedPoolReplace,
 ) -> WorkflowResult<PoolReplaceReport> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let replacement = preflight(&run, &input).await?;
     let unfinished = replacement.record_unfinished()?;
     let mut evidence = vec![replacement.create_new_pool().await?];
@@ -88,7 +89,7 @@ async fn hosted_pool_replace(
     evidence.push(replacement.await_old_pool_gone().await?);
     evidence.push(replacement.healthy("final-verification").await?);
     Ok(PoolReplaceReport {
-        cluster: input.terms.cluster,
+        cluster: input.settings.cluster,
         old_pool: input.pool,
         new_pool: input.name,
         evidence,
@@ -113,13 +114,13 @@ async fn preflight<'a>(
         changes: input.changes.clone(),
     };
     let found = run.step(check).await?;
-    input.terms.require(&found.findings)?;
+    input.settings.require(&found.findings)?;
     if !found.with_api {
         let message = "nodes can't be drained without the hosted API; make it reachable";
         return Err(WorkflowError::Failed(message.to_owned()));
     }
     let change = HostedChange::PoolRemoval(input.pool.clone());
-    run.terms.refuse_interference(run, change).await?;
+    run.settings.refuse_interference(run, change).await?;
     Ok(PoolReplacement { run, input, found })
 }
 

@@ -16,16 +16,17 @@ use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{TearDownHosted, writers};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
-use super::terms::HostedTerms;
 use super::velero::{self, BACKUP_ACTIVITIES, RESTORE_ACTIVITIES};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Change, Rank, Reverted, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedMove {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     /// The target's kubeconfig context.
     pub to_context: String,
 }
@@ -43,7 +44,7 @@ pub(crate) const HOSTED_MOVE: Declaration = Declaration {
     revision: 2,
     summary: "move a hosted cluster to another management cluster",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         suspension::ACTIVITIES,
         BACKUP_ACTIVITIES,
         RESTORE_ACTIVITIES,
@@ -76,7 +77,7 @@ const MOVE_P90: Duration = Duration::from_secs(90 * 60);
 const KEEP_BACKUP: Duration = Duration::from_secs(7 * 24 * 3600);
 
 async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved> {
-    let mut run = HostedRun::new(run, &input.terms);
+    let mut run = HostedRun::new(run, &input.settings);
     run.caveat = " (reverted only if the run ends before the target starts)";
     let survey = Latest::new(check(&run, &input).await?);
     approve_outage(&run, &input).await?;
@@ -120,27 +121,27 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
 async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey> {
     run.status("checking both management clusters");
     let check = CheckMove {
-        cluster: input.terms.target(),
+        cluster: input.settings.target(),
         to_context: input.to_context.clone(),
     };
     let mut survey = run.step(check).await?;
     run.require_with_etcd(&mut survey.findings).await?;
-    let terms = &run.terms;
-    terms
+    let settings = &run.settings;
+    settings
         .refuse_interference(run, HostedChange::Removal)
         .await?;
-    terms
+    settings
         .refuse_interference_on(run, survey.target.clone(), HostedChange::Arrival)
         .await?;
     if run.patched("interference") {
         let cluster = run.target();
-        terms.require(&run.step(FindChangingMachines { cluster }).await?)?;
+        settings.require(&run.step(FindChangingMachines { cluster }).await?)?;
     }
     Ok(survey)
 }
 
 async fn approve_outage(run: &Run, input: &HostedMove) -> WorkflowResult<Approval> {
-    let source = &input.terms.cluster;
+    let source = &input.settings.cluster;
     let question = format!(
         "Stop the control plane of {source}, to move it to {}? Its API is down until the target \
          runs, usually for 30 to 60 minutes. Pods on its nodes keep running.\nUntil you approve \
@@ -263,7 +264,7 @@ impl Move {
             .collect::<Vec<_>>()
             .join("\n");
         format!(
-            "Start {target}? Its etcd is restored and whole, and the source is stopped. After \
+            "Start {target}? Its etcd is restored and healthy, and the source is stopped. After \
              this, the source must never run again.\n{how}\nThe target's addresses: {} get \
              services,routes\nRejecting starts the source again.",
             target.oc()

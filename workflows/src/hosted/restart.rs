@@ -9,14 +9,15 @@ use windlass_activities::hosted::restart::{
 use windlass_cluster::HostedName;
 use windlass_engine::WorkflowResult;
 
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, p90};
-use super::terms::HostedTerms;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Disruption, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedRestart {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,7 +35,7 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
     revision: 1,
     summary: "restart the control plane of a hosted cluster",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         RESTART_ACTIVITIES,
         &[Activities::Always(cards! {
             hosted::etcd::{CheckEtcd},
@@ -42,12 +43,12 @@ pub(crate) const HOSTED_RESTART: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::Hosted,
-    options: |input| Ok(input.to::<HostedRestart>()?.terms.into()),
+    options: |input| Ok(input.to::<HostedRestart>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_restart),
 };
 
 async fn hosted_restart(run: Run, input: HostedRestart) -> WorkflowResult<HostedRestartReport> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let restart = run.disruption("restart", "restart the control plane", p90(RESTART_TIME));
     let restart = restart.checking(|_| async { check(&run).await.map(drop) });
 
@@ -55,14 +56,14 @@ async fn hosted_restart(run: Run, input: HostedRestart) -> WorkflowResult<Hosted
     if single_replica {
         run.agree_on_outage("during the restart").await?;
     }
-    if single_replica || run.terms.windows.is_some() {
+    if single_replica || run.settings.windows.is_some() {
         restart.ready().await?;
     } else {
         restart.was_checked(None);
     }
     let evidence = restart_control_plane(&run, Some(&restart)).await?;
     Ok(HostedRestartReport {
-        cluster: input.terms.cluster,
+        cluster: input.settings.cluster,
         evidence: vec![evidence],
     })
 }
@@ -73,7 +74,7 @@ async fn check(run: &HostedRun) -> WorkflowResult<bool> {
     let cluster = run.target();
     let mut found = run.step(CheckHostedRestart { cluster }).await?;
     run.require_with_etcd(&mut found.findings).await?;
-    run.terms
+    run.settings
         .refuse_interference(run, HostedChange::Restart)
         .await?;
     Ok(found.single_replica)

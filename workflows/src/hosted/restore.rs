@@ -16,16 +16,17 @@ use windlass_activities::hosted::restore::{
 use windlass_cluster::shell::quote;
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
+use super::settings::HostedSettings;
 use super::steps::{HostedRun, Latest};
 use super::suspension;
-use super::terms::HostedTerms;
 use super::velero::{self, RESTORE_ACTIVITIES};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::{Disruption, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedRestore {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     /// The name of a Velero Backup.
     pub from: String,
 }
@@ -43,7 +44,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
     revision: 2,
     summary: "restore a hosted cluster from an OADP backup",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
         &[Activities::Always(cards! {
@@ -51,7 +52,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         })],
     ],
     scope: RoleScope::HostedDeleted,
-    options: |input| Ok(input.to::<HostedRestore>()?.terms.into()),
+    options: |input| Ok(input.to::<HostedRestore>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, hosted_restore),
 };
 
@@ -61,7 +62,7 @@ const UNFINISHED: &str = "unfinished/hosted-restore";
 const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
 
 async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<HostedRestored> {
-    let mut run = HostedRun::new(run, &input.terms);
+    let mut run = HostedRun::new(run, &input.settings);
     run.caveat = " (reverted only if the run ends before the deletion)";
     let cluster = run.target();
     let approved = check(&run, &input).await?;
@@ -157,13 +158,13 @@ async fn compare_address(
 async fn check(run: &Run, input: &HostedRestore) -> WorkflowResult<RestoreSurvey> {
     run.status("checking the backup");
     let check = CheckRestore {
-        cluster: input.terms.target(),
+        cluster: input.settings.target(),
         backup: input.from.clone(),
     };
     let survey = run.step(check).await?;
-    input.terms.require(&survey.findings)?;
+    input.settings.require(&survey.findings)?;
     input
-        .terms
+        .settings
         .refuse_interference(run, HostedChange::Removal)
         .await?;
     Ok(survey)
@@ -186,7 +187,7 @@ async fn check_again(
     };
     Err(WorkflowError::Failed(format!(
         "hosted cluster {} {change} since the approval; start a new run",
-        input.terms.cluster
+        input.settings.cluster
     )))
 }
 
@@ -195,7 +196,7 @@ async fn approve(
     input: &HostedRestore,
     survey: &RestoreSurvey,
 ) -> WorkflowResult<Approval> {
-    let cluster = &input.terms.cluster;
+    let cluster = &input.settings.cluster;
     let from = &input.from;
     let (verb, question) = if survey.removal == HostedRemoval::Nothing {
         let question = format!(
@@ -212,7 +213,7 @@ async fn approve(
     };
     let text = format!("{question}\n{}", survey.consequences.join("\n"));
     // An approval in advance gives up no claim, unless its check was accepted too.
-    let mut accepted = input.terms.accepted_checks.iter();
+    let mut accepted = input.settings.accepted_checks.iter();
     let are_given_up = accepted.any(|one| one.check == HostedCheck::COPY.id);
     let lost = survey.lost_claims.iter().filter(|_| !are_given_up);
     let news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
@@ -221,7 +222,7 @@ async fn approve(
 }
 
 fn unfinished(input: &HostedRestore) -> String {
-    let cluster = &input.terms.cluster;
+    let cluster = &input.settings.cluster;
     format!(
         "the restore of {cluster} is not finished. If it is paused, do not unpause or delete it. \
          To start over: windlass start hosted-restore --cluster {cluster} --from {}",

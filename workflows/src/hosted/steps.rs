@@ -10,14 +10,14 @@ use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::preflight::PlanFindings;
 use windlass_engine::{Approval, WorkflowResult};
 
-use super::terms::HostedTerms;
+use super::settings::HostedSettings;
 use crate::run::{Disruption, Run};
 
 /// A run on one hosted cluster.
 #[derive(Clone)]
 pub(super) struct HostedRun {
     run: Run,
-    pub(super) terms: HostedTerms,
+    pub(super) settings: HostedSettings,
     pub(super) cluster: HostedRef,
     /// Qualifies the records of pauses and stopped workloads, if they are not always reverted.
     pub(super) caveat: &'static str,
@@ -32,11 +32,11 @@ impl Deref for HostedRun {
 }
 
 impl HostedRun {
-    pub(super) fn new(run: Run, terms: &HostedTerms) -> Self {
+    pub(super) fn new(run: Run, settings: &HostedSettings) -> Self {
         Self {
             run,
-            terms: terms.clone(),
-            cluster: terms.target(),
+            settings: settings.clone(),
+            cluster: settings.target(),
             caveat: "",
         }
     }
@@ -47,7 +47,7 @@ impl HostedRun {
 
     /// A disruption that `needs` this long, inside a window if there are any.
     pub(super) fn disruption(&self, name: &str, what: &str, needs: Duration) -> Disruption<'_> {
-        let windows = self.terms.windows.as_ref();
+        let windows = self.settings.windows.as_ref();
         self.run.disruption(name, what).within(windows, needs)
     }
 
@@ -58,7 +58,7 @@ impl HostedRun {
     ) -> WorkflowResult<()> {
         let cluster = self.target();
         findings.merge(self.step(CheckEtcd { cluster }).await?.findings);
-        self.terms.require(findings)
+        self.settings.require(findings)
     }
 
     /// A control plane with single replicas is down while it rolls.

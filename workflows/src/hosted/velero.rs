@@ -4,14 +4,14 @@ use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
     AwaitBackup, BackupScope, CreateBackup, UnpauseObjects, UnpauseScope, object_name,
 };
-use windlass_activities::hosted::etcd::AwaitEtcdWhole;
+use windlass_activities::hosted::etcd::AwaitEtcdHealthy;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
     AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
 };
 use windlass_engine::WorkflowResult;
 
-use super::etcd_steps::await_whole;
+use super::etcd_steps::await_healthy;
 use crate::declaration::{Activities, cards};
 use crate::run::{Disruption, Run};
 
@@ -21,7 +21,7 @@ pub(super) const BACKUP_ACTIVITIES: &[Activities] = &[Activities::Always(
 
 pub(super) const RESTORE_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
     hosted::backup::{UnpauseObjects},
-    hosted::etcd::{AwaitEtcdWhole},
+    hosted::etcd::{AwaitEtcdHealthy},
     hosted::restore::{AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
         TearDownHosted},
 })];
@@ -68,7 +68,7 @@ pub(super) async fn restore_paused(
         evidence.push(run.step(AwaitRestore { of }).await?);
     }
     run.status("checking the restored etcd");
-    evidence.push(await_whole(run, AwaitEtcdWhole::of(cluster)).await?);
+    evidence.push(await_healthy(run, AwaitEtcdHealthy::of(cluster)).await?);
     Ok(evidence)
 }
 

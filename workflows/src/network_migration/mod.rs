@@ -8,7 +8,7 @@ mod sdn_to_ovn;
 mod steps;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::backup::BackupTerms;
+use windlass_activities::backup::BackupSettings;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
@@ -90,7 +90,7 @@ pub struct NetworkMigration {
     pub accepted_checks: Vec<AcceptedCheck>,
     /// Where etcd is saved first; a person confirms a backup if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub etcd_backup: Option<BackupTerms>,
+    pub etcd_backup: Option<BackupSettings>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
 }

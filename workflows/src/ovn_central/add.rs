@@ -7,7 +7,7 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
 use super::disks::Host;
-use super::{CentralChanged, CentralTerms};
+use super::{CentralChanged, CentralSettings};
 use crate::declaration::{Declaration, RoleScope};
 use crate::run::Run;
 
@@ -18,7 +18,7 @@ pub async fn ovn_central_add(run: Run, input: OvnCentralAdd) -> WorkflowResult<C
         add: Some(input.node.clone()),
         add_first: false,
     };
-    let mut central = Central::preflight(&run, &input.terms, change).await?;
+    let mut central = Central::preflight(&run, &input.settings, change).await?;
     central.approve_new_node_selector_if_needed().await?;
     let new = central.joining(&input.node)?;
     let is_stale = central.has_stale_files(&new).await?;
@@ -73,8 +73,12 @@ impl Central<'_> {
 pub struct OvnCentralAdd {
     /// The node that joins.
     pub node: NodeName,
-    #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
-    pub terms: CentralTerms,
+    #[serde(
+        rename = "terms",
+        default,
+        skip_serializing_if = "CentralSettings::is_default"
+    )]
+    pub settings: CentralSettings,
 }
 
 pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
@@ -83,6 +87,6 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
     summary: "add a node to Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
-    options: |input| Ok(input.to::<OvnCentralAdd>()?.terms.into()),
+    options: |input| Ok(input.to::<OvnCentralAdd>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_add),
 };

@@ -15,7 +15,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
 use super::clients::list_clients;
-use super::{CentralChanged, CentralTerms, Pins, UNFINISHED_KEY};
+use super::{CentralChanged, CentralSettings, Pins, UNFINISHED_KEY};
 use crate::run::{Disruption, Run, Step};
 
 /// P90 for a member to leave or join.
@@ -27,7 +27,7 @@ const OVS_POD_P90: Duration = Duration::from_secs(60);
 /// ovn-central, as one run has found and changed it.
 pub(super) struct Central<'a> {
     pub(super) run: &'a Run,
-    pub(super) terms: &'a CentralTerms,
+    pub(super) settings: &'a CentralSettings,
     pub(super) found: CentralReport,
     pub(super) placement: MemberPlacement,
     /// The current members.
@@ -46,15 +46,15 @@ impl<'a> Central<'a> {
     /// Runs all checks before any change.
     pub(super) async fn preflight(
         run: &'a Run,
-        terms: &'a CentralTerms,
+        settings: &'a CentralSettings,
         wanted: CheckCentral,
     ) -> WorkflowResult<Self> {
-        let found = refuse_blockers(run, terms, &wanted).await?;
+        let found = refuse_blockers(run, settings, &wanted).await?;
         let node_ips = found.central.node_ips.clone();
         let installation = found.installation.as_ref();
         Ok(Self {
             run,
-            terms,
+            settings,
             checked_at: run.now(),
             clients: list_clients(run, &found).await?,
             placement: installation
@@ -72,7 +72,7 @@ impl<'a> Central<'a> {
     /// approval, so the checks run again.
     pub(super) async fn await_window_and_repeat_preflight(&mut self) -> WorkflowResult<()> {
         let change = self.in_window().checking(|_| self.check_again());
-        let latest_start = match self.terms.windows {
+        let latest_start = match self.settings.windows {
             Some(_) => change.ready().await?,
             None => change
                 .ready_since(None, self.checked_at)
@@ -115,7 +115,7 @@ impl<'a> Central<'a> {
         let changes = u32::from(remove.is_some()) + u32::from(add.is_some());
         let needs = self.needs_per_change() * (changes - self.changes_made);
         let change = self.run.disruption(UNFINISHED_KEY, what);
-        change.within(self.terms.windows.as_ref(), needs)
+        change.within(self.settings.windows.as_ref(), needs)
     }
 
     fn needs_per_change(&self) -> Duration {
@@ -124,7 +124,7 @@ impl<'a> Central<'a> {
     }
 
     async fn check_again(&self) -> WorkflowResult<()> {
-        let now = refuse_blockers(self.run, self.terms, &self.wanted).await?;
+        let now = refuse_blockers(self.run, self.settings, &self.wanted).await?;
         let leaving = |report: &CentralReport| {
             let each: Vec<String> = report.all_leaving().map(Leaving::describe).collect();
             each.join(", ")
@@ -262,16 +262,16 @@ impl<'a> Central<'a> {
 /// Also stops at any difference from the plan.
 async fn refuse_blockers(
     run: &Run,
-    terms: &CentralTerms,
+    settings: &CentralSettings,
     wanted: &CheckCentral,
 ) -> WorkflowResult<CentralReport> {
     run.status("checking ovn-central before anything is changed");
     let report = run.step(wanted.clone()).await?;
-    let mut blockers = report.findings().blockers(&terms.accepted_checks);
+    let mut blockers = report.findings().blockers(&settings.accepted_checks);
     if run.patched("interference") {
         let namespace = report.namespace();
         let found = run.step(FindCentralInterference { namespace }).await?;
-        blockers.extend(found.blockers(&terms.accepted_checks));
+        blockers.extend(found.blockers(&settings.accepted_checks));
     }
     if !blockers.is_empty() {
         return Err(WorkflowError::Failed(format!(
@@ -279,7 +279,7 @@ async fn refuse_blockers(
             blockers.join("\n")
         )));
     }
-    let moved = terms
+    let moved = settings
         .planned
         .as_ref()
         .map(|planned| planned.moved(&Pins::of(&report)))

@@ -39,8 +39,8 @@ impl Central<'_> {
         if found.stale.is_empty() {
             return Ok(false);
         }
-        if self.terms.move_stale {
-            if self.terms.windows.is_some() && run.patched("window-before-first-change") {
+        if self.settings.move_stale {
+            if self.settings.windows.is_some() && run.patched("window-before-first-change") {
                 return Ok(true);
             }
             return self.move_files_aside(host).await.map(|()| false);
@@ -115,7 +115,7 @@ impl Central<'_> {
 
     fn access(&self) -> HostAccess {
         let image = self.found.central.image.clone();
-        (self.terms.access.clone()).unwrap_or(HostAccess::Pod { image })
+        (self.settings.access.clone()).unwrap_or(HostAccess::Pod { image })
     }
 
     fn directory(&self) -> Option<DatabaseDirectory> {

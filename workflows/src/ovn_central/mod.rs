@@ -9,7 +9,7 @@ mod disks;
 mod placement;
 mod remove;
 mod replace;
-mod terms;
+mod settings;
 
 use std::net::IpAddr;
 
@@ -21,7 +21,7 @@ pub(crate) use remove::OVN_CENTRAL_REMOVE;
 pub use remove::{OvnCentralRemove, ovn_central_remove};
 pub(crate) use replace::OVN_CENTRAL_REPLACE;
 pub use replace::{OvnCentralReplace, ovn_central_replace};
-pub use terms::{CentralTerms, Pins};
+pub use settings::{CentralSettings, Pins};
 
 use crate::declaration::{Activities, cards};
 

@@ -12,7 +12,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
-use super::{CentralChanged, CentralTerms};
+use super::{CentralChanged, CentralSettings};
 use crate::declaration::{Declaration, RoleScope};
 use crate::run::{Disruption, Run};
 
@@ -26,7 +26,7 @@ pub async fn ovn_central_remove(
         add: None,
         add_first: false,
     };
-    let mut central = Central::preflight(&run, &input.terms, change).await?;
+    let mut central = Central::preflight(&run, &input.settings, change).await?;
     central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
     central.approve_removal(&old).await?;
@@ -148,8 +148,12 @@ impl Central<'_> {
 pub struct OvnCentralRemove {
     /// The leaving node, or the member's address if its node is gone.
     pub node: NodeName,
-    #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
-    pub terms: CentralTerms,
+    #[serde(
+        rename = "terms",
+        default,
+        skip_serializing_if = "CentralSettings::is_default"
+    )]
+    pub settings: CentralSettings,
 }
 
 pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
@@ -158,7 +162,7 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     summary: "remove a node from Kube-OVN's ovn-central, in both databases",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
-    options: |input| Ok(input.to::<OvnCentralRemove>()?.terms.into()),
+    options: |input| Ok(input.to::<OvnCentralRemove>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };
 

@@ -7,7 +7,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::central::Central;
-use super::{CentralChanged, CentralTerms};
+use super::{CentralChanged, CentralSettings};
 use crate::declaration::{Declaration, RoleScope};
 use crate::run::Run;
 
@@ -16,7 +16,7 @@ pub async fn ovn_central_replace(
     run: Run,
     input: OvnCentralReplace,
 ) -> WorkflowResult<CentralChanged> {
-    let mut central = Central::preflight(&run, &input.terms, input.change()?).await?;
+    let mut central = Central::preflight(&run, &input.settings, input.change()?).await?;
     central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
     let new = central.joining(&input.with)?;
@@ -53,8 +53,12 @@ pub struct OvnCentralReplace {
     /// below three members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub add_first: bool,
-    #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
-    pub terms: CentralTerms,
+    #[serde(
+        rename = "terms",
+        default,
+        skip_serializing_if = "CentralSettings::is_default"
+    )]
+    pub settings: CentralSettings,
 }
 
 pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
@@ -63,7 +67,7 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     summary: "replace a node of Kube-OVN's ovn-central",
     activities: &[super::ACTIVITIES],
     scope: RoleScope::KubeOvn,
-    options: |input| Ok(input.to::<OvnCentralReplace>()?.terms.into()),
+    options: |input| Ok(input.to::<OvnCentralReplace>()?.settings.into()),
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };
 

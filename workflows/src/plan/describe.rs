@@ -71,9 +71,9 @@ fn blockers(sources: &PlanSources<'_>) -> Vec<String> {
 /// A schedule that passes `--pause-days`, or a deadline. A run that only finishes paused pools is
 /// the way out of a deadline, so that does not block it.
 fn paused_too_long(sources: &PlanSources<'_>) -> Option<String> {
-    let pause = pause(&sources.draft.dry_run.deeds)?;
+    let pause = pause(sources.draft.steps())?;
     let checks: Preflight = activities::<Preflight>(sources).next()?.input.to().ok()?;
-    let now = sources.draft.dry_run.deeds.first()?.begins;
+    let now = sources.draft.steps().first()?.begins;
     let length = pause.end.since(pause.start);
     let has_hops = activities::<AwaitControlPlane>(sources).next().is_some();
     let limit = if length.as_secs() > u64::from(checks.pause_days) * 24 * 3600 {
@@ -126,8 +126,8 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
-    let in_rounds = sources.draft.options.terms.rounds;
-    warnings.extend(long_pause(&sources.draft.dry_run.deeds, in_rounds));
+    let in_rounds = sources.draft.options.settings.rounds;
+    warnings.extend(long_pause(sources.draft.steps(), in_rounds));
     each_once(warnings)
 }
 
@@ -174,7 +174,7 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
 
 /// Deadlines that get too close before the run's expected end.
 fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
-    let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else {
+    let Some(over) = sources.draft.steps().last().map(|timed| timed.ends) else {
         return Vec::new();
     };
     from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
@@ -207,14 +207,14 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
                 ),
                 format!("edges read from {}", target.source),
             ];
-            let told =
+            let describe =
                 |risk: &Risk| format!("risk {}, {}: {}", risk.name, risk.standing(), risk.message);
-            lines.extend(target.risks.iter().map(told));
+            lines.extend(target.risks.iter().map(describe));
             lines
         },
     ));
-    let reported = sources.draft.findings.facts.iter();
-    facts.extend(reported.map(|(label, text)| format!("{label}: {text}")));
+    let found = sources.draft.findings.facts.iter();
+    facts.extend(found.map(|(label, text)| format!("{label}: {text}")));
     facts.extend(sources.draft.central.iter().flat_map(of_central));
     facts.extend(sources.draft.adoption.iter().flat_map(of_adoption));
     match &sources.draft.migration {
@@ -349,8 +349,8 @@ const UNFINISHED_KEY: [&str; 3] = [
 ];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
-    let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| {
-        let DryRunStep::Hold { key, text } = &deed.what else {
+    let held = sources.draft.steps().iter().filter_map(|timed| {
+        let DryRunStep::Hold { key, text } = &timed.what else {
             return None;
         };
         // An unfinished change stays pending; it is not reverted.
@@ -362,7 +362,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
     held.extend(each_once(of_hooks));
     let options = &sources.draft.options;
     // These pause the same health checks for each disruptive step.
-    if options.hosted.is_some() || options.terms.rounds {
+    if options.hosted.is_some() || options.settings.rounds {
         return each_once(held);
     }
     held
@@ -371,14 +371,8 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
 fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     let mut steps: Vec<PlannedStep> = Vec::new();
-    for (deed, spread) in sources
-        .draft
-        .dry_run
-        .deeds
-        .iter()
-        .zip(&sources.draft.spreads)
-    {
-        match &deed.what {
+    for (timed, spread) in sources.draft.steps().iter().zip(&sources.draft.spreads) {
+        match &timed.what {
             // An approaching deadline is a warning, not a step.
             DryRunStep::Gate { gate, .. } if gate.starts_with("deadline-") => {}
             DryRunStep::Gate { gate, .. } => steps.push(PlannedStep {
@@ -388,13 +382,13 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 requests: Vec::new(),
                 p50_seconds: 0,
                 p90_seconds: 0,
-                expected_at: Some(deed.begins),
+                expected_at: Some(timed.begins),
             }),
             DryRunStep::Activity {
                 asked,
                 result: Ok(output),
             } if is::<FindWindow>(asked) => {
-                let wait = wait_for_window(deed.begins, asked, output);
+                let wait = wait_for_window(timed.begins, asked, output);
                 // A step that waited is placed once more when its window opens.
                 steps.extend(
                     wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)),
@@ -412,7 +406,7 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 requests: requests(sources, asked),
                 p50_seconds: spread.p50_seconds,
                 p90_seconds: spread.p90_seconds,
-                expected_at: Some(deed.begins),
+                expected_at: Some(timed.begins),
             }),
             DryRunStep::Activity { .. }
             | DryRunStep::Sleep

@@ -9,7 +9,7 @@ use windlass_engine::Timestamp;
 
 use super::PlacedStep;
 use crate::run::ROUND_CHECKS;
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 /// From the opening of a pool to the choice of its nodes.
 const CHOICE: Duration = Duration::from_secs(15);
@@ -31,10 +31,15 @@ pub struct Nights {
 }
 
 impl Nights {
-    pub(super) fn of(terms: &Terms, pool: PoolState, begins: Timestamp, has_rhel: bool) -> Self {
-        let round = Duration::from_secs(terms.estimates().node.p50_seconds) + CHOICE;
+    pub(super) fn of(
+        settings: &UpdateSettings,
+        pool: PoolState,
+        begins: Timestamp,
+        has_rhel: bool,
+    ) -> Self {
+        let round = Duration::from_secs(settings.estimates().node.p50_seconds) + CHOICE;
         let needs =
-            terms.round_needs(pool.nodes, &[]) + terms.playbook_needs() * u32::from(has_rhel);
+            settings.round_needs(pool.nodes, &[]) + settings.playbook_needs() * u32::from(has_rhel);
         let slots = at_once(pool.nodes, &pool.max_unavailable);
         let mut left = pool.nodes;
         let mut nights = Self {
@@ -46,7 +51,7 @@ impl Nights {
             refusal: None,
         };
         let mut from = begins;
-        while let Some(calendar) = terms.windows.as_ref().filter(|_| left > 0) {
+        while let Some(calendar) = settings.windows.as_ref().filter(|_| left > 0) {
             let placement = match calendar.place(from, needs + ROUND_CHECKS) {
                 Ok(placement) => Placement {
                     latest_start: placement.latest_start.plus(ROUND_CHECKS),
@@ -81,7 +86,7 @@ impl Nights {
 
     /// For a pool that needs several windows: the lowest `maxUnavailable` that saves the most of
     /// them, among those that are `allowed`.
-    pub(super) fn advice(&self, terms: &Terms, allowed: u32) -> Option<String> {
+    pub(super) fn advice(&self, settings: &UpdateSettings, allowed: u32) -> Option<String> {
         let PoolState { name, .. } = &self.pool;
         let planned = Some(self.windows.len()).filter(|count| *count > 1)?;
         let with = |value: u32| {
@@ -90,7 +95,7 @@ impl Nights {
                 ..self.pool.clone()
             };
             (
-                Self::of(terms, pool, self.begins, self.has_rhel)
+                Self::of(settings, pool, self.begins, self.has_rhel)
                     .windows
                     .len(),
                 value,

@@ -21,7 +21,7 @@ use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::dry_run::{
-    ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, dry_run,
+    ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, TimedStep, dry_run,
 };
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
@@ -31,7 +31,7 @@ use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
 use crate::roles::{check_hosted_steps, check_writes};
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 /// A dry run and its findings.
 pub struct Draft {
@@ -56,6 +56,13 @@ pub struct Draft {
     pub nights: Vec<Nights>,
     /// How many of the writes the API server accepted; see [`Draft::ask_server`].
     pub server_answer: Option<String>,
+}
+
+impl Draft {
+    /// The predicted steps, in order.
+    pub fn steps(&self) -> &[TimedStep] {
+        &self.dry_run.deeds
+    }
 }
 
 /// Why planning failed.
@@ -91,7 +98,7 @@ pub async fn draft(
                 .and_then(|input| input.reboot_interval_seconds)
                 .unwrap_or(0),
         },
-        terms: &options.terms,
+        settings: &options.settings,
         pools: Vec::new(),
         nights: Vec::new(),
         waves: None,
@@ -102,7 +109,7 @@ pub async fn draft(
     };
     let dry_run = dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?;
     let mut spreads = std::mem::take(&mut oracle.spreads).into_iter();
-    let of_step = |deed: &DryRunStep| match deed {
+    let of_step = |step: &DryRunStep| match step {
         DryRunStep::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
         DryRunStep::Gate { .. }
         | DryRunStep::Sleep
@@ -112,7 +119,7 @@ pub async fn draft(
     let spreads = dry_run
         .deeds
         .iter()
-        .map(|deed| &deed.what)
+        .map(|timed| &timed.what)
         .map(of_step)
         .collect();
     let PlanOracle {
@@ -155,7 +162,7 @@ struct PlanOracle<'a> {
     /// The activities that the run has asked for so far.
     asked: BTreeMap<&'static str, Card>,
     state: PlanState,
-    terms: &'a Terms,
+    settings: &'a UpdateSettings,
     pools: Vec<PoolState>,
     nights: Vec<Nights>,
     waves: Option<Waves>,
@@ -224,7 +231,7 @@ impl PlanOracle<'_> {
         let pool = pools.find(|pool| pool.name == wait.seen.pool)?;
         let waves = self.waves.as_ref().map_or(&[][..], |it| &it.waves);
         let has_rhel = (self.rhel.iter()).any(|it| *it.pool_among(waves) == pool.name);
-        let nights = Nights::of(self.terms, pool.clone(), now, has_rhel);
+        let nights = Nights::of(self.settings, pool.clone(), now, has_rhel);
         let takes = nights.ends.since(now);
         self.nights.push(nights);
         let result = to_json(&PoolProgress {
@@ -299,7 +306,7 @@ impl PlanOracle<'_> {
             self.waves = Some(from_json(&output)?);
         } else if is::<ListPools>(asked) {
             let pools = with_waves(from_json(&output)?, self.waves.as_ref());
-            self.pools = self.terms.resized(pools);
+            self.pools = self.settings.resized(pools);
             self.state.pools = rollouts(&self.estimates, &self.pools);
             output = to_json(&self.pools)?;
         }

@@ -129,7 +129,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let ways = methods::compare(sources, p50_seconds);
     let mut closes: Vec<_> = (plan.placements.iter().map(|it| it.placement.window.ends)).collect();
     closes.dedup();
-    let paused = pause(&sources.draft.dry_run.deeds).filter(|_| plan.calendar.is_some());
+    let paused = pause(sources.draft.steps()).filter(|_| plan.calendar.is_some());
     let outline = Outline {
         windows: closes.len() as u64,
         paused_seconds: paused.map_or(0, |pause| pause.end.since(pause.start).as_secs()),
@@ -145,7 +145,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         approvals: plan.gates().len(),
         p50_seconds,
         p90_seconds,
-        ends: sources.draft.dry_run.deeds.last().map(|deed| deed.ends),
+        ends: sources.draft.steps().last().map(|timed| timed.ends),
         canaries,
         facts: [
             facts(sources, path.as_ref(), target.as_ref()),
@@ -188,14 +188,9 @@ fn updated_to(asked: &ActivityRequest) -> Option<String> {
 
 /// Step time only, excluding waits for windows.
 fn work(sources: &PlanSources<'_>) -> (u64, u64) {
-    let deeds = sources
-        .draft
-        .dry_run
-        .deeds
-        .iter()
-        .zip(&sources.draft.spreads);
-    let steps = deeds.filter(
-        |(deed, _)| matches!(&deed.what, DryRunStep::Activity { asked, .. } if is_step(asked)),
+    let predicted = sources.draft.steps().iter().zip(&sources.draft.spreads);
+    let steps = predicted.filter(
+        |(timed, _)| matches!(&timed.what, DryRunStep::Activity { asked, .. } if is_step(asked)),
     );
     steps.fold((0, 0), |(p50, p90), (_, spread)| {
         (p50 + spread.p50_seconds, p90 + spread.p90_seconds)
@@ -285,7 +280,7 @@ fn facts(
             .get(nights.pool.name.as_str())?;
         Some((
             "faster",
-            nights.advice(&sources.draft.options.terms, *allowed)?,
+            nights.advice(&sources.draft.options.settings, *allowed)?,
         ))
     }));
     facts.extend(
@@ -413,7 +408,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
                             .to()
                             .is_ok_and(|it: SetMaxUnavailable| it.value.is_none())
                             && is::<SetMaxUnavailable>(asked)
-                        || sources.draft.options.terms.rounds
+                        || sources.draft.options.settings.rounds
                             && (is::<ResumeHealthCheck>(asked)
                                 || is::<ResumeNodeHealthCheck>(asked))
                 })

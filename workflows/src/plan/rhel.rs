@@ -29,8 +29,8 @@ pub(super) fn fact(sources: &PlanSources<'_>) -> Option<(&'static str, String)> 
 }
 
 pub(super) fn warning(sources: &PlanSources<'_>) -> Option<String> {
-    let terms = sources.draft.options.terms.rhel.as_ref()?;
-    let who = match terms.inventory {
+    let settings = sources.draft.options.settings.rhel.as_ref()?;
+    let who = match settings.inventory {
         Some(_) => "It has no terminal, so a hook that prompts is skipped",
         None => "A gate asks you to run it; with --rhel-inventory FILE the run does",
     };

@@ -356,11 +356,11 @@ mod tests {
     #[test]
     fn options_are_what_people_have_chosen() {
         let digest = |by: &str, hop: u32, source: &str, days: u32| {
-            let terms = json!({
+            let settings = json!({
                 "estimates": {"hop": {"p50_seconds": hop}, "source": [source]},
                 "accepted_checks": [{"check": "pools", "by": by}],
             });
-            let input = json!({"pause_days": days, "planned": by, "terms": terms});
+            let input = json!({"pause_days": days, "planned": by, "terms": settings});
             digest_of_options(&Json::of(&input).unwrap())
         };
         let given = "control plane: as given with --expect-hop";

@@ -48,8 +48,8 @@ pub(super) fn results<A: Activity>(dry_run: &DryRun) -> impl Iterator<Item = A::
 pub(super) fn predicted(
     dry_run: &DryRun,
 ) -> impl Iterator<Item = (&ActivityRequest, &Result<Json, ActivityError>)> {
-    dry_run.deeds.iter().filter_map(|deed| {
-        let DryRunStep::Activity { asked, result } = &deed.what else {
+    dry_run.deeds.iter().filter_map(|timed| {
+        let DryRunStep::Activity { asked, result } = &timed.what else {
             return None;
         };
         Some((asked, result))
@@ -59,10 +59,10 @@ pub(super) fn predicted(
 /// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is
 /// healthy.
 pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
-    let deeds = &sources.draft.dry_run.deeds;
+    let steps = sources.draft.steps();
     let at = |name: &str| {
-        let is = |deed: &DryRunStep| matches!(deed, DryRunStep::Activity { asked, .. } if asked.activity == name);
-        deeds.iter().position(|deed| is(&deed.what))
+        let is = |step: &DryRunStep| matches!(step, DryRunStep::Activity { asked, .. } if asked.activity == name);
+        steps.iter().position(|timed| is(&timed.what))
     };
     let from = at(SwitchPlugin::NAME.as_str())?;
     let to = at(AwaitReboots::NAME.as_str())?;

@@ -42,19 +42,19 @@ pub(super) fn wait_for_window(
 const LONG: Duration = Duration::from_secs(24 * 3600);
 
 /// From the pause of the first pool until the last one is unpaused.
-pub(super) fn pause(deeds: &[TimedStep]) -> Option<Range<Timestamp>> {
-    let paused = deeds.iter().find(
-        |deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()),
+pub(super) fn pause(steps: &[TimedStep]) -> Option<Range<Timestamp>> {
+    let paused = steps.iter().find(
+        |timed| matches!(&timed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()),
     )?;
-    let released = deeds.iter().rfind(
-        |deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()),
+    let released = steps.iter().rfind(
+        |timed| matches!(&timed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()),
     )?;
     Some(paused.begins..released.begins)
 }
 
 /// A note that pools stay paused between windows, and why.
-pub(super) fn long_pause(deeds: &[TimedStep], in_rounds: bool) -> Option<String> {
-    let length = pause(deeds).map(|pause| pause.end.since(pause.start))?;
+pub(super) fn long_pause(steps: &[TimedStep], in_rounds: bool) -> Option<String> {
+    let length = pause(steps).map(|pause| pause.end.since(pause.start))?;
     let checks = if in_rounds {
         ""
     } else {
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn only_multi_day_pauses_are_mentioned() {
         let at = |hours: i64| Timestamp::from_micros(hours * 3_600_000_000);
-        let deed = |hours: i64, what: DryRunStep| TimedStep {
+        let timed = |hours: i64, what: DryRunStep| TimedStep {
             what,
             begins: at(hours),
             ends: at(hours),
@@ -87,30 +87,30 @@ mod tests {
             text: String::new(),
         };
         let check = |until: i64, expect: Option<&str>| {
-            let deeds = [
-                deed(0, hold("machine-health-check/workers/paused")),
-                deed(50, hold("pool/infra/paused")),
-                deed(50, hold("pool/worker/paused")),
-                deed(
+            let steps = [
+                timed(0, hold("machine-health-check/workers/paused")),
+                timed(50, hold("pool/infra/paused")),
+                timed(50, hold("pool/worker/paused")),
+                timed(
                     51,
                     DryRunStep::GiveBack {
                         key: "pool/infra/paused".to_owned(),
                     },
                 ),
-                deed(
+                timed(
                     until,
                     DryRunStep::GiveBack {
                         key: "pool/worker/paused".to_owned(),
                     },
                 ),
-                deed(
+                timed(
                     900,
                     DryRunStep::GiveBack {
                         key: "machine-health-check/workers/paused".to_owned(),
                     },
                 ),
             ];
-            let warning = long_pause(&deeds, true);
+            let warning = long_pause(&steps, true);
             assert_eq!(
                 warning
                     .as_deref()

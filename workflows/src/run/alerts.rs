@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use windlass_activities::alerts::{
-    AlertTerms, AlertsSeen, Baseline, FindAlerts, FindBlockingAlerts, FindNewAlerts, NOT_CHECKED,
-    SilenceAlerts, SilenceGoal,
+    AlertSettings, AlertsSeen, Baseline, FindAlerts, FindBlockingAlerts, FindNewAlerts,
+    NOT_CHECKED, SilenceAlerts, SilenceGoal,
 };
 use windlass_activities::card::ClusterActivity;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
@@ -48,12 +48,13 @@ pub(super) struct AlertState {
 impl Run {
     /// The last of the checks before the disruption `name`.
     pub(super) async fn check_alerts(&self, name: &str) -> WorkflowResult<()> {
-        let Some(terms) = self.extras.alerts.clone() else {
+        let Some(settings) = self.extras.alerts.clone() else {
             return Ok(());
         };
         let was_checked = std::mem::replace(&mut self.state().alerts.is_checked, true);
-        if !was_checked && (terms.reads() || terms.silence.is_some()) {
-            self.step_or_warn(FindAlerts { terms }, not_checked).await?;
+        if !was_checked && (settings.reads() || settings.silence.is_some()) {
+            self.step_or_warn(FindAlerts { settings }, not_checked)
+                .await?;
         }
         let mut settles = self.state().alerts.has_disturbed;
         while let Some(find) = self.find_blocking(name, settles) {
@@ -96,10 +97,10 @@ impl Run {
         stage: &Stage,
         close: Option<Timestamp>,
     ) -> WorkflowResult<()> {
-        let Some(terms) = &self.extras.alerts else {
+        let Some(settings) = &self.extras.alerts else {
             return Ok(());
         };
-        if terms.reads() {
+        if settings.reads() {
             self.take_baseline(&stage.name).await?;
         }
         let Some(end) = self.silence(SilenceGoal::End) else {
@@ -150,7 +151,7 @@ impl Run {
 
     fn find_blocking(&self, name: &str, settles: bool) -> Option<FindBlockingAlerts> {
         Some(FindBlockingAlerts {
-            terms: self.extras.alerts.clone().filter(AlertTerms::blocks)?,
+            settings: self.extras.alerts.clone().filter(AlertSettings::blocks)?,
             approved: self.approved_alerts(name),
             settles,
         })

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use windlass_activities::backup::{
-    AwaitEtcdBackup, BACKUP_FAILED, BackupHost, BackupTerms, CopyEtcdBackup, FindBackupHost,
+    AwaitEtcdBackup, BACKUP_FAILED, BackupHost, BackupSettings, CopyEtcdBackup, FindBackupHost,
     FindBackupProblems, RemoveBackupScratch, SCRATCH, StartEtcdBackup, UploadEtcdBackup,
 };
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
@@ -33,11 +33,17 @@ const HOLDS: Duration = Duration::from_secs(2 * 3600);
 const SLOW_HOLDS: Duration = Duration::from_secs(26 * 3600);
 
 /// Refuses a run that could not take or keep its backups.
-pub(crate) async fn check_backup(run: &Run, terms: Option<&BackupTerms>) -> WorkflowResult<()> {
-    let Some(terms) = terms.cloned() else {
+pub(crate) async fn check_backup(
+    run: &Run,
+    settings: Option<&BackupSettings>,
+) -> WorkflowResult<()> {
+    let Some(settings) = settings.cloned() else {
         return Ok(());
     };
-    let blockers = run.step(FindBackupProblems { terms }).await?.blockers(&[]);
+    let blockers = run
+        .step(FindBackupProblems { settings })
+        .await?
+        .blockers(&[]);
     if blockers.is_empty() {
         return Ok(());
     }
@@ -47,19 +53,23 @@ pub(crate) async fn check_backup(run: &Run, terms: Option<&BackupTerms>) -> Work
 /// Takes a backup, and names it on any ending of the run. `occasion` is like `before hop-1`.
 pub(crate) async fn back_up_etcd(
     run: &Run,
-    terms: &BackupTerms,
+    settings: &BackupSettings,
     occasion: &str,
 ) -> WorkflowResult<()> {
-    timed_backup(run, terms, occasion).await.map(drop)
+    timed_backup(run, settings, occasion).await.map(drop)
 }
 
 /// Returns how long the try that succeeded took.
-async fn timed_backup(run: &Run, terms: &BackupTerms, occasion: &str) -> WorkflowResult<Duration> {
+async fn timed_backup(
+    run: &Run,
+    settings: &BackupSettings,
+    occasion: &str,
+) -> WorkflowResult<Duration> {
     run.status(format!("backing up etcd {occasion}"));
     let name = format!("{KEY}-{}", occasion.replace(' ', "-"));
     let line = run.retry_or_ask(&name, |_| async {
         let began = run.now();
-        let line = on_some_host(run, terms, occasion).await?;
+        let line = on_some_host(run, settings, occasion).await?;
         Ok((line, run.now().since(began)))
     });
     let (line, took) = Box::pin(line).await?;
@@ -68,11 +78,15 @@ async fn timed_backup(run: &Run, terms: &BackupTerms, occasion: &str) -> Workflo
     Ok(took)
 }
 
-async fn on_some_host(run: &Run, terms: &BackupTerms, occasion: &str) -> WorkflowResult<String> {
+async fn on_some_host(
+    run: &Run,
+    settings: &BackupSettings,
+    occasion: &str,
+) -> WorkflowResult<String> {
     let mut failed = Vec::new();
     loop {
         let find = FindBackupHost {
-            access: terms.access.clone(),
+            access: settings.access.clone(),
             failed: failed.clone(),
         };
         let host = run.step(find).fail_when_exhausted().await?;
@@ -83,14 +97,14 @@ async fn on_some_host(run: &Run, terms: &BackupTerms, occasion: &str) -> Workflo
         );
         let remove = RemoveBackupScratch {
             host: host.clone(),
-            terms: terms.clone(),
+            settings: settings.clone(),
         };
         let key = format!("{KEY}/{node}");
         run.change(Change::new(&key, text, Rank::Scratch), |run| async move {
             run.step(remove).fail_when_exhausted().await?;
             Ok(Reverted::Done)
         })?;
-        let outcome = match take_and_copy(run, terms, &host, occasion).await {
+        let outcome = match take_and_copy(run, settings, &host, occasion).await {
             outcome @ (Ok(_) | Err(WorkflowError::Activity { .. })) => outcome,
             Err(ending) => return Err(ending),
         };
@@ -110,7 +124,7 @@ async fn on_some_host(run: &Run, terms: &BackupTerms, occasion: &str) -> Workflo
 
 async fn take_and_copy(
     run: &Run,
-    terms: &BackupTerms,
+    settings: &BackupSettings,
     host: &BackupHost,
     occasion: &str,
 ) -> WorkflowResult<String> {
@@ -126,15 +140,15 @@ async fn take_and_copy(
     let copy = CopyEtcdBackup {
         host: host.clone(),
         backup: backup.clone(),
-        terms: terms.clone(),
+        settings: settings.clone(),
     };
     let mut place = run.step(copy.clone()).fail_when_exhausted().await?;
-    if let Some(program) = terms.upload.clone() {
-        let on_disk = terms
+    if let Some(program) = settings.upload.clone() {
+        let on_disk = settings
             .dir
             .as_ref()
             .map(|_| backup.describe(host.node(), &place));
-        let kept = terms.dir.as_ref().map_or(&backup.name, |_| &place);
+        let kept = settings.dir.as_ref().map_or(&backup.name, |_| &place);
         place = format!("{kept}, uploaded with {program}");
         let upload = UploadEtcdBackup { copy, program };
         let uploaded = run.step(upload).fail_when_exhausted().await;
@@ -160,8 +174,8 @@ impl Update<'_> {
     /// Takes the hop's backup, unless it has a recent one. A hop that slips to another window gets
     /// another, unless backups are what makes it slip.
     pub(super) async fn back_up_before(&self, name: &str, last: &LastBackup) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
-        let Some(backup) = &terms.etcd_backup else {
+        let Self { run, settings, .. } = *self;
+        let Some(backup) = &settings.etcd_backup else {
             return Ok(());
         };
         let last = || last.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -182,7 +196,7 @@ impl Update<'_> {
             return Ok(());
         }
         let took = timed_backup(run, backup, &format!("before {name}")).await?;
-        let is_slow = terms.windows.is_some() && took > backup.needs();
+        let is_slow = settings.windows.is_some() && took > backup.needs();
         *last() = Taken {
             ended_at: Some(run.now()),
             slow: taken.slow + u32::from(is_slow),

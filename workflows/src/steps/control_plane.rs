@@ -57,9 +57,9 @@ impl Update<'_> {
         &self,
         hop: &Hop,
     ) -> WorkflowResult<Option<FirstHop>> {
-        let Self { run, terms, .. } = *self;
+        let Self { run, settings, .. } = *self;
         // Runs from before this rule pause the pools at once and wait for the window afterwards.
-        if terms.windows.is_none() || !run.patched("window-before-first-change") {
+        if settings.windows.is_none() || !run.patched("window-before-first-change") {
             return Ok(None);
         }
         let name = "hop-1";
@@ -164,10 +164,10 @@ impl Update<'_> {
 
     fn hop(&self, name: &str, release: &Release, before: Duration) -> Disruption<'_> {
         let what = format!("update the control plane to {}", release.title());
-        let needs = Duration::from_secs(self.terms.estimates().hop.p90_seconds);
+        let needs = Duration::from_secs(self.settings.estimates().hop.p90_seconds);
         let hop = self.run.disruption(name, what).of_kind(StageKind::Hop);
-        let hop = hop.with_lead(self.terms.hop_lead());
-        hop.within(self.terms.windows.as_ref(), needs + before)
+        let hop = hop.with_lead(self.settings.hop_lead());
+        hop.within(self.settings.windows.as_ref(), needs + before)
     }
 
     /// The release is offered, and the cluster has its credentials and acknowledgements.
@@ -184,7 +184,7 @@ impl Update<'_> {
                 channel: channel.clone(),
                 offers: hop.release.clone(),
                 minor: is_unpinned.then_some(hop.minor),
-                accepted_risks: self.terms.accepted_risks.clone(),
+                accepted_risks: self.settings.accepted_risks.clone(),
             };
             run.step(wait).or_ask(format!("{name}-offered")).await?;
         }
@@ -218,7 +218,7 @@ impl Update<'_> {
         let mut request = run.step(RequestUpdate {
             release: release.clone(),
             seen,
-            accepted_risks: self.terms.accepted_risks.clone(),
+            accepted_risks: self.settings.accepted_risks.clone(),
         });
         if is_new {
             let release = release.clone();
@@ -259,7 +259,7 @@ impl Update<'_> {
         }
         let resolve = ResolveHop {
             minor: hop.minor,
-            accept_risks: self.terms.accepted_risks.clone(),
+            accept_risks: self.settings.accepted_risks.clone(),
         };
         self.run
             .step(resolve)
@@ -276,7 +276,7 @@ impl Update<'_> {
         name: &str,
         release: &Release,
     ) -> WorkflowResult<Option<String>> {
-        match &self.terms.credentials {
+        match &self.settings.credentials {
             Some(spec) => credentials::confirm(self.run, name, release, spec).await,
             None => Ok(None),
         }
@@ -298,10 +298,10 @@ impl Update<'_> {
     }
 
     async fn check_risks(&self, name: &str, release: &Release) -> WorkflowResult<()> {
-        if !self.terms.accepted_risks.is_empty() && !self.by_digest {
+        if !self.settings.accepted_risks.is_empty() && !self.by_digest {
             let check = CheckRisks {
                 release: release.clone(),
-                accepted: self.terms.accepted_risks.clone(),
+                accepted: self.settings.accepted_risks.clone(),
             };
             self.run.step(check).or_ask(format!("{name}-risks")).await?;
         }
@@ -310,13 +310,13 @@ impl Update<'_> {
 
     /// A person updates the layered products after each hop, before the next starts.
     async fn await_layered_products(&self, number: usize, release: &Release) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
-        if terms.layered.is_empty() {
+        let Self { run, settings, .. } = *self;
+        if settings.layered.is_empty() {
             return Ok(());
         }
         let gate = format!("layered-hop-{number}");
         let find = FindLayeredBehind {
-            products: terms.layered.clone(),
+            products: settings.layered.clone(),
             minor: Minor::of(&release.version),
             next: (self.operators.forecast.slots.get(number)).and_then(|slot| slot.next),
         };
@@ -329,7 +329,7 @@ impl Update<'_> {
              {}.\nApprove once they report that they are updated and healthy: the run then \
              continues. Rejecting ends it, with the pools still paused.",
             release.title(),
-            terms.layered.join(", ")
+            settings.layered.join(", ")
         );
         run.ask_with_news(&gate, question, &behind).await?;
         if !run.patched_onward("layered-answers-are-checked") {

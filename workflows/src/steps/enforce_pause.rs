@@ -20,7 +20,7 @@ impl Update<'_> {
         let pools = keys.iter().filter_map(|key| paused_pool(key));
         let pools: Vec<PoolName> = pools.map(PoolName::new).collect();
         let can_start = Minor::of(&release.version) >= POLICIES_SINCE && !pools.is_empty();
-        if !self.terms.enforce_pause || !can_start || is_enforced(run) {
+        if !self.settings.enforce_pause || !can_start || is_enforced(run) {
             return Ok(());
         }
         let text = format!(

@@ -10,7 +10,7 @@ use windlass_activities::update::release::{Minor, Release};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::run::Run;
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 /// A catalog that restarts lists no packages for a while.
 const REREADS: u32 = 5;
@@ -61,15 +61,18 @@ fn drift(forecast: &Forecast, planned: &BTreeMap<String, String>) -> Vec<String>
 /// [`forecast`] for an update of the cluster itself.
 pub(crate) async fn forecast_update(
     run: &Run,
-    terms: &Terms,
+    settings: &UpdateSettings,
     from: &Release,
     hops: &[Hop],
 ) -> WorkflowResult<Forecast> {
-    let read = terms.operators.clone().map(|terms| ForecastOperators {
-        terms,
-        from: Minor::of(&from.version),
-        hops: hops.iter().map(|hop| hop.minor).collect(),
-        hosted: false,
-    });
-    forecast(run, read, &terms.accepted_checks, &terms.planned).await
+    let read = settings
+        .operators
+        .clone()
+        .map(|settings| ForecastOperators {
+            settings,
+            from: Minor::of(&from.version),
+            hops: hops.iter().map(|hop| hop.minor).collect(),
+            hosted: false,
+        });
+    forecast(run, read, &settings.accepted_checks, &settings.planned).await
 }

@@ -9,21 +9,21 @@ use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::update::{PreflightOutcome, Update};
 use crate::run::Run;
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 impl PreflightOutcome {
     /// Fails if the cluster could not verify or fetch one of the pinned releases.
     pub(crate) async fn check_mirror(
         &mut self,
         run: &Run,
-        terms: &Terms,
+        settings: &UpdateSettings,
         hops: &[Hop],
     ) -> WorkflowResult<()> {
         if !self.asks_mirror {
             return Ok(());
         }
-        let found = run.step(FindMirrored::of(hops, &terms.registry)).await?;
-        let report = found.findings.report(&terms.accepted_checks);
+        let found = run.step(FindMirrored::of(hops, &settings.registry)).await?;
+        let report = found.findings.report(&settings.accepted_checks);
         (report.refuse_blocked())
             .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
         self.mirror = Some(found);
@@ -41,14 +41,14 @@ impl Update<'_> {
         let Some(first) = self.mirror.as_ref().filter(|it| it.is_mirrored) else {
             return Ok(());
         };
-        let mut find = FindMirrored::of(self.hops, &self.terms.registry);
+        let mut find = FindMirrored::of(self.hops, &self.settings.registry);
         (find.releases).retain(|later| next.is_some_and(|it| later.version > it.version));
         // Each is asked for before its own hop.
         find.unpinned.clear();
         find.releases.splice(..0, next.cloned());
         let again = FindPruned {
             find,
-            accepted: self.terms.accepted_checks.clone(),
+            accepted: self.settings.accepted_checks.clone(),
         };
         check_again(self.run, name, again, first).await
     }

@@ -27,7 +27,7 @@ impl Update<'_> {
         let run = self.run;
         let mut ready = Box::pin(hop.ready());
         let what = format!("--prepull before {}", hop.name());
-        let is_pinned = self.terms.prepull
+        let is_pinned = self.settings.prepull
             && match Box::pin(self.pin_images(hop, release, &what)).await {
                 Ok(is_pinned) => is_pinned,
                 Err(error) => give_up(run, &what, error).await.map(|()| false)?,
@@ -35,7 +35,7 @@ impl Update<'_> {
         if !is_pinned {
             return ready.await;
         }
-        let is_ahead_of_window = self.terms.windows.is_some();
+        let is_ahead_of_window = self.settings.windows.is_some();
         let wait = run.step(AwaitImages { is_ahead_of_window });
         let wait = wait.retry(WAIT_RETRIES).fail_when_exhausted().into_future();
         let unfinished = format!("{what}: the window opened before all nodes had the images");

@@ -15,7 +15,7 @@ use windlass_activities::update::pool::{AwaitPool, PoolState, rollout_limit};
 use windlass_activities::update::release::Minor;
 use windlass_activities::update::rhel::{
     AwaitPlaybook, FindRhelHost, FindRhelNodes, FindRhelProblems, PLAYBOOK_MARK, ReturnRhelNode,
-    RhelNode, RhelTerms, RunPlaybook, playbook_time,
+    RhelNode, RhelSettings, RunPlaybook, playbook_time,
 };
 use windlass_cluster::{NodeName, PoolName, RenderedConfig};
 use windlass_engine::{ActivityError, Timestamp, WorkflowError, WorkflowResult};
@@ -96,8 +96,8 @@ impl RhelNodes {
 impl Update<'_> {
     /// Refuses a run whose playbook could not work. `last` is its last hop, if it has any.
     pub(crate) async fn check_rhel_nodes(&self, last: Option<&Hop>) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
-        if terms.rhel.is_none() {
+        let Self { run, settings, .. } = *self;
+        if settings.rhel.is_none() {
             return Ok(());
         }
         let mut nodes = run.step(FindRhelNodes::default()).await?;
@@ -119,10 +119,10 @@ impl Update<'_> {
     }
 
     fn find_problems(&self, nodes: &[RhelNode]) -> Option<FindRhelProblems> {
-        let terms = self.terms.rhel.clone()?;
+        let settings = self.settings.rhel.clone()?;
         let target = self.rhel.progress().target?;
-        (terms.inventory.is_some() && !nodes.is_empty()).then(|| FindRhelProblems {
-            terms,
+        (settings.inventory.is_some() && !nodes.is_empty()).then(|| FindRhelProblems {
+            settings,
             nodes: names(nodes),
             target,
         })
@@ -144,14 +144,14 @@ impl Update<'_> {
 
     fn describe(&self, nodes: &[RhelNode]) -> String {
         let target = self.rhel.progress().target.filter(|_| !nodes.is_empty());
-        let Some((terms, target)) = self.terms.rhel.as_ref().zip(target) else {
+        let Some((settings, target)) = self.settings.rhel.as_ref().zip(target) else {
             return String::new();
         };
-        let who = match terms.inventory {
+        let who = match settings.inventory {
             Some(_) => "The run starts it",
             None => "A gate asks you to run it",
         };
-        let each = playbook_time(self.terms.estimates().node).p50_seconds;
+        let each = playbook_time(self.settings.estimates().node).p50_seconds;
         format!(
             "These run RHEL, and drain and reboot once more for the vendor's playbook: {}. {who}, \
              for about {} a node. First enable the repositories of {target} on them, and install \
@@ -163,13 +163,13 @@ impl Update<'_> {
 
     /// After how many seconds a RHEL node that is not ready is no longer taken to be rebooting.
     pub(super) fn stall_seconds(&self) -> Option<u64> {
-        let node = self.terms.estimates().node.p90_seconds;
-        self.terms.rhel.as_ref().map(|_| node.max(5 * 60))
+        let node = self.settings.estimates().node.p90_seconds;
+        self.settings.rhel.as_ref().map(|_| node.max(5 * 60))
     }
 
     /// What a round of this pool must leave of its window, for a node that stays down.
     pub(super) fn rhel_reserve(&self, pool: &PoolName) -> Duration {
-        self.terms.playbook_needs() * u32::from(!self.rhel.expected_in(pool).is_empty())
+        self.settings.playbook_needs() * u32::from(!self.rhel.expected_in(pool).is_empty())
     }
 
     /// Waits until every node of an unpaused pool is back.
@@ -200,9 +200,9 @@ impl Update<'_> {
         node: &RhelNode,
         close: Option<Timestamp>,
     ) -> WorkflowResult<bool> {
-        let terms = self.terms.rhel.clone().unwrap_or_default();
-        if terms.inventory.is_none() {
-            let asked = self.ask_for_playbook(&terms, std::slice::from_ref(node));
+        let settings = self.settings.rhel.clone().unwrap_or_default();
+        if settings.inventory.is_none() {
+            let asked = self.ask_for_playbook(&settings, std::slice::from_ref(node));
             return Box::pin(asked).await.map(|()| true);
         }
         let start = self.playbook_start(node).aside();
@@ -212,7 +212,7 @@ impl Update<'_> {
             Some(latest) => start.was_checked(Some(latest)),
             None => _ = start.ready().await?,
         }
-        if let Some(failure) = Box::pin(self.try_playbook(&terms, node, &start)).await? {
+        if let Some(failure) = Box::pin(self.try_playbook(&settings, node, &start)).await? {
             self.ask_to_retry(&node.name, failure).await?;
         }
         Ok(true)
@@ -224,7 +224,7 @@ impl Update<'_> {
         pool: &PoolName,
         only_down: bool,
     ) -> WorkflowResult<()> {
-        let (run, Some(terms)) = (self.run, &self.terms.rhel) else {
+        let (run, Some(settings)) = (self.run, &self.settings.rhel) else {
             return Ok(());
         };
         let mut failed: Option<(NodeName, WorkflowError)> = None;
@@ -234,7 +234,7 @@ impl Update<'_> {
             let mut due = find.or_ask(format!("rhel-nodes-{pool}")).await?;
             due.retain(|it| it.pool == *pool && self.rhel.is_due(it) && (it.is_down || !only_down));
             due.sort_by_key(|node| !node.is_down);
-            if self.terms.rounds && due.iter().all(|node| !node.is_down) {
+            if self.settings.rounds && due.iter().all(|node| !node.is_down) {
                 resume_health_checks(run).await?;
             }
             if let Some((node, failure)) = failed.take() {
@@ -246,13 +246,13 @@ impl Update<'_> {
             };
             let start = self.playbook_start(next);
             start.ready().await?;
-            if terms.inventory.is_some() {
-                let failure = self.try_playbook(terms, next, &start).await?;
+            if settings.inventory.is_some() {
+                let failure = self.try_playbook(settings, next, &start).await?;
                 failed = failure.map(|failure| (next.name.clone(), failure));
             } else {
                 start.enter().await?;
                 pause_health_checks(run, Reboots::AtOnce).await?;
-                self.ask_for_playbook(terms, &due).await?;
+                self.ask_for_playbook(settings, &due).await?;
             }
         }
     }
@@ -297,7 +297,7 @@ impl Update<'_> {
     /// A node that is only cordoned can wait for a window with room for its reboot.
     fn repair_needs(&self, node: &RhelNode) -> Duration {
         if node.is_ready {
-            self.terms.playbook_needs()
+            self.settings.playbook_needs()
         } else {
             TO_START
         }
@@ -309,12 +309,12 @@ impl Update<'_> {
         let what = format!("run the playbook on node {}", node.name);
         let start = self.run.disruption(format!("pool-{}", node.pool), what);
         let start = start.of_kind(StageKind::Pool).in_rounds();
-        let windows = self.terms.windows.as_ref();
+        let windows = self.settings.windows.as_ref();
         if node.is_down {
             return start.within(windows, self.repair_needs(node));
         }
         let name = format!("playbook-{}", node.name);
-        let start = start.within(windows, USUAL_DRAIN + self.terms.playbook_needs());
+        let start = start.within(windows, USUAL_DRAIN + self.settings.playbook_needs());
         start.checking(move |_| {
             let name = name.clone();
             async move { self.check_health(&name, false).await }
@@ -324,14 +324,14 @@ impl Update<'_> {
     /// Returns the failure of a step. The node may be due still: then it was too late, or too early.
     async fn try_playbook(
         &self,
-        terms: &RhelTerms,
+        settings: &RhelSettings,
         node: &RhelNode,
         start: &Disruption<'_>,
     ) -> WorkflowResult<Option<WorkflowError>> {
         let run = self.run;
         start.enter().await?;
         run.status(format!("pool {}: RHEL node {}", node.pool, node.name));
-        let failure = match self.drain_and_run(terms, node, start).await {
+        let failure = match self.drain_and_run(settings, node, start).await {
             Err(WorkflowError::Activity { error, .. }) if error.code == ActivityError::EXPIRED => {
                 None
             }
@@ -344,7 +344,7 @@ impl Update<'_> {
 
     async fn drain_and_run(
         &self,
-        terms: &RhelTerms,
+        settings: &RhelSettings,
         found: &RhelNode,
         start: &Disruption<'_>,
     ) -> WorkflowResult<()> {
@@ -352,7 +352,7 @@ impl Update<'_> {
         let node = &found.name;
         let target = self.rhel.progress().target;
         let find = FindRhelHost {
-            terms: terms.clone(),
+            settings: settings.clone(),
             target: target.unwrap_or(Minor::of(&self.from.version)),
             node: found.clone(),
         };
@@ -365,13 +365,13 @@ impl Update<'_> {
             pause_health_checks(run, Reboots::AtOnce).await?;
             if !host.is_down {
                 drain(run, node, start).await?;
-                start.goes_on(self.terms.playbook_needs());
+                start.goes_on(self.settings.playbook_needs());
             }
             let playbook = RunPlaybook {
                 node: node.clone(),
                 host: host.name,
                 boot: host.boot,
-                terms: terms.clone(),
+                settings: settings.clone(),
             };
             if let Some(remark) = run.step(playbook).starts(start).await? {
                 run.note(remark.clone());
@@ -391,11 +391,15 @@ impl Update<'_> {
     }
 
     /// Asks until the nodes show that a person has run it.
-    async fn ask_for_playbook(&self, terms: &RhelTerms, nodes: &[RhelNode]) -> WorkflowResult<()> {
+    async fn ask_for_playbook(
+        &self,
+        settings: &RhelSettings,
+        nodes: &[RhelNode],
+    ) -> WorkflowResult<()> {
         let (run, Some(RhelNode { pool, .. })) = (self.run, nodes.first()) else {
             return Ok(());
         };
-        let when = match self.terms.windows {
+        let when = match self.settings.windows {
             Some(_) => "It is their turn, but start it only inside a maintenance window",
             None => "It is their turn now",
         };
@@ -403,7 +407,7 @@ impl Update<'_> {
             "Have you run the playbook on these RHEL nodes of pool {pool}?\n{when}. \
              With their names in your inventory, run: {}\nIt drains and reboots them one by one. \
              Approve when it has ended. Rejecting ends the run.",
-            terms.command(&listed(nodes, ","))
+            settings.command(&listed(nodes, ","))
         );
         let line = |node: &RhelNode| {
             let state = if node.is_down { "is down" } else { "waits" };

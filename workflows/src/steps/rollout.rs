@@ -39,7 +39,7 @@ impl Update<'_> {
         let run = self.run;
         run.status("finding the pools that are still behind");
         let waves = run.step(FindLeftWaves {}).await?;
-        let all = pools_to_pause(self.terms.resized(run.step(ListPools {}).await?));
+        let all = pools_to_pause(self.settings.resized(run.step(ListPools {}).await?));
         let mut pools = all.clone();
         pools.retain(PoolState::waits_for_update);
         pools.iter().try_for_each(|pool| adopt_pool(run, pool))?;
@@ -64,7 +64,7 @@ impl Update<'_> {
                 let rollout = Rollout::approve(self, pool, &pool.rolled_out, &waves).await?;
                 // Nothing changes until the first pool has its approval and its window.
                 if index == 0 {
-                    if !self.terms.rounds {
+                    if !self.settings.rounds {
                         pause_health_checks(run, Reboots::Rolling).await?;
                     }
                     canary::take_over(run, &waves).await?;
@@ -100,7 +100,7 @@ impl<'a> Rollout<'a> {
         was: &'a RenderedConfig,
         waves: &[Wave],
     ) -> WorkflowResult<Self> {
-        let Update { run, terms, .. } = *update;
+        let Update { run, settings, .. } = *update;
         run.status(format!("pool {}", pool.name));
         update.rhel.follow(waves);
         let gate = Arc::new(PoolGate {
@@ -110,13 +110,13 @@ impl<'a> Rollout<'a> {
             approved: Mutex::default(),
         });
         let name = format!("pool-{}", pool.name);
-        let whole = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
+        let whole = settings.estimates().pool(pool.nodes, &pool.max_unavailable);
         let checked = gate.clone();
         let mut disruption = run
             .disruption(&name, format!("unpause pool {}", pool.name))
             .of_kind(StageKind::Pool)
             .within(
-                terms.windows.as_ref(),
+                settings.windows.as_ref(),
                 Duration::from_secs(whole.p90_seconds),
             )
             .checking(move |_| {
@@ -129,13 +129,15 @@ impl<'a> Rollout<'a> {
                     update.check_health(&name, false).await
                 }
             });
-        if terms.windows.is_some() {
+        if settings.windows.is_some() {
             gate.compare_wave().await?;
         }
         let mut approved = None;
-        if terms.rounds {
-            let needs = terms.round_needs(pool.nodes, &[]) + update.rhel_reserve(&pool.name);
-            disruption = disruption.within(terms.windows.as_ref(), needs).in_rounds();
+        if settings.rounds {
+            let needs = settings.round_needs(pool.nodes, &[]) + update.rhel_reserve(&pool.name);
+            disruption = disruption
+                .within(settings.windows.as_ref(), needs)
+                .in_rounds();
             let find = FindRollout {
                 pool: pool.name.clone(),
                 was: was.clone(),
@@ -147,11 +149,11 @@ impl<'a> Rollout<'a> {
             );
         }
         // With windows, the approval comes first, in working hours.
-        if terms.windows.is_none() {
+        if settings.windows.is_none() {
             disruption.ready().await?;
         }
         let approval = gate.ask(Vec::new()).await?;
-        if terms.windows.is_some() {
+        if settings.windows.is_some() {
             disruption.ready().await?;
         }
         Ok(Self {
@@ -168,9 +170,9 @@ impl<'a> Rollout<'a> {
     /// Returns when every node is back, and the pool is as it was found.
     async fn run(mut self) -> WorkflowResult<()> {
         let update = self.update;
-        let Update { run, terms, .. } = *update;
+        let Update { run, settings, .. } = *update;
         let pool = &self.pool.name;
-        if let Some(value) = terms.max_unavailable.get(pool) {
+        if let Some(value) = settings.max_unavailable.get(pool) {
             hold_size(run, pool)?;
             let resize = SetMaxUnavailable {
                 pool: pool.clone(),
@@ -273,7 +275,7 @@ impl PoolGate<'_> {
     }
 
     async fn ask_about(&self, blocked: &[String], news: &[String]) -> WorkflowResult<Approval> {
-        let Update { run, terms, .. } = *self.update;
+        let Update { run, settings, .. } = *self.update;
         let PoolState {
             name,
             nodes,
@@ -289,19 +291,22 @@ impl PoolGate<'_> {
             "" => String::new(),
             lines => format!("These drains hang until someone fixes the cause:\n- {lines}\n"),
         };
-        let when = match terms.windows {
-            Some(_) if terms.rounds => {
+        let when = match settings.windows {
+            Some(_) if settings.rounds => {
                 " in the next maintenance window, round by round, over as many as it needs. \
                  Between them, taints steer new pods to the nodes that are done"
             }
             Some(_) => " in the next maintenance window that is long enough",
             None => "",
         };
-        let hardware = terms.vsphere_hardware.as_ref().map(|goal| {
+        let hardware = settings.vsphere_hardware.as_ref().map(|goal| {
             let version = goal.version;
             format!("Older VMs get hardware version {version}, which can't be undone.\n")
         });
-        let about = terms.estimates().pool(*nodes, max_unavailable).p50_seconds;
+        let about = settings
+            .estimates()
+            .pool(*nodes, max_unavailable)
+            .p50_seconds;
         let rhel = self.update.rhel_lines(name);
         let question = format!(
             "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \

@@ -102,7 +102,7 @@ impl Rounds<'_> {
             }
             let Rollout { update, .. } = self.rollout;
             let disruption = &self.rollout.disruption;
-            let needs = update.terms.round_needs(self.seen.nodes, &self.took);
+            let needs = update.settings.round_needs(self.seen.nodes, &self.took);
             disruption.goes_on(needs + update.rhel_reserve(&self.seen.pool));
             if let Some(probe) = update.probe(disruption.name()) {
                 match probe.fail_when_exhausted().await {

@@ -28,7 +28,7 @@ use super::rhel::RhelNodes;
 use crate::canary;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::{Rank, Reverted, Run, Step};
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 
 /// Activities used by both updates and their plans.
 pub(crate) const ACTIVITIES: &[Activities] = &[
@@ -81,7 +81,7 @@ pub struct UpdateReport {
 /// An update that has passed its preflight.
 pub(crate) struct Update<'a> {
     pub(crate) run: &'a Run,
-    pub(crate) terms: &'a Terms,
+    pub(crate) settings: &'a UpdateSettings,
     /// The starting release.
     pub(crate) from: &'a Release,
     /// The hops, as far as they are known at the start.
@@ -125,9 +125,15 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
 }
 
 /// Names the command that continues the update, should the run end with pools still paused.
-pub(crate) fn continued_by(run: &Run, terms: &Terms, command: &str) {
-    let graphs = terms.graphs.iter().map(|file| ["--graph", file.as_str()]);
-    let files = graphs.chain(terms.registry.options()).flatten().map(quote);
+pub(crate) fn continued_by(run: &Run, settings: &UpdateSettings, command: &str) {
+    let graphs = settings
+        .graphs
+        .iter()
+        .map(|file| ["--graph", file.as_str()]);
+    let files = graphs
+        .chain(settings.registry.options())
+        .flatten()
+        .map(quote);
     let command = files.fold(command.to_owned(), |line, word| format!("{line} {word}"));
     run.on_end("continue", Rank::Advice, |run| async move {
         if run.has_left(Rank::Pool) {
@@ -142,7 +148,7 @@ pub(crate) fn continued_by(run: &Run, terms: &Terms, command: &str) {
 impl Update<'_> {
     /// Sets the channel, and the update service if one was named.
     pub(crate) async fn set_channel(&self, channel: Option<&Channel>) -> WorkflowResult<()> {
-        if let Some(url) = self.terms.upstream.clone() {
+        if let Some(url) = self.settings.upstream.clone() {
             let upstream = SetUpstream {
                 url: Some(url),
                 seen: None,
@@ -156,13 +162,13 @@ impl Update<'_> {
     }
 
     pub(crate) async fn form_canary_waves(&self) -> WorkflowResult<Vec<Wave>> {
-        let left = &self.terms.left_waves;
+        let left = &self.settings.left_waves;
         if !left.is_empty() {
             return canary::take_over(self.run, left)
                 .await
                 .map(|()| left.clone());
         }
-        match &self.terms.canary {
+        match &self.settings.canary {
             Some(spec) => canary::form(self.run, spec).await,
             None => Ok(Vec::new()),
         }
@@ -175,7 +181,9 @@ impl Update<'_> {
         waves: &[Wave],
     ) -> WorkflowResult<Vec<PoolState>> {
         let run = self.run;
-        self.operators.await_rest(&self.terms.left_paused).await?;
+        self.operators
+            .await_rest(&self.settings.left_paused)
+            .await?;
         self.operators.hold().await?;
         run.status("pausing the other pools and the health checks");
         let lists_first = run.patched("pools-before-health-checks");
@@ -184,14 +192,14 @@ impl Update<'_> {
         }
         let pools = run.step(ListPools {}).await?;
         let pauses_checks = lists_first && !is_single_node(&pools);
-        if !(self.hops_pause_checks).get_or_init(|| pauses_checks && self.terms.rounds)
+        if !(self.hops_pause_checks).get_or_init(|| pauses_checks && self.settings.rounds)
             && pauses_checks
         {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
-        let pools = pools_to_pause(self.terms.resized(pools));
+        let pools = pools_to_pause(self.settings.resized(pools));
         for pool in &pools {
-            pause_pool(run, pool, self.terms.left_paused.contains(&pool.name)).await?;
+            pause_pool(run, pool, self.settings.left_paused.contains(&pool.name)).await?;
         }
         self.enforce_pause(self.from).await?;
         Ok(in_order(pools, waves))
@@ -204,7 +212,7 @@ impl Update<'_> {
         work: impl Future<Output = WorkflowResult<T>>,
     ) -> WorkflowResult<T> {
         let run = self.run;
-        if !self.terms.deadlines {
+        if !self.settings.deadlines {
             return work.await;
         }
         let paused = pools.iter().map(|pool| PausedPool {
@@ -221,22 +229,22 @@ impl Update<'_> {
         pool: &PoolName,
         waves: &[Wave],
     ) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
+        let Self { run, settings, .. } = *self;
         let Some(wave) = waves.iter().find(|it| it.pool == *pool) else {
             return Ok(());
         };
         let usual = || (run.patched_onward("left-waves-soak")).then(CanarySpec::of_left_waves);
-        match terms.canary.clone().or_else(usual) {
-            Some(spec) => canary::verify(run, wave, &spec, terms.windows.as_ref()).await,
+        match settings.canary.clone().or_else(usual) {
+            Some(spec) => canary::verify(run, wave, &spec, settings.windows.as_ref()).await,
             None => Ok(()),
         }
     }
 
     /// Waits until the cluster is healthy and the probes pass. `name` is the step that follows.
     pub(super) async fn check_health(&self, name: &str, before_hop: bool) -> WorkflowResult<()> {
-        let Self { run, terms, .. } = *self;
+        let Self { run, settings, .. } = *self;
         unpin_images(run).await?;
-        let mut accepted = terms.accepted_checks.iter();
+        let mut accepted = settings.accepted_checks.iter();
         let check = CheckHealth {
             before_hop,
             ignore_hosted: accepted.any(|one| one.check == "hosted-clusters"),
@@ -252,9 +260,9 @@ impl Update<'_> {
 
     /// The step that waits until the probes pass, if there are any.
     pub(super) fn probe(&self, name: &str) -> Option<Step<'_, ProbeHealth>> {
-        (!self.terms.probes.is_empty()).then(|| {
+        (!self.settings.probes.is_empty()).then(|| {
             self.run.step(ProbeHealth {
-                probes: self.terms.probes.clone(),
+                probes: self.settings.probes.clone(),
                 label: format!("before {name}"),
             })
         })
@@ -271,7 +279,7 @@ impl Update<'_> {
             release: through.last().unwrap_or(self.from).clone(),
         };
         let verified = self.run.step(last).or_ask("final-verification").await?;
-        if let Some(backup) = &self.terms.etcd_backup {
+        if let Some(backup) = &self.settings.etcd_backup {
             back_up_etcd(self.run, backup, "at the end").await?;
         }
         self.operators.release().await?;

@@ -12,14 +12,14 @@ use super::node::{NodeUpgrade, check_health};
 use super::ride::left_over;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::options::Options;
-use crate::plain::RunTerms;
+use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Run};
 use crate::steps::health_checks;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct VsphereHardware {
-    #[serde(default)]
-    pub terms: RunTerms,
+    #[serde(rename = "terms", default)]
+    pub settings: RunSettings,
     pub goal: HardwareGoal,
 }
 
@@ -48,8 +48,8 @@ pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
     ],
     scope: RoleScope::Plain,
     options: |input| {
-        let VsphereHardware { terms, goal } = input.to()?;
-        let mut options = Options::from(terms);
+        let VsphereHardware { settings, goal } = input.to()?;
+        let mut options = Options::from(settings);
         options.local.vcenters(&goal);
         Ok(options)
     },
@@ -78,7 +78,7 @@ async fn preflight(run: &Run, input: &VsphereHardware) -> WorkflowResult<Hardwar
     run.status("checking the cluster and its VMs before anything is changed");
     let found = run.step(CheckHardware(input.goal.clone())).await?;
     let is_acceptable = |id: &str| VSPHERE_CHECKS.acceptable(id).is_ok();
-    input.terms.require(&found.findings, is_acceptable)?;
+    input.settings.require(&found.findings, is_acceptable)?;
     Ok(found)
 }
 
@@ -94,7 +94,7 @@ async fn upgrade_nodes(
     let names: Vec<&str> = nodes.iter().map(|it| it.boot.node.as_str()).collect();
     let etcd = (first.boot.control_plane)
         .then_some(" None stops unless etcd has all its members. Have a recent backup of etcd.");
-    let when = (input.terms.windows.as_ref()).map(|_| " in the maintenance windows");
+    let when = (input.settings.windows.as_ref()).map(|_| " in the maintenance windows");
     let question = format!(
         "Upgrade these nodes to hardware version {}: {}?\nOne at a time, each is drained, shut \
          down, upgraded and started. An upgrade can't be undone.{}\nApprove to start{}. Rejecting \

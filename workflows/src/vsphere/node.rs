@@ -45,7 +45,7 @@ impl NodeUpgrade<'_> {
         let name = self.name();
         let gate = format!("node-{name}");
         let disruption = (run.disruption(&gate, format!("upgrade the VM of node {name}")))
-            .within(input.terms.windows.as_ref(), DRAIN + DOWNTIME)
+            .within(input.settings.windows.as_ref(), DRAIN + DOWNTIME)
             .in_rounds()
             .checking(|_| self.check());
         let mut asked = 0;
@@ -214,7 +214,8 @@ impl NodeUpgrade<'_> {
             };
             // A wait for the next window would not notice that the machine stops.
             let start = run.disruption(&gate, format!("power off node {name}"));
-            let start = (start.aside().in_rounds()).within(input.terms.windows.as_ref(), DOWNTIME);
+            let start =
+                (start.aside().in_rounds()).within(input.settings.windows.as_ref(), DOWNTIME);
             let why = if start.is_ready_now().await? {
                 let step = run.step(self.upgrade(node, Stop::Power));
                 match step.approved(&approval).starts(&start).await {
@@ -234,7 +235,7 @@ pub(super) async fn check_health(
     input: &VsphereHardware,
     gate: &str,
 ) -> WorkflowResult<()> {
-    let mut accepted = input.terms.accepted_checks.iter();
+    let mut accepted = input.settings.accepted_checks.iter();
     let check = CheckHealth {
         before_hop: false,
         ignore_hosted: accepted.any(|it| it.check == "hosted-clusters"),

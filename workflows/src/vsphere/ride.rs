@@ -10,10 +10,10 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
-use crate::plain::RunTerms;
+use crate::plain::RunSettings;
 use crate::run::{Change, Rank, Reverted, Run, Step};
+use crate::settings::UpdateSettings;
 use crate::steps::update::Update;
-use crate::terms::Terms;
 
 /// Of the cluster they read only what every update does.
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
@@ -22,12 +22,12 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
 
 const MAX_LISTED: usize = 10;
 
-pub(crate) async fn check_ride(run: &Run, terms: &Terms) -> WorkflowResult<()> {
-    let Some(goal) = terms.vsphere_hardware.clone() else {
+pub(crate) async fn check_ride(run: &Run, settings: &UpdateSettings) -> WorkflowResult<()> {
+    let Some(goal) = settings.vsphere_hardware.clone() else {
         return Ok(());
     };
     let found = run.step(CheckRide(goal)).await?;
-    RunTerms::default().require(&found.findings, |_| false)
+    RunSettings::default().require(&found.findings, |_| false)
 }
 
 impl Update<'_> {
@@ -35,7 +35,7 @@ impl Update<'_> {
     /// run. `stage` is the step that reboots them.
     pub(crate) async fn schedule_hardware(&self, stage: &str, pool: &str) -> WorkflowResult<()> {
         let run = self.run;
-        let Some(goal) = &self.terms.vsphere_hardware else {
+        let Some(goal) = &self.settings.vsphere_hardware else {
             return Ok(());
         };
         let find = FindOldVms {
@@ -74,7 +74,7 @@ impl Update<'_> {
     /// What is left for a person to do.
     pub(crate) async fn verify_hardware(&self) -> WorkflowResult<Option<String>> {
         let run = self.run;
-        let Some(goal) = &self.terms.vsphere_hardware else {
+        let Some(goal) = &self.settings.vsphere_hardware else {
             return Ok(None);
         };
         let find = FindOldVms {

@@ -140,12 +140,12 @@ mod tests {
             reason("node a", "does not come back", Concern::Broken),
             reason("pool worker", "has another target", Concern::Odd),
         ];
-        let told: Vec<String> = merged(&verdict, diagnostics)
+        let lines: Vec<String> = merged(&verdict, diagnostics)
             .iter()
             .map(ToString::to_string)
             .collect();
         assert_eq!(
-            told,
+            lines,
             [
                 "!! operator dns is degraded",
                 "!! node a does not come back",

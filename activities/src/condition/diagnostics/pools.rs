@@ -159,13 +159,13 @@ mod tests {
                 "Node worker-1 is reporting: \"disk full\"",
             ));
         });
-        let told: Vec<String> = PoolDiagnostics::default()
+        let lines: Vec<String> = PoolDiagnostics::default()
             .look(&snapshot)
             .iter()
             .map(ToString::to_string)
             .collect();
         assert_eq!(
-            told,
+            lines,
             [
                 "!! pool worker is degraded: Node worker-1 is reporting: \"disk full\" (since \
                  2026-03-01 10:00:00Z)"

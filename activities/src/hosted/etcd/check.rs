@@ -1,4 +1,4 @@
-//! P42: etcd is whole, and has room to grow.
+//! P42: etcd is healthy, and has room to grow.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;

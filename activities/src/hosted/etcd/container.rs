@@ -91,14 +91,14 @@ impl<'a> EtcdContainer<'a> {
         }
         let command: Vec<&str> = words.iter().take(3).copied().collect();
         // etcd's tools log in JSON, and end with a plain line.
-        let said = output.describe();
-        let mut plain = said.lines().filter(|line| !line.starts_with('{'));
+        let printed = output.describe();
+        let mut plain = printed.lines().filter(|line| !line.starts_with('{'));
         let cause = plain.clone().find(|line| line.starts_with("Error"));
         let message = format!(
             "`{}` in pod {} failed: {}",
             command.join(" "),
             self.pod,
-            tail(cause.or(plain.next()).unwrap_or(&said))
+            tail(cause.or(plain.next()).unwrap_or(&printed))
         );
         Err(ActivityError::permanent(COMMAND_FAILED, message))
     }

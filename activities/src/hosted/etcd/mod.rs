@@ -27,4 +27,4 @@ pub use snapshot::{EtcdSnapshot, RemoveEtcdScratch, SaveEtcdSnapshot, scratch_fi
 pub use status::{
     EtcdMember, EtcdPeer, EtcdStatus, KeyHash, MemberObject, MemberReport, OperatorRepair,
 };
-pub use wait::{AwaitEtcdRepair, AwaitEtcdWhole};
+pub use wait::{AwaitEtcdHealthy, AwaitEtcdRepair};

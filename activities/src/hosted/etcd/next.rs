@@ -25,7 +25,7 @@ pub(super) enum NextRepair<'a> {
 }
 
 impl EtcdStatus {
-    /// The one member whose replacement would make etcd whole.
+    /// The one member whose replacement would make etcd healthy.
     fn replaceable(&self) -> Option<&EtcdMember> {
         let members = self.members.iter();
         let mut discardable = members.filter(|member| may_discard(self, &member.name).is_ok());
@@ -107,13 +107,13 @@ impl EtcdStatus {
         {
             self.restore()
         } else if self.problems().is_empty() {
-            NextRepair::None("etcd is whole, and needs none")
+            NextRepair::None("etcd is healthy, and needs none")
         } else {
             NextRepair::None("wait until all members but one are healthy, and no rollout goes on")
         }
     }
 
-    /// What to do about an etcd that is not whole.
+    /// What to do about an unhealthy etcd.
     pub(super) fn remedy(&self, cluster: &HostedRef) -> String {
         let name = &cluster.name;
         let oc = cluster.oc();

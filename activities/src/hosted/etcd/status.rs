@@ -1,4 +1,4 @@
-//! The status of all members of a hosted etcd, and what keeps it from being whole.
+//! The status of all members of a hosted etcd, and what keeps it from being healthy.
 
 use std::collections::BTreeSet;
 
@@ -193,7 +193,7 @@ impl EtcdStatus {
         self.answering().map(|(_, report)| report.revision).max()
     }
 
-    /// Why etcd is not whole; empty if it is.
+    /// Why etcd is not healthy; empty if it is.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = self.membership_problems();
         let answering: Vec<Answering<'_>> = self.answering().collect();

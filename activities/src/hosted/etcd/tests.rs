@@ -1,4 +1,4 @@
-//! The quorum guard, when etcd counts as whole, and what each refusal suggests.
+//! The quorum guard, when etcd counts as healthy, and what each refusal suggests.
 
 use serde_json::json;
 use windlass_cluster::views::{Pod, StatefulSet};
@@ -26,7 +26,7 @@ fn peer(ordinal: usize) -> EtcdPeer {
 }
 
 /// `etcd-0` leads.
-fn whole() -> EtcdStatus {
+fn healthy() -> EtcdStatus {
     let object = MemberObject {
         uid: "uid".to_owned(),
         terminating: false,
@@ -61,7 +61,7 @@ fn whole() -> EtcdStatus {
 }
 
 fn edited(edit: StatusEdit) -> EtcdStatus {
-    let mut status = whole();
+    let mut status = healthy();
     edit(&mut status);
     status
 }
@@ -315,7 +315,7 @@ fn refusals(status: &EtcdStatus) -> Vec<String> {
     checks.into_iter().map(|it| it.remedy.unwrap()).collect()
 }
 
-/// Does what a refusal says, until a workflow accepts or etcd is whole. Returns the steps.
+/// Does what a refusal says, until a workflow accepts or etcd is healthy. Returns the steps.
 fn follow(mut status: EtcdStatus, remedy: &str) -> String {
     let mut commands = remedy.split('`').skip(1).step_by(2);
     let Some(command) = commands.find(|it| *it != "windlass leftovers") else {
@@ -356,7 +356,7 @@ fn follow(mut status: EtcdStatus, remedy: &str) -> String {
             }
         }
         [.., "delete", "pod", "etcd-1"] => {
-            status.members[1] = whole().members.remove(1);
+            status.members[1] = healthy().members.remove(1);
             "new pod"
         }
         [.., "scale", "statefulset/etcd", "--replicas=3"] => {
@@ -373,7 +373,7 @@ fn follow(mut status: EtcdStatus, remedy: &str) -> String {
 
 fn assert_way_out(cases: &[(&[StatusEdit], &str)]) {
     for (index, (edits, expected)) in cases.iter().enumerate() {
-        let mut status = whole();
+        let mut status = healthy();
         for edit in *edits {
             edit(&mut status);
         }

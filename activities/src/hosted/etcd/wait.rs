@@ -30,13 +30,13 @@ const USUAL_JOIN: Duration = Duration::from_secs(5 * 60);
 
 /// Waits until all members agree on their list, their leader and their keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AwaitEtcdWhole {
+pub struct AwaitEtcdHealthy {
     pub cluster: HostedRef,
     /// A lower revision means that they agree on the wrong data.
     pub min_revision: u64,
 }
 
-impl AwaitEtcdWhole {
+impl AwaitEtcdHealthy {
     pub fn of(cluster: &HostedRef) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -71,13 +71,13 @@ impl AwaitEtcdWhole {
             }
         } else if !problems.is_empty() {
             let look = format!("{} get pods -l app=etcd", self.cluster.oc());
-            let mut whole = Reason::waiting("etcd", format!("is not whole: {found}")).look(look);
+            let mut reason = Reason::waiting("etcd", format!("is not healthy: {found}")).look(look);
             if is_late {
-                whole = (whole.graded(Concern::Slow)).remedy(status.remedy(&self.cluster));
+                reason = (reason.graded(Concern::Slow)).remedy(status.remedy(&self.cluster));
             }
             let pods = member_pods(&management, &self.cluster).await?;
             let mut reasons = stuck_pods(&self.cluster, &management, &pods).await?;
-            reasons.push(whole);
+            reasons.push(reason);
             Verdict::from_reasons(reasons, String::new)
         } else if revision < self.min_revision {
             Verdict::Failed {
@@ -95,7 +95,7 @@ impl AwaitEtcdWhole {
     }
 }
 
-impl Activity for AwaitEtcdWhole {
+impl Activity for AwaitEtcdHealthy {
     const NAME: ActivityName = ActivityName::new("await-hosted-etcd");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
@@ -121,7 +121,7 @@ impl Activity for AwaitEtcdWhole {
     }
 }
 
-impl ClusterActivity for AwaitEtcdWhole {
+impl ClusterActivity for AwaitEtcdHealthy {
     const PLANNING: Planning<Self> = Planning::Assume;
     card!();
 

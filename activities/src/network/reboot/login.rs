@@ -125,8 +125,8 @@ impl CheckLogins {
         if output.code != 0 {
             return Some(tail(without_place(&output.describe())).to_owned());
         }
-        let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        (said != boot.boot_id)
+        let printed = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        (printed != boot.boot_id)
             .then(|| "another host answers at its address: its boot ID differs".to_owned())
     }
 }

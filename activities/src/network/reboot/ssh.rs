@@ -60,8 +60,8 @@ impl<'a> SshHost<'a> {
             .ssh
             .command(&["cat", BOOT_ID], CommandEffect::Read)
             .await?;
-        let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        if output.code != 0 || said.is_empty() {
+        let printed = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        if output.code != 0 || printed.is_empty() {
             let message = format!(
                 "{} does not report its boot ID: {}",
                 self.ssh.place(),
@@ -69,11 +69,11 @@ impl<'a> SshHost<'a> {
             );
             return Err(ActivityError::transient("no-boot-id", message));
         }
-        if said == self.boot.boot_id {
+        if printed == self.boot.boot_id {
             return Ok(BootComparison::SameBoot);
         }
         judge(
-            &said,
+            &printed,
             self.boot,
             &self.ssh.place(),
             &self.cluster.list(&Query::default()).await?,

@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::object;
 use crate::operators::range::holds;
-use crate::operators::{Catalog, Limit, OperatorTerms, Rules};
+use crate::operators::{Catalog, Limit, OperatorSettings, Rules};
 use crate::update::release::Minor;
 
 const JSON: &str = r#"{
@@ -66,14 +66,14 @@ fn both_formats_give_the_same_catalog_which_survives_the_journal() {
         let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         assert_eq!(read(saved).as_ref(), Ok(&catalog));
     }
-    let mut terms = OperatorTerms {
+    let mut settings = OperatorSettings {
         update: true,
         rules: Rules::from_yaml(include_str!("../products.yaml")).unwrap(),
         catalogs: vec![catalog],
     };
-    assert_eq!(object::<OperatorTerms>(&json!(terms)), terms);
-    terms.keep_packages(&["b".to_owned()]);
-    assert!(terms.catalogs[0].packages.is_empty());
+    assert_eq!(object::<OperatorSettings>(&json!(settings)), settings);
+    settings.keep_packages(&["b".to_owned()]);
+    assert!(settings.catalogs[0].packages.is_empty());
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn a_limit_on_the_first_hop_moves_its_namespace_before_it() {
         by: "me".to_owned(),
     };
     assert!(forecast.findings.blockers(&[accepted]).is_empty());
-    asked.terms.update = false;
+    asked.settings.update = false;
     assert!(
         dead_ends(&asked.forecast(&stuck)).is_empty(),
         "no option, no blocker"

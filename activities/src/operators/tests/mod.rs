@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::survey::OlmState;
-use super::{Catalog, Forecast, ForecastOperators, OperatorTerms, Rules};
+use super::{Catalog, Forecast, ForecastOperators, OperatorSettings, Rules};
 use crate::preflight::Check;
 
 /// A package, a channel, and its versions from the oldest on.
@@ -106,7 +106,7 @@ fn serving(mut state: OlmState, channels: &[ChannelText<'_>]) -> OlmState {
 /// For `--operators update` from 4.16 to 4.18.
 fn asking(rules: &str, catalogs: Vec<Catalog>) -> ForecastOperators {
     ForecastOperators {
-        terms: OperatorTerms {
+        settings: OperatorSettings {
             update: true,
             rules: Rules::from_yaml(rules).unwrap(),
             catalogs,

@@ -92,8 +92,8 @@ impl Activity for SetCentralMembers {
             .world()
             .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
             .await?;
-        let told = told(&deployment)?;
-        let Some(operations) = self.decide(&deployment, &told).map_err(permanent)? else {
+        let configured = configured(&deployment)?;
+        let Some(operations) = self.decide(&deployment, &configured).map_err(permanent)? else {
             return Ok(CentralSet {
                 generation: deployment.generation(),
                 already: true,

@@ -144,12 +144,12 @@ fn without_command(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Opt
             "a change is in progress; wait until it has ended, then plan again".to_owned(),
         );
     }
-    let is_whole = look
+    let is_healthy = look
         .central
         .databases
         .iter()
-        .all(super::super::Raft::is_whole);
-    (!damaged.is_empty() || !is_whole).then(|| {
+        .all(super::super::Raft::is_healthy);
+    (!damaged.is_empty() || !is_healthy).then(|| {
         format!(
             "no command of windlass is safe in this state. Fix what is named above (see `kubectl \
              logs -n {} -l app=ovn-central`) until at most one member with a node is damaged, \

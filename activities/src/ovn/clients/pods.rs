@@ -107,10 +107,10 @@ async fn read(
         return Ok(None);
     }
     let found = ClientWorkload::read(cluster, client).await?;
-    let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
+    let configured = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
         .map_err(|why| unreadable(&client.name, &why))?;
     let pods = found.pods(cluster).await?;
-    Ok(by_hand(found, &pods).map(|set| (set, told.addresses, pods)))
+    Ok(by_hand(found, &pods).map(|set| (set, configured.addresses, pods)))
 }
 
 fn by_hand(found: ClientWorkload, pods: &ClientPods) -> Option<DaemonSet> {

@@ -66,10 +66,11 @@ impl Activity for AwaitClient {
         let until = cx.now().plus(LIMIT);
         loop {
             let found = ClientWorkload::read(cx.world(), client).await?;
-            let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS);
-            let told = told.map_err(|why| unreadable(&client.name, &why))?;
-            if told.addresses != self.addresses {
-                return Err(changed(client, &told.addresses, &self.addresses));
+            let configured =
+                AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS);
+            let configured = configured.map_err(|why| unreadable(&client.name, &why))?;
+            if configured.addresses != self.addresses {
+                return Err(changed(client, &configured.addresses, &self.addresses));
             }
             let pods = found.pods(cx.world()).await?;
             let look = ClientObservation {

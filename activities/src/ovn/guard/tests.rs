@@ -222,7 +222,7 @@ fn removed_server_blocks_nothing_and_may_be_cleaned_up() {
 /// Catches: no leader is required; no cluster ID is required.
 #[test]
 fn unknown_state_is_refused() {
-    let whole = raft(&[
+    let healthy = raft(&[
         MemberFixture::Leading,
         MemberFixture::Following,
         MemberFixture::Following,
@@ -235,12 +235,12 @@ fn unknown_state_is_refused() {
         DisruptiveAction::RestartAll,
         DisruptiveAction::Delete { address: other },
     ] {
-        assert_eq!(allow(&whole, act).err(), None, "{act}");
+        assert_eq!(allow(&healthy, act).err(), None, "{act}");
         assert!(
             allow(
                 &Raft {
                     leader: None,
-                    ..whole.clone()
+                    ..healthy.clone()
                 },
                 act
             )
@@ -251,7 +251,7 @@ fn unknown_state_is_refused() {
             allow(
                 &Raft {
                     cluster: None,
-                    ..whole.clone()
+                    ..healthy.clone()
                 },
                 act
             )

@@ -21,41 +21,41 @@ const ANSWERED_ERROR: i32 = 2;
 pub(super) fn read(ended: &CommandOutput) -> KickReply {
     let stdout = String::from_utf8_lossy(&ended.stdout);
     let stderr = String::from_utf8_lossy(&ended.stderr);
-    let said = ended.describe();
+    let output = ended.describe();
     // ovn-appctl appends a line to the server's message.
     let (first, rest) = stderr.split_once('\n').unwrap_or((&stderr, ""));
     match ended.code {
         0 if stderr.is_empty() => match stdout.trim() {
-            "started removal" | "sent removal request to leader" => KickReply::Under(said),
+            "started removal" | "sent removal request to leader" => KickReply::Under(output),
             text if is_about_removal(text)
                 && text.ends_with(" succeeded (already not in cluster)") =>
             {
-                KickReply::Under(said)
+                KickReply::Under(output)
             }
-            _ => KickReply::Unclear(said),
+            _ => KickReply::Unclear(output),
         },
         ANSWERED_ERROR
             if stdout.is_empty() && rest.trim_end().ends_with(": server returned an error") =>
         {
             match first {
-                "unknown server" | "failed to send removal request" => KickReply::NotDone(said),
+                "unknown server" | "failed to send removal request" => KickReply::NotDone(output),
                 text if is_about_removal(text) && text.ends_with(" failed (committing)") => {
-                    KickReply::NotDone(said)
+                    KickReply::NotDone(output)
                 }
                 text if is_about_removal(text) && text.ends_with(" failed (in progress)") => {
-                    KickReply::Under(said)
+                    KickReply::Under(output)
                 }
                 text if is_about_removal(text) && text.ends_with(" failed (empty)") => {
-                    KickReply::Refused(said)
+                    KickReply::Refused(output)
                 }
-                "unknown cluster" => KickReply::Refused(said),
-                _ => KickReply::Unclear(said),
+                "unknown cluster" => KickReply::Refused(output),
+                _ => KickReply::Unclear(output),
             }
         }
         UNREACHED if stdout.is_empty() && stderr.contains("ovn-appctl: cannot connect to ") => {
-            KickReply::NotDone(said)
+            KickReply::NotDone(output)
         }
-        _ => KickReply::Unclear(said),
+        _ => KickReply::Unclear(output),
     }
 }
 

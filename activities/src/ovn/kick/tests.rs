@@ -21,7 +21,7 @@ fn kick(member: u8, of: u8) -> KickServer {
     }
 }
 
-const WHOLE: [MemberFixture; 3] = [
+const HEALTHY: [MemberFixture; 3] = [
     MemberFixture::Leading,
     MemberFixture::Following,
     MemberFixture::Following,
@@ -29,7 +29,7 @@ const WHOLE: [MemberFixture; 3] = [
 
 /// The responses after a member is removed and no longer serves the database.
 fn after(member: u8) -> Vec<StatusResponse> {
-    let mut answers = answers(&WHOLE);
+    let mut answers = answers(&HEALTHY);
     for other in (1..=3).filter(|other| *other != member) {
         edit(&mut answers, other, |status| {
             status.servers.retain(|server| server.id != short(member));
@@ -57,8 +57,8 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
         });
         assert_eq!(kick.decide(&raft(states)), Ok(expect), "{states:?}");
     };
-    check(&kick(3, 3), &WHOLE, 1, &id(3).to_string());
-    check(&kick(1, 3), &WHOLE, 2, &id(1).to_string());
+    check(&kick(3, 3), &HEALTHY, 1, &id(3).to_string());
+    check(&kick(1, 3), &HEALTHY, 2, &id(1).to_string());
     check(
         &kick(3, 3),
         &[
@@ -84,9 +84,9 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
         1,
         &raft_address(3),
     );
-    check(&nameless, &WHOLE, 1, &id(3).to_string());
+    check(&nameless, &HEALTHY, 1, &id(3).to_string());
     // The caught-up follower forwards it.
-    let mut answers = answers(&WHOLE);
+    let mut answers = answers(&HEALTHY);
     edit(&mut answers, 1, |status| {
         status.servers[1].indexes = Some((10_000, 9_990));
     });
@@ -100,7 +100,7 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
 /// Catches: the ID, the members or the cluster is not compared.
 #[test]
 fn pinned_id_members_and_cluster_must_still_match() {
-    let whole = raft(&WHOLE);
+    let healthy = raft(&HEALTHY);
     let permanent = FailureKind::Permanent;
     let other_id = KickServer {
         id: Some(id(9)),
@@ -109,7 +109,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
     };
     assert_refused(
         &other_id,
-        &whole,
+        &healthy,
         permanent,
         "members-changed",
         "the server at 172.18.0.5 was 99990000-0000-0000-0000-000000000000 and is now 33330000",
@@ -121,7 +121,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
             id: Some(alike),
             ..kick(3, 3)
         },
-        &whole,
+        &healthy,
         permanent,
         "members-changed",
         "33330000-0000-0000-0000-000000000001",
@@ -131,7 +131,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
             voters: vec![address(2), address(3)],
             ..kick(3, 3)
         },
-        &whole,
+        &healthy,
         permanent,
         "members-changed",
         "its members were",
@@ -263,7 +263,7 @@ fn kick_outcome_considers_every_server() {
         "not yet: the leader has 1 entries",
     );
     let late = |all: &mut Vec<StatusResponse>| {
-        let listed = answers(&WHOLE).remove(0);
+        let listed = answers(&HEALTHY).remove(0);
         let PodReport::Status(listed, _) = listed.said else {
             panic!("it says nothing")
         };
@@ -273,7 +273,7 @@ fn kick_outcome_considers_every_server() {
     };
     assert_outcome(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
     // It rejoined under a new ID, as the start script does if left alone.
-    let mut answers = answers(&WHOLE);
+    let mut answers = answers(&HEALTHY);
     for member in 1..=3 {
         edit(&mut answers, member, |status| {
             status.servers[2].id = short(7);
@@ -338,7 +338,7 @@ fn listed_member_counts_as_present_only_if_no_removal_can_be_pending() {
 #[test]
 fn still_a_member_needs_several_samples_in_one_term() {
     let kick = kick(3, 3);
-    let still = raft(&WHOLE);
+    let still = raft(&HEALTHY);
     let out = look(&after(3));
     let unclear = raft(&[
         MemberFixture::Leading,

@@ -90,7 +90,7 @@ fn reports_why_members_do_not_agree() {
 /// Catches: one sample suffices; leaderless time is measured from the first sample.
 #[test]
 fn verdict_needs_consecutive_samples() {
-    let whole = raft(&[
+    let healthy = raft(&[
         MemberFixture::Leading,
         MemberFixture::Following,
         MemberFixture::Following,
@@ -108,7 +108,7 @@ fn verdict_needs_consecutive_samples() {
         text
     };
     assert!(
-        says(watch.take(&wait(3), &whole, at(0)))
+        says(watch.take(&wait(3), &healthy, at(0)))
             .starts_with("the members agree, checking once more")
     );
     assert!(says(watch.take(&wait(3), &leaderless, at(100))).starts_with("there is no leader"));
@@ -122,11 +122,11 @@ fn verdict_needs_consecutive_samples() {
         "{long}"
     );
     assert!(
-        says(watch.take(&wait(3), &whole, at(112)))
+        says(watch.take(&wait(3), &healthy, at(112)))
             .starts_with("the members agree, checking once more")
     );
     assert!(matches!(
-        watch.take(&wait(3), &whole, at(114)),
+        watch.take(&wait(3), &healthy, at(114)),
         MembershipVerdict::Met(_)
     ));
     assert!(says(watch.take(&wait(3), &leaderless, at(116))).starts_with("there is no leader"));

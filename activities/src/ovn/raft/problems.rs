@@ -257,7 +257,7 @@ fn list<'a>(view: &RaftView<'a>) -> BTreeSet<(&'a str, &'a str)> {
 }
 
 fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
-    let said = |phase: ChangePhase| match phase {
+    let describe = |phase: ChangePhase| match phase {
         ChangePhase::CatchUp => "is receiving the log",
         ChangePhase::CaughtUp => "has the log and is waiting to join",
         ChangePhase::Committing => "is joining",
@@ -276,7 +276,11 @@ fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
             .map(|c| (&c.server, &c.address, c.phase))
             .chain(listed)
         {
-            let text = format!("{id} at {address} {} (says {})", said(phase), view.address);
+            let text = format!(
+                "{id} at {address} {} (says {})",
+                describe(phase),
+                view.address
+            );
             raft.trouble(RaftProblemKind::Changing, address_of(address), text);
         }
         if let Some(next) = view.status.election_timer_next {

@@ -6,7 +6,7 @@ use super::super::fixtures::{
 use super::super::status::{ChangePhase, PendingMemberChange};
 use super::*;
 
-const WHOLE: [MemberFixture; 3] = [
+const HEALTHY: [MemberFixture; 3] = [
     MemberFixture::Leading,
     MemberFixture::Following,
     MemberFixture::Following,
@@ -14,7 +14,7 @@ const WHOLE: [MemberFixture; 3] = [
 
 /// Modifies a healthy three-member cluster and returns its problems, one per line.
 fn told(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
-    let mut answers = answers(&WHOLE);
+    let mut answers = answers(&HEALTHY);
     change(&mut answers);
     let raft = Raft::of(Database::Northbound, &answers);
     let lines = raft.troubles.iter().map(ToString::to_string).collect();
@@ -29,7 +29,7 @@ fn silent(answers: &mut [StatusResponse], member: u8) {
 fn healthy_raft_has_no_problems() {
     let (raft, troubles) = told(|_| {});
     assert_eq!(troubles, [""; 0]);
-    assert!(raft.is_whole());
+    assert!(raft.is_healthy());
     assert_eq!(
         (raft.cluster, raft.term, raft.leader, raft.election_timer_ms),
         (Some(CLUSTER), 5, Some(address(1)), 5000)
@@ -52,7 +52,7 @@ fn reports_every_kind_of_raft_problem() {
     let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
         let (raft, troubles) = told(|answers| change(answers));
         assert_eq!(troubles, expect);
-        assert!(!raft.is_whole());
+        assert!(!raft.is_healthy());
     };
     let of = |member: u8, change: &'static dyn Fn(&mut RaftStatus)| {
         move |answers: &mut Vec<StatusResponse>| edit(answers, member, change)

@@ -125,8 +125,8 @@ impl Facts {
         self.has_mirror_rules = OptionalRead::of(rules.map(|it| it.all().next().is_some()))?;
         self.credentials = credentials(cx).await?;
         self.alerts = alerts(cx, plan.prometheus.as_ref()).await?;
-        if let Some(terms) = &plan.alerts {
-            self.own_alerts = Some(Box::pin(crate::alerts::check(cx.world(), terms)).await);
+        if let Some(settings) = &plan.alerts {
+            self.own_alerts = Some(Box::pin(crate::alerts::check(cx.world(), settings)).await);
         }
         Ok(())
     }

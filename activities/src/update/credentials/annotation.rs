@@ -264,9 +264,9 @@ mod tests {
             let mut operator = ClusterOperator::default();
             operator.metadata.name = Some(OPERATOR.to_owned());
             operator.status.conditions.extend(reason.map(|reason| {
-                let mut said = condition("Upgradeable", Status::False, "not yet");
-                said.reason = reason.to_owned();
-                said
+                let mut status = condition("Upgradeable", Status::False, "not yet");
+                status.reason = reason.to_owned();
+                status
             }));
             let snapshot = Snapshot {
                 operators: by_name([operator]),

@@ -197,10 +197,10 @@ mod tests {
             (again.ran, again.note.as_str()),
             (false, "they were already extracted")
         );
-        let said = std::fs::read_to_string(&log).unwrap();
+        let output = std::fs::read_to_string(&log).unwrap();
         let image = release("4.17.9").image;
         assert_eq!(
-            said,
+            output,
             format!(
                 "adm release extract --credentials-requests --cloud=aws --to={} {image}\n",
                 dir.display()

@@ -191,14 +191,14 @@ impl<'a> MirrorSurvey<'a> {
             });
         }
         let groups = groups(title, &image, payload.as_ref(), puller.verifies);
-        let mut is_whole = payload.is_some();
+        let mut is_complete = payload.is_some();
         for group in &groups {
-            is_whole &= self.ask_for(puller, group).await;
+            is_complete &= self.ask_for(puller, group).await;
         }
         if payload.is_none() {
             self.guess_components(puller, release, title);
         }
-        if is_whole {
+        if is_complete {
             let images = count(groups.iter().map(|it| it.images.len()).sum(), "image");
             (self.found).fine(format!("{title}: nodes can pull all {images}"));
             self.sigstore.push(sigstore_line(puller, title, &groups));
@@ -247,7 +247,7 @@ impl<'a> MirrorSurvey<'a> {
                 return false;
             }
         };
-        let is_whole = absent.is_empty() && damaged.is_empty();
+        let is_complete = absent.is_empty() && damaged.is_empty();
         self.found.block(damaged);
         if !absent.is_empty() {
             let names = and_more(&absent, MOST_NAMED);
@@ -258,7 +258,7 @@ impl<'a> MirrorSurvey<'a> {
                 self.found.block([line]);
             }
         }
-        is_whole
+        is_complete
     }
 }
 
@@ -344,7 +344,7 @@ fn incomplete(title: &str, place: &Repository, images: &[(&str, Contents)]) -> V
         .collect()
 }
 
-/// For a release that is whole.
+/// For a release that is complete.
 fn sigstore_line(puller: &ImagePuller, title: &str, groups: &[ImageGroup<'_>]) -> String {
     let signed = groups.iter().filter(|it| it.is_signed);
     let places: Vec<Repository> = signed.flat_map(|it| puller.places(it.repository)).collect();

@@ -16,7 +16,7 @@ use windlass_engine::{
 
 use super::nodes::{LIST_NODES, RhelNode, Surroundings};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
-use super::{RhelTerms, variables};
+use super::{RhelSettings, variables};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
@@ -58,19 +58,19 @@ struct HostSurvey {
 struct HostAnswer(BTreeMap<String, String>);
 
 impl HostSurvey {
-    async fn take(cluster: &Cluster, terms: &RhelTerms) -> Result<Self, ActivityError> {
+    async fn take(cluster: &Cluster, settings: &RhelSettings) -> Result<Self, ActivityError> {
         let outside = cluster.outside();
-        let dir = Path::new(terms.dir());
+        let dir = Path::new(settings.dir());
         let lacking = if !outside.has_program("ansible-playbook") {
             Some("this machine has no ansible-playbook; install openshift-ansible".to_owned())
         } else if !outside.has_file(&dir.join("playbooks/upgrade.yml")) {
             Some(format!(
                 "{} has no playbooks/upgrade.yml; install openshift-ansible, or name its \
                  directory with --rhel-playbooks",
-                quote(terms.dir())
+                quote(settings.dir())
             ))
-        } else if !outside.has_file(Path::new(terms.inventory())) {
-            let inventory = quote(terms.inventory());
+        } else if !outside.has_file(Path::new(settings.inventory())) {
+            let inventory = quote(settings.inventory());
             Some(format!("there is no {inventory}; correct --rhel-inventory"))
         } else {
             None
@@ -83,7 +83,7 @@ impl HostSurvey {
         let arguments = [
             "workers",
             "-i",
-            terms.inventory(),
+            settings.inventory(),
             "-m",
             module,
             "-a",
@@ -231,7 +231,8 @@ async fn is_fips(cluster: &Cluster, pool: &MachineConfigPool) -> Result<bool, Ac
 /// Finds what would stop the playbook on these nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindRhelProblems {
-    pub terms: RhelTerms,
+    #[serde(rename = "terms")]
+    pub settings: RhelSettings,
     pub nodes: Vec<NodeName>,
     pub target: Minor,
 }
@@ -254,7 +255,7 @@ impl Activity for FindRhelProblems {
         let cluster = cx.world();
         let title = "the playbook can update the RHEL nodes";
         let line = |verdict, text| Check::one_line("rhel-hosts", title, verdict, text);
-        let survey = match HostSurvey::take(cluster, &self.terms).await {
+        let survey = match HostSurvey::take(cluster, &self.settings).await {
             Err(error) if error.code == NO_ANSIBLE => {
                 let blocker = line(CheckVerdict::Block, error.message);
                 return Ok(PlanFindings::of(vec![blocker]));
@@ -296,7 +297,8 @@ impl ClusterActivity for FindRhelProblems {
 /// vain. `None` if it no longer needs the playbook.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindRhelHost {
-    pub terms: RhelTerms,
+    #[serde(rename = "terms")]
+    pub settings: RhelSettings,
     /// As it was last seen.
     pub node: RhelNode,
     pub target: Minor,
@@ -335,7 +337,7 @@ impl Activity for FindRhelHost {
         let cluster = cx.world();
         let node = &self.node.name;
         await_earlier_playbook(&cx, node).await?;
-        let survey = HostSurvey::take(cluster, &self.terms).await?;
+        let survey = HostSurvey::take(cluster, &self.settings).await?;
         let Some(found) = self.read_if_due(cluster).await? else {
             return Ok(None);
         };

@@ -36,7 +36,7 @@ fn variables() -> Vec<(&'static str, OsString)> {
 /// How a run gets the playbook to its RHEL nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct RhelTerms {
+pub struct RhelSettings {
     /// Without one, a person runs the playbook.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<String>,
@@ -45,7 +45,7 @@ pub struct RhelTerms {
     pub playbooks: Option<String>,
 }
 
-impl RhelTerms {
+impl RhelSettings {
     /// The playbook finds its settings only from here.
     fn dir(&self) -> &str {
         self.playbooks.as_deref().unwrap_or(PLAYBOOKS)

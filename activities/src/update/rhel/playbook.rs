@@ -16,7 +16,7 @@ use windlass_engine::{
 
 use super::mark::{Mark, PATCH_NODE};
 use super::nodes::{Surroundings, settle};
-use super::{RhelTerms, playbook_time, variables};
+use super::{RhelSettings, playbook_time, variables};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
@@ -38,7 +38,8 @@ pub struct RunPlaybook {
     pub node: NodeName,
     /// Its name in the inventory.
     pub host: String,
-    pub terms: RhelTerms,
+    #[serde(rename = "terms")]
+    pub settings: RhelSettings,
     /// The host's boot ID, if the node can't report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
@@ -56,7 +57,7 @@ impl Activity for RunPlaybook {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![self.terms.command(&self.host)]
+        vec![self.settings.command(&self.host)]
     }
 
     fn assumed(&self) -> Option<Option<String>> {
@@ -141,8 +142,8 @@ impl RunPlaybook {
     ) -> Result<RunningProgram<'a>, ActivityError> {
         let program = Program {
             name: "ansible-playbook",
-            arguments: &self.terms.arguments(&self.host),
-            dir: Some(Path::new(self.terms.dir())),
+            arguments: &self.settings.arguments(&self.host),
+            dir: Some(Path::new(self.settings.dir())),
             variables: &variables(),
             log,
             effect: CommandEffect::Write,
@@ -305,7 +306,7 @@ mod tests {
         let step = RunPlaybook {
             node: "w-1".into(),
             host: "w-1.example.com".to_owned(),
-            terms: RhelTerms::default(),
+            settings: RhelSettings::default(),
             boot: None,
         };
         let judge = |code, missing: &[String]| {

@@ -173,7 +173,7 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
     refuse_unknown_risks(accepted, risks.iter(), &release.version.to_string())?;
     let open: Vec<&Risk> = risks.iter().filter(|risk| risk.blocks()).collect();
     if !open.is_empty() {
-        let told: Vec<String> = open.iter().map(ToString::to_string).collect();
+        let lines: Vec<String> = open.iter().map(ToString::to_string).collect();
         let flags: Vec<String> = open
             .iter()
             .map(|risk| format!("--accept-risk {}", risk.name))
@@ -182,7 +182,7 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
             "{} has risks that were not accepted:\n{}\nchoose another release, or accept them by \
              name: {}",
             release.version,
-            told.join("\n"),
+            lines.join("\n"),
             flags.join(" ")
         );
         return Err(ActivityError::permanent("risk-not-accepted", message));

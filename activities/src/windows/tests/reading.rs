@@ -39,12 +39,12 @@ blackouts:
 }
 
 fn refuse_calendar(yaml: &str, part: &str) {
-    let said = Calendar::parse(&format!("{{{yaml}}}"))
+    let error = Calendar::parse(&format!("{{{yaml}}}"))
         .unwrap_err()
         .to_string();
-    assert!(said.contains(part), "{said}");
-    assert!(said.contains("; "), "no advice: {said}");
-    assert!(!said.contains('\n'), "{said}");
+    assert!(error.contains(part), "{error}");
+    assert!(error.contains("; "), "no advice: {error}");
+    assert!(!error.contains('\n'), "{error}");
 }
 
 #[test]
@@ -407,21 +407,21 @@ fn blackouts_alone_leave_all_other_days() {
     assert_eq!(Ok(calendar), Calendar::parse(expect));
     let shrunk = "{zone: UTC, slots: [{days: sat, from: '22:00', until: '06:00'}], blackouts: \
          [{day: 2026-12-24, reason: until 2027-01-02}]}";
-    let said = Calendar::parse(shrunk).unwrap_err().to_string();
+    let error = Calendar::parse(shrunk).unwrap_err().to_string();
     assert!(
-        said.starts_with(
+        error.starts_with(
             "the blackout of 2026-12-24: its reason \"until 2027-01-02\" looks like more days; "
         ),
-        "{said}"
+        "{error}"
     );
 }
 
 fn refuse_flags(windows: &[&str], blackouts: &[&str], expect: &str) {
-    let said = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
+    let error = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
         .unwrap_err()
         .to_string();
-    assert!(said.starts_with(expect), "{said}");
-    assert!(said.contains("; "), "no advice: {said}");
+    assert!(error.starts_with(expect), "{error}");
+    assert!(error.contains("; "), "no advice: {error}");
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl SampleSetup {
     }
 
     async fn run(&self, index: u64) -> Result<SampleRun, Failure> {
-        let mut planned = self.shape.plan(|shape| self.procedure.suit(shape))?;
+        let mut planned = self.shape.plan(|shape| self.procedure.adapt(shape))?;
         let seed = self.shape.seed().wrapping_add(index);
         planned.shape.seed = seed;
         let [procedure, windowed] = [&self.procedure, &self.windowed].map(|procedure| {

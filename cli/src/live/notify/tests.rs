@@ -121,11 +121,11 @@ fn gate(command: u32) -> Event {
 /// Catches: a gate, a parked run or a run's end notifies twice or not at all.
 #[tokio::test]
 async fn each_event_notifies_once() {
-    let mut scene = Harness::new();
-    assert!(scene.calls().await.is_empty());
+    let mut harness = Harness::new();
+    assert!(harness.calls().await.is_empty());
 
-    scene.happens(gate(0));
-    let calls = scene.calls().await;
+    harness.happens(gate(0));
+    let calls = harness.calls().await;
     let [call] = calls.as_slice() else {
         panic!("{calls:?}")
     };
@@ -138,13 +138,13 @@ async fn each_event_notifies_once() {
         "gate go needs approval: Unpause pool worker? Its nodes reboot."
     );
     assert_eq!(call["next"], "windlass approve abababab go --reason '…'");
-    scene.resume();
+    harness.resume();
     assert!(
-        scene.calls().await.is_empty(),
+        harness.calls().await.is_empty(),
         "the gate has called already"
     );
 
-    scene.happens(wait(1));
+    harness.happens(wait(1));
     let error = ActivityError::transient("conflict", "it changed");
     let why = ParkReason::RetriesExhausted {
         command: CommandId(1),
@@ -152,17 +152,17 @@ async fn each_event_notifies_once() {
         attempts: 3,
         error,
     };
-    scene.happens(Event::RunParked { why });
-    let calls = scene.calls().await;
+    harness.happens(Event::RunParked { why });
+    let calls = harness.calls().await;
     assert_eq!(
         calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
         ["parked"]
     );
 
-    scene.happens(Event::RunFailed {
+    harness.happens(Event::RunFailed {
         error: "the graph moved".to_owned(),
     });
-    let calls = scene.calls().await;
+    let calls = harness.calls().await;
     assert_eq!(
         calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
         ["ended"]
@@ -179,9 +179,9 @@ async fn each_event_notifies_once() {
 /// Catches: a blocked drain never notifies, or notifies whenever its numbers change.
 #[tokio::test]
 async fn a_stuck_drain_notifies_once() {
-    let mut scene = Harness::new();
-    scene.happens(wait(0));
-    let says = |scene: &mut Harness, severity, text: &str| {
+    let mut harness = Harness::new();
+    harness.happens(wait(0));
+    let says = |harness: &mut Harness, severity, text: &str| {
         let since = Some(Timestamp::from_micros(0));
         let finding = Finding {
             severity,
@@ -198,7 +198,7 @@ async fn a_stuck_drain_notifies_once() {
         let run = RunId::from_bytes(RUN);
         let command = CommandId(0);
         let at = Timestamp::from_micros(0);
-        scene.board.on_progress(&Progress {
+        harness.board.on_progress(&Progress {
             run,
             command,
             text: text.to_owned(),
@@ -206,14 +206,14 @@ async fn a_stuck_drain_notifies_once() {
             details: Some(details),
         });
     };
-    says(&mut scene, Severity::Waiting, "node worker-1 drains");
-    assert!(scene.calls().await.is_empty());
+    says(&mut harness, Severity::Waiting, "node worker-1 drains");
+    assert!(harness.calls().await.is_empty());
     says(
-        &mut scene,
+        &mut harness,
         Severity::Problem,
         "node worker-0 does not drain: 2 pods are left",
     );
-    let calls = scene.calls().await;
+    let calls = harness.calls().await;
     assert_eq!(
         calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
         ["stuck"]
@@ -223,26 +223,26 @@ async fn a_stuck_drain_notifies_once() {
         "stuck: node worker-0 does not drain: 2 pods are left"
     );
     says(
-        &mut scene,
+        &mut harness,
         Severity::Waiting,
         "the API server does not answer",
     );
-    assert!(scene.calls().await.is_empty());
+    assert!(harness.calls().await.is_empty());
     says(
-        &mut scene,
+        &mut harness,
         Severity::Problem,
         "node worker-0 does not drain: 1 pod is left",
     );
-    assert!(scene.calls().await.is_empty());
+    assert!(harness.calls().await.is_empty());
 }
 
 #[tokio::test]
 async fn a_command_that_fails_is_only_reported() {
-    let mut scene = Harness::new();
-    scene.notifier = notifier(scene.dir.path(), "echo no such host >&2; exit 6");
-    scene.happens(gate(0));
-    scene.notifier.poll(&scene.board, LATER);
-    let lines = scene.notifier.finish().await;
+    let mut harness = Harness::new();
+    harness.notifier = notifier(harness.dir.path(), "echo no such host >&2; exit 6");
+    harness.happens(gate(0));
+    harness.notifier.poll(&harness.board, LATER);
+    let lines = harness.notifier.finish().await;
     assert_eq!(
         lines,
         ["the notify command failed (exit status: 6): no such host; the run continues"]

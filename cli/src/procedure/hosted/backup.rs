@@ -5,10 +5,10 @@ use std::time::Duration;
 use windlass_runner::Failure;
 use windlass_runner::report::format::parse_duration;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::backup::HostedBackup;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedBackupArgs {
@@ -19,7 +19,7 @@ pub(crate) struct HostedBackupArgs {
     #[arg(long, conflicts_with = "keep")]
     etcd_only: bool,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedBackupArgs {
@@ -27,23 +27,23 @@ impl HostedArgs for HostedBackupArgs {
         windlass_workflows::HOSTED_BACKUP
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         HostedOptions::of(&HostedBackup {
-            terms,
+            settings,
             keep_seconds: self.keep.as_secs(),
             etcd_only: self.etcd_only,
         })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
+    fn adapt(&self, shape: &mut ClusterShape) {
         shape.hosted.get_or_insert_default();
     }
 }

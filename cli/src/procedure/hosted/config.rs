@@ -2,11 +2,11 @@
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::config::HostedConfig;
 
 use super::rollout::RolloutArgs;
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 /// What a rehearsal changes unless it is told.
 const EXAMPLE: &str = "\
@@ -26,7 +26,7 @@ pub(crate) struct HostedConfigArgs {
     #[command(flatten)]
     rollout: RolloutArgs,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedConfigArgs {
@@ -34,11 +34,11 @@ impl HostedArgs for HostedConfigArgs {
         windlass_workflows::HOSTED_CONFIG
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let rollout = &self.rollout;
         let mut changes = rollout.changes()?;
         let next = "add --changes FILE with the manifests, or --remove-config NAME";
@@ -48,7 +48,7 @@ impl HostedArgs for HostedConfigArgs {
             return Err(Failure::usage("hosted-config needs a change", next));
         }
         HostedOptions::of(&HostedConfig {
-            terms,
+            settings,
             changes,
             pools: rollout.pools()?,
             probes: rollout.probes()?,
@@ -58,9 +58,9 @@ impl HostedArgs for HostedConfigArgs {
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
         self.rollout.simulated = true;
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -3,10 +3,10 @@
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdState};
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::etcd_replace::HostedEtcdReplace;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 /// The member that the simulator breaks.
 const SIMULATED_BROKEN: &str = "etcd-2";
@@ -17,7 +17,7 @@ pub(crate) struct HostedEtcdReplaceArgs {
     #[arg(long, value_name = "etcd-N", value_parser = ["etcd-0", "etcd-1", "etcd-2"])]
     member: Option<String>,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedEtcdReplaceArgs {
@@ -25,28 +25,28 @@ impl HostedArgs for HostedEtcdReplaceArgs {
         windlass_workflows::HOSTED_ETCD_REPLACE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let member = self.member.clone().ok_or_else(|| {
             Failure::usage(
                 "hosted-etcd-replace needs the member to replace",
                 "add --member etcd-N; `oc get pods -A -l app=etcd` shows which one fails",
             )
         })?;
-        HostedOptions::of(&HostedEtcdReplace { terms, member })
+        HostedOptions::of(&HostedEtcdReplace { settings, member })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
         self.member
             .get_or_insert_with(|| SIMULATED_BROKEN.to_owned());
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
-        let etcd = &mut self.terms.rehearsed(shape).etcd;
+    fn adapt(&self, shape: &mut ClusterShape) {
+        let etcd = &mut self.settings.rehearsed(shape).etcd;
         if etcd.state == EtcdState::Healthy && self.member.as_deref() == Some(SIMULATED_BROKEN) {
             etcd.state = EtcdState::MemberBroken;
             etcd.recovery = EtcdRecovery::Failing;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::etcd::EtcdState;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::etcd_restore::HostedEtcdRestore;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedEtcdRestoreArgs {
@@ -16,7 +16,7 @@ pub(crate) struct HostedEtcdRestoreArgs {
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedEtcdRestoreArgs {
@@ -24,21 +24,21 @@ impl HostedArgs for HostedEtcdRestoreArgs {
         windlass_workflows::HOSTED_ETCD_RESTORE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let from = self.from.as_deref().map(absolute).transpose()?;
-        HostedOptions::of(&HostedEtcdRestore { terms, from })
+        HostedOptions::of(&HostedEtcdRestore { settings, from })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
-        let cluster = self.terms.rehearsed(shape);
+    fn adapt(&self, shape: &mut ClusterShape) {
+        let cluster = self.settings.rehearsed(shape);
         if cluster.etcd.state == EtcdState::Healthy && !cluster.single_replica {
             cluster.etcd.state = EtcdState::QuorumLost;
         }

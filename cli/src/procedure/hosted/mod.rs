@@ -9,10 +9,10 @@ mod relocate;
 mod restart;
 mod restore;
 mod rollout;
-mod terms;
+mod settings;
 mod update;
 
-use terms::HostedArgs;
+use settings::HostedArgs;
 
 #[derive(clap::Subcommand, Clone, Debug)]
 #[expect(

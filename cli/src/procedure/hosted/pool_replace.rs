@@ -6,10 +6,10 @@ use serde_json::Value;
 use windlass_activities::hosted::replace::{PoolChanges, successor_name};
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::pool_replace::HostedPoolReplace;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedPoolReplaceArgs {
@@ -36,7 +36,7 @@ pub(crate) struct HostedPoolReplaceArgs {
     #[arg(long, value_name = "NODES", default_value = "1")]
     wave_size: NonZeroUsize,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 /// The name goes into request paths and suggested commands.
@@ -81,11 +81,11 @@ impl HostedArgs for HostedPoolReplaceArgs {
         windlass_workflows::HOSTED_POOL_REPLACE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let pool = self.pool.clone().ok_or_else(|| {
             Failure::usage(
                 "hosted-pool-replace needs a node pool",
@@ -101,7 +101,7 @@ impl HostedArgs for HostedPoolReplaceArgs {
             ));
         }
         HostedOptions::of(&HostedPoolReplace {
-            terms,
+            settings,
             name: self.name.clone().unwrap_or_else(|| successor_name(&pool)),
             pool,
             changes,
@@ -110,12 +110,12 @@ impl HostedArgs for HostedPoolReplaceArgs {
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("web");
+        self.settings.rehearse_on("web");
         self.pool.get_or_insert_with(|| "web-a".to_owned());
         if self.changes().0.is_empty() {
             self.upgrade_type = Some("InPlace".to_owned());
         }
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn adapt(&self, _: &mut ClusterShape) {}
 }

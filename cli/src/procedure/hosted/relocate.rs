@@ -2,10 +2,10 @@
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::relocate::HostedMove;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedMoveArgs {
@@ -13,7 +13,7 @@ pub(crate) struct HostedMoveArgs {
     #[arg(long, value_name = "CONTEXT")]
     to_context: Option<String>,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedMoveArgs {
@@ -21,26 +21,29 @@ impl HostedArgs for HostedMoveArgs {
         windlass_workflows::HOSTED_MOVE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let to_context = self.to_context.clone().ok_or_else(|| {
             Failure::usage(
                 "hosted-move needs a target",
                 "add --to-context CONTEXT; `oc config get-contexts` lists them",
             )
         })?;
-        HostedOptions::of(&HostedMove { terms, to_context })
+        HostedOptions::of(&HostedMove {
+            settings,
+            to_context,
+        })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
         self.to_context.get_or_insert_with(|| "target".to_owned());
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
+    fn adapt(&self, shape: &mut ClusterShape) {
         shape.hosted.get_or_insert_default().second_management = true;
     }
 }

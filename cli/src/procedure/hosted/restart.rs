@@ -2,15 +2,15 @@
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::restart::HostedRestart;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedRestartArgs {
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedRestartArgs {
@@ -18,17 +18,17 @@ impl HostedArgs for HostedRestartArgs {
         windlass_workflows::HOSTED_RESTART
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedRestart { terms })
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
+        HostedOptions::of(&HostedRestart { settings })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::restore::HostedRestore;
 
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedRestoreArgs {
@@ -16,7 +16,7 @@ pub(crate) struct HostedRestoreArgs {
     // `rehearse` has a global `--from FILE`, and clap needs both to have one type.
     from: Option<PathBuf>,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedRestoreArgs {
@@ -24,11 +24,11 @@ impl HostedArgs for HostedRestoreArgs {
         windlass_workflows::HOSTED_RESTORE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let from = self.from.as_ref().ok_or_else(|| {
             Failure::usage(
                 "hosted-restore needs a backup",
@@ -36,19 +36,19 @@ impl HostedArgs for HostedRestoreArgs {
             )
         })?;
         let from = from.display().to_string();
-        HostedOptions::of(&HostedRestore { terms, from })
+        HostedOptions::of(&HostedRestore { settings, from })
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
         self.from.get_or_insert_with(|| "nightly".into());
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
+    fn adapt(&self, shape: &mut ClusterShape) {
         let hosted = shape.hosted.get_or_insert_default();
         hosted.backup.nightly = true;
         // The simulated backup is of shop, or else of the first hosted cluster.
-        if let Some(named) = self.terms.cluster_name().filter(|name| *name != "shop") {
+        if let Some(named) = self.settings.cluster_name().filter(|name| *name != "shop") {
             hosted.clusters.retain(|cluster| cluster.name != "shop");
             hosted.clusters.sort_by_key(|cluster| cluster.name != named);
         }

@@ -11,7 +11,7 @@ use windlass_runner::report::format::parse_duration;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
 
 use crate::files::text_file;
-use crate::procedure::terms::{half_of, read_probes, rehearsal_probes};
+use crate::procedure::settings::{half_of, read_probes, rehearsal_probes};
 use crate::procedure::words::listed;
 
 #[derive(clap::Args, Clone, Debug)]

@@ -10,15 +10,15 @@ use windlass_cluster::Channel;
 use windlass_runner::Failure;
 use windlass_runner::report::format::parse_duration;
 use windlass_sim::ClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::update::HostedUpdate;
 
 use super::rollout::RolloutArgs;
-use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 use crate::procedure::operators::OperatorArgs;
 use crate::procedure::registry::RegistryArgs;
-use crate::procedure::terms::half_of;
-use crate::procedure::words::{listed, whole};
+use crate::procedure::settings::half_of;
+use crate::procedure::words::{absolute, listed};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedUpdateArgs {
@@ -47,7 +47,7 @@ pub(crate) struct HostedUpdateArgs {
     #[command(flatten)]
     operators: OperatorArgs,
     #[command(flatten)]
-    terms: HostedTermsArgs,
+    settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedUpdateArgs {
@@ -55,28 +55,28 @@ impl HostedArgs for HostedUpdateArgs {
         windlass_workflows::HOSTED_UPDATE
     }
 
-    fn terms(&self) -> &HostedTermsArgs {
-        &self.terms
+    fn settings(&self) -> &HostedSettingsArgs {
+        &self.settings
     }
 
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let to = self.to.clone().ok_or_else(|| {
             Failure::usage(
                 "hosted-update needs the target release",
                 "add --to, for instance: --to 4.18, or --to 4.18.9",
             )
         })?;
-        let mut operators = self.operators.terms()?;
+        let mut operators = self.operators.settings()?;
         if let Some(operators) = &mut operators {
             operators.keep_packages(&[MULTICLUSTER_ENGINE.to_owned()]);
         }
         HostedOptions::of(&HostedUpdate {
-            terms,
+            settings,
             query: HostedPathQuery {
                 to,
                 channel: self.channel.clone().map(Channel::new),
                 accepted_risks: listed(&self.accept_risk),
-                graphs: self.graph.iter().map(|path| whole(path)).collect(),
+                graphs: self.graph.iter().map(|path| absolute(path)).collect(),
                 registry: self.registry.access()?,
             },
             pools: self.rollout.pools()?,
@@ -91,11 +91,11 @@ impl HostedArgs for HostedUpdateArgs {
     }
 
     fn rehearsal_defaults(&mut self) {
-        self.terms.rehearse_on("shop");
+        self.settings.rehearse_on("shop");
         self.to
             .get_or_insert(HostedTarget::Newest(Minor::new(4, 18)));
         self.rollout.simulated = true;
     }
 
-    fn suit(&self, _: &mut ClusterShape) {}
+    fn adapt(&self, _: &mut ClusterShape) {}
 }

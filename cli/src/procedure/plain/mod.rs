@@ -1,10 +1,10 @@
 //! Arguments of the workflows whose input is a `PlainInput`.
 
 mod release_mirror;
-mod terms;
+mod settings;
 mod vsphere;
 
-use terms::PlainArgs;
+use settings::PlainArgs;
 
 #[derive(clap::Subcommand, Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "a process has one")]

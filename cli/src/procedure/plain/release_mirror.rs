@@ -14,9 +14,9 @@ use windlass_sim::ClusterShape;
 use windlass_workflows::RELEASE_MIRROR;
 use windlass_workflows::release_mirror::ReleaseMirror;
 
-use super::terms::{PlainArgs, RunTermsArgs, workflow_input};
+use super::settings::{PlainArgs, RunSettingsArgs, workflow_input};
 use crate::procedure::registry::RegistryArgs;
-use crate::procedure::words::{listed, whole};
+use crate::procedure::words::{absolute, listed};
 
 const ARCHITECTURES: [&str; 5] = ["amd64", "arm64", "multi", "ppc64le", "s390x"];
 const PATH_OPTIONS: [&str; 6] = ["to", "arch", "channel", "upstream", "graph", "accept_risk"];
@@ -63,7 +63,7 @@ pub(crate) struct ReleaseMirrorArgs {
     #[command(flatten)]
     access: RegistryArgs,
     #[command(flatten)]
-    terms: RunTermsArgs,
+    settings: RunSettingsArgs,
     #[arg(skip)]
     simulated: bool,
 }
@@ -79,7 +79,7 @@ impl ReleaseMirrorArgs {
         match (&self.registry, &self.to_disk) {
             (Some(registry), _) => (registry.parse().map(CopyDestination::Registry))
                 .map_err(|why| Failure::usage(why, format!("write it as in: {example}"))),
-            (None, Some(dir)) => Ok(CopyDestination::Disk(whole(dir))),
+            (None, Some(dir)) => Ok(CopyDestination::Disk(absolute(dir))),
             (None, None) => Err(Failure::usage(
                 "release-mirror needs a place for the releases",
                 format!("add {example}, or --to-disk DIR"),
@@ -89,7 +89,7 @@ impl ReleaseMirrorArgs {
 
     fn releases(&self) -> Result<ReleaseChoice, Failure> {
         if let Some(dir) = &self.from_disk {
-            return Ok(ReleaseChoice::Disk(whole(dir)));
+            return Ok(ReleaseChoice::Disk(absolute(dir)));
         }
         if !self.to_image.is_empty() {
             let images = self.to_image.iter().map(|text| image(text));
@@ -128,7 +128,7 @@ impl ReleaseMirrorArgs {
             channel: self.channel.clone().map(Channel::new),
             accepted_risks: listed(&self.accept_risk),
             upstream: self.upstream.clone(),
-            graphs: self.graph.iter().map(|path| whole(path)).collect(),
+            graphs: self.graph.iter().map(|path| absolute(path)).collect(),
         }))
     }
 }
@@ -145,10 +145,12 @@ impl PlainArgs for ReleaseMirrorArgs {
                 "windlass rehearse release-mirror",
             ));
         }
-        let mut terms = self.terms.terms(|name| MIRROR_CHECKS.acceptable(name))?;
-        terms.without_cluster = self.to_disk.is_some();
+        let mut settings = self
+            .settings
+            .settings(|name| MIRROR_CHECKS.acceptable(name))?;
+        settings.without_cluster = self.to_disk.is_some();
         let input = ReleaseMirror {
-            terms,
+            settings,
             releases: self.releases()?,
             to: self.destination()?,
             access: self.access.access()?,
@@ -166,7 +168,7 @@ impl PlainArgs for ReleaseMirrorArgs {
         }
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
+    fn adapt(&self, shape: &mut ClusterShape) {
         shape.disconnected = true;
         shape.add_ons.mirror.get_or_insert_default().stale = true;
     }

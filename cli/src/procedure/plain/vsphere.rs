@@ -6,7 +6,7 @@ use windlass_sim::ClusterShape;
 use windlass_workflows::VSPHERE_HARDWARE;
 use windlass_workflows::vsphere::VsphereHardware;
 
-use super::terms::{PlainArgs, RunTermsArgs, workflow_input};
+use super::settings::{PlainArgs, RunSettingsArgs, workflow_input};
 use crate::procedure::vsphere::VcenterArgs;
 
 #[derive(clap::Args, Clone, Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct VsphereHardwareArgs {
     #[command(flatten)]
     vcenters: VcenterArgs,
     #[command(flatten)]
-    terms: RunTermsArgs,
+    settings: RunSettingsArgs,
 }
 
 impl PlainArgs for VsphereHardwareArgs {
@@ -32,7 +32,9 @@ impl PlainArgs for VsphereHardwareArgs {
         })?;
         let input = VsphereHardware {
             goal: self.vcenters.goal(version)?,
-            terms: self.terms.terms(|name| VSPHERE_CHECKS.acceptable(name))?,
+            settings: self
+                .settings
+                .settings(|name| VSPHERE_CHECKS.acceptable(name))?,
         };
         workflow_input(VSPHERE_HARDWARE, &input)
     }
@@ -42,7 +44,7 @@ impl PlainArgs for VsphereHardwareArgs {
         self.vcenters.rehearse();
     }
 
-    fn suit(&self, shape: &mut ClusterShape) {
-        shape.suit_vsphere();
+    fn adapt(&self, shape: &mut ClusterShape) {
+        shape.use_vsphere();
     }
 }

@@ -154,7 +154,7 @@ fn a_token_is_not_sent_over_http_to_a_host_that_was_not_named() {
 #[test]
 fn neither_a_clouds_password_nor_its_token_is_sent_over_http() {
     let mut shape = ClusterShape::default();
-    shape.suit_kuryr();
+    shape.use_kuryr();
     let cluster = TestCluster::of(shape, Scenario::calm());
     let (service, calls) = listen(|_| (403, String::new()));
     let endpoints = json!([{"interface": "public", "url": service}]);

@@ -84,11 +84,11 @@ fn run(cli: &CliHarness, line: &str) -> CommandOutput {
 }
 
 #[track_caller]
-pub(crate) fn expect(reported: &CommandOutput, code: i32, text: &str) {
+pub(crate) fn expect(output: &CommandOutput, code: i32, text: &str) {
     assert!(
-        reported.code == code && reported.transcript().contains(text),
+        output.code == code && output.transcript().contains(text),
         "expected exit {code} and {text:?}:\n{}",
-        reported.transcript()
+        output.transcript()
     );
 }
 

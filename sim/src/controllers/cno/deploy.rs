@@ -132,7 +132,7 @@ pub(super) fn probed_mtu(cx: &ReconcileContext<'_>) -> u64 {
 
 /// The MTU of the default route on the operator's own host, a control-plane node.
 pub(super) fn host_mtu(cx: &ReconcileContext<'_>) -> u64 {
-    let reported = cx.informer.masters.iter().find_map(|node| {
+    let found = cx.informer.masters.iter().find_map(|node| {
         let object = cx.store.get(&NODENETWORKSTATES, None, node)?;
         let state = &object["status"]["currentState"];
         let route = state["routes"]["running"]
@@ -145,5 +145,5 @@ pub(super) fn host_mtu(cx: &ReconcileContext<'_>) -> u64 {
             .find(|link| link["name"] == route["next-hop-interface"])?["mtu"]
             .as_u64()
     });
-    reported.unwrap_or_else(|| probed_mtu(cx))
+    found.unwrap_or_else(|| probed_mtu(cx))
 }

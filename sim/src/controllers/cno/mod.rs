@@ -298,16 +298,16 @@ fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Re
 fn report(
     cx: &ReconcileContext<'_>,
     kind: &str,
-    reported: &mut ConditionValue,
+    value: &mut ConditionValue,
     condition: Option<ConditionValue>,
 ) {
     let condition = condition.unwrap_or_else(ConditionValue::no);
-    if *reported != condition {
+    if *value != condition {
         for (resource, name) in [(&NETWORKS_OPERATOR, CLUSTER), (&CLUSTEROPERATORS, NETWORK)] {
             cx.modify(resource, None, name, |o| {
                 set_condition(o, kind, &condition, cx.now);
             });
         }
-        *reported = condition;
+        *value = condition;
     }
 }

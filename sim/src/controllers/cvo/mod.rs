@@ -225,9 +225,9 @@ impl Cvo {
                 }
                 let running = text(version, "/status/desired/version");
                 let message = format!("Payload loaded version=\"{running}\" image=\"{current}\"");
-                let reported = ConditionValue::new("True", "PayloadLoaded", message);
+                let value = ConditionValue::new("True", "PayloadLoaded", message);
                 write(cx, |v| {
-                    set_condition(v, "ReleaseAccepted", &reported, cx.now);
+                    set_condition(v, "ReleaseAccepted", &value, cx.now);
                 });
             }
         }
@@ -263,9 +263,9 @@ impl Cvo {
                     RETRY_EVERY
                 };
                 refusal.announce(cx);
-                let reported = ConditionValue::new("False", refusal.reason, refusal.message);
+                let value = ConditionValue::new("False", refusal.reason, refusal.message);
                 write(cx, |v| {
-                    set_condition(v, "ReleaseAccepted", &reported, cx.now);
+                    set_condition(v, "ReleaseAccepted", &value, cx.now);
                 });
                 load.due = cx.now + pause;
                 self.load = Some(load);

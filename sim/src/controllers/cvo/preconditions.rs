@@ -271,10 +271,10 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
         .flatten()
         .find(|u| u["release"]["version"] == target);
     if let Some(verdict) = conditional.and_then(|u| u["conditions"].get(0)) {
-        let reported = text(verdict, "/status");
+        let outcome = text(verdict, "/status");
         let reason = text(verdict, "/reason");
         let message = text(verdict, "/message");
-        return match reported {
+        return match outcome {
             "True" => None,
             "False" => warn(
                 reason,
@@ -283,7 +283,7 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
             _ => warn(
                 reason,
                 format!(
-                    "Update from {from} to {target} is Recommended={reported}: {reason}: {message}"
+                    "Update from {from} to {target} is Recommended={outcome}: {reason}: {message}"
                 ),
             ),
         };
@@ -399,8 +399,8 @@ mod tests {
     #[test]
     fn unrecommended_update_is_a_risk_but_does_not_block() {
         let mut version = version("4.16.21", "4.16.18");
-        let reported = |version: &Value, to| summary(&check(version, to, None));
-        assert!(reported(&version, "4.17.9").contains("\"UnknownUpdate\""));
+        let outcome = |version: &Value, to| summary(&check(version, to, None));
+        assert!(outcome(&version, "4.17.9").contains("\"UnknownUpdate\""));
         let recommended = json!([{
             "type": "Recommended",
             "status": "False",
@@ -410,9 +410,9 @@ mod tests {
         version["status"]["conditionalUpdates"] =
             json!([{ "release": { "version": "4.17.9" }, "conditions": recommended }]);
         assert!(
-            reported(&version, "4.17.9").ends_with("is not recommended:\n\nIt boots slowly."),
+            outcome(&version, "4.17.9").ends_with("is not recommended:\n\nIt boots slowly."),
             "{}",
-            reported(&version, "4.17.9")
+            outcome(&version, "4.17.9")
         );
         version["status"]["availableUpdates"] = json!([{ "version": "4.17.9" }]);
         assert!(check(&version, "4.17.9", None).is_empty());

@@ -61,8 +61,8 @@ pub(super) fn write(
     {
         drop_condition(version, kind);
     }
-    for (kind, reported) in conditions {
-        set_condition(version, kind, reported, now);
+    for (kind, value) in conditions {
+        set_condition(version, kind, value, now);
     }
 }
 
@@ -242,12 +242,12 @@ struct BlockingOperator {
 
 fn objecting(cx: &ReconcileContext<'_>) -> Vec<BlockingOperator> {
     let operators = cx.store.list(&CLUSTEROPERATORS);
-    let reported = operators.iter().filter_map(|o| {
+    let value = operators.iter().filter_map(|o| {
         condition(o, "Upgradeable")
             .filter(|c| c["status"] == "False")
             .map(|c| (o, c))
     });
-    reported
+    value
         .map(|(o, c)| BlockingOperator {
             operator: name(o).to_owned(),
             reason: text(c, "/reason").to_owned(),
@@ -317,7 +317,7 @@ mod tests {
         let seen = |found: Vec<UpgradeBlocker>| -> Vec<(&str, &str, String)> {
             summed(found)
                 .into_iter()
-                .map(|(kind, reported)| (kind, reported.status, reported.reason))
+                .map(|(kind, value)| (kind, value.status, value.reason))
                 .collect()
         };
         assert_eq!(seen(vec![]), []);
@@ -345,11 +345,8 @@ mod tests {
 
     #[test]
     fn a_risk_with_a_dash_in_its_name_gives_no_reason() {
-        let reason = |found: Vec<UpgradeBlocker>| {
-            summed_risks(found)
-                .pop()
-                .map(|(_, reported)| reported.reason)
-        };
+        let reason =
+            |found: Vec<UpgradeBlocker>| summed_risks(found).pop().map(|(_, value)| value.reason);
         let overrides = objection("", "ClusterVersionOverrides");
         let ack = objection("", "AdminAck-ack-5.0-kube-1.37-api-removals-in-5.1");
         assert_eq!(reason(vec![]), None);

@@ -108,10 +108,10 @@ pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
         let missing = named
             .into_iter()
             .find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
-        let reported = annotation(object, &mco("reason")).ends_with(NOT_FOUND);
+        let is_missing = annotation(object, &mco("reason")).ends_with(NOT_FOUND);
         let (state, reason) = match missing {
             Some(config) => ("Degraded", not_found(config)),
-            None if reported => ("Done", String::new()),
+            None if is_missing => ("Done", String::new()),
             None => continue,
         };
         cx.modify(&NODES, None, node, |n| {

@@ -420,12 +420,12 @@ fn render_failure(sources: &[&Value], release: &Release) -> Option<String> {
 /// Reports whether a pool's sources rendered. If `Degraded` lingers, it outlasts the failure.
 fn show_render(cx: &ReconcileContext<'_>, pool: &Value, failure: Option<&str>, lingers: bool) {
     let pool = name(pool);
-    let reported = failure.map_or_else(ConditionValue::no, |why| {
+    let value = failure.map_or_else(ConditionValue::no, |why| {
         let message = format!("Failed to render configuration for pool {pool}: {why}");
         ConditionValue::new("True", "", message)
     });
     cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
-        set_condition(p, "RenderDegraded", &reported, cx.now);
+        set_condition(p, "RenderDegraded", &value, cx.now);
         if failure.is_some() || !lingers {
             pool::show_degraded(p, cx.now);
         }

@@ -86,13 +86,13 @@ pub(super) fn report(
         if complete {
             show_complete(o, operator, release, cx.now);
         }
-        let reported = pools
+        let found = pools
             .iter()
             .map(|p| (name(p).to_owned(), json!(summary(p))));
         let last_error = obstacle
             .iter()
             .map(|o| ("lastSyncError".to_owned(), json!(o.message)));
-        o["status"]["extension"] = reported
+        o["status"]["extension"] = found
             .chain(last_error)
             .collect::<serde_json::Map<_, _>>()
             .into();
@@ -327,11 +327,11 @@ fn summary(pool: &Value) -> String {
     let ready = count("readyMachineCount");
     let target = text(pool, "/spec/configuration/name");
     let failing = |kind, what| {
-        let reported = condition(pool, kind).filter(|c| c["status"] == "True")?;
+        let found = condition(pool, kind).filter(|c| c["status"] == "True")?;
         Some(format!(
             "pool is degraded because {what} with {:?}: {:?}",
-            text(reported, "/reason"),
-            text(reported, "/message")
+            text(found, "/reason"),
+            text(found, "/message")
         ))
     };
     if let Some(why) = failing("RenderDegraded", "rendering fails")

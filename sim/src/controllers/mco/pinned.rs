@@ -159,13 +159,13 @@ impl PinnedImages {
                 "unavailableMachineCount": unavailable,
             }]);
             if is_degraded != condition_is(pool, PINNING_DEGRADED, "True") {
-                let reported = if is_degraded {
+                let value = if is_degraded {
                     let reason = "one or more pinned image set is reporting degraded";
                     ConditionValue::new("True", reason, "")
                 } else {
                     ConditionValue::no()
                 };
-                set_condition(pool, PINNING_DEGRADED, &reported, cx.now);
+                set_condition(pool, PINNING_DEGRADED, &value, cx.now);
                 show_degraded(pool, cx.now);
                 spell_out_conditions(pool);
             }

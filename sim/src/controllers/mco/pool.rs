@@ -136,12 +136,12 @@ pub(super) fn write_status(
         );
         ConditionValue::new("True", reason, reports.join(", "))
     };
-    for (kind, reported) in [
+    for (kind, value) in [
         ("Updated", is_updated),
         ("Updating", is_updating),
         ("NodeDegraded", node_degraded),
     ] {
-        set_condition(pool, kind, &reported, now);
+        set_condition(pool, kind, &value, now);
     }
     show_degraded(pool, now);
     spell_out_conditions(pool);

@@ -137,12 +137,12 @@ impl EtcdPlane {
             return Ok(None);
         };
         let ready = self.pods.values().filter(|pod| pod.ready).count();
-        let is_whole =
+        let is_healthy =
             ready.min(count(&set, "/status/readyReplicas")) == count(&set, "/spec/replicas");
         let idle = |message: &str| ConditionValue::new("False", "AsExpected", message);
         if let Some(job) = self.get(&JOBS, JOB) {
             let has_failed = condition_is(&job, "Failed", "True");
-            if has_failed && !is_whole {
+            if has_failed && !is_healthy {
                 let message = "The etcd recovery job failed; manual intervention is required.";
                 self.report_recovery(cluster, &ConditionValue::new("False", JOB_FAILED, message))?;
             } else if has_failed || condition_is(&job, "Complete", "True") {
@@ -153,7 +153,8 @@ impl EtcdPlane {
         }
         let (failing, pods) = self.failing_pods();
         if failing.is_empty() || pods < 3 {
-            if is_whole && condition(cluster, CONDITION).is_some_and(|c| c["reason"] == JOB_FAILED)
+            if is_healthy
+                && condition(cluster, CONDITION).is_some_and(|c| c["reason"] == JOB_FAILED)
             {
                 self.report_recovery(cluster, &idle("Etcd is healthy."))?;
             }

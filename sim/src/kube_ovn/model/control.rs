@@ -132,7 +132,7 @@ impl RaftModel {
             return self.remove(pod, database, id);
         }
         let leader = server.leader;
-        let reported = self.on(database, |servers, net| {
+        let answer = self.on(database, |servers, net| {
             let leader = servers
                 .iter_mut()
                 .find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?
@@ -142,7 +142,7 @@ impl RaftModel {
             }
             Some(())
         });
-        reported.map_or_else(
+        answer.map_or_else(
             || Err("failed to send removal request".to_owned()),
             |()| Ok("sent removal request to leader\n".to_owned()),
         )

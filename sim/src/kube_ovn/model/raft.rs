@@ -259,10 +259,10 @@ fn reconfigure(
         gone.push(id);
         leaves = id == own;
         // A frozen server gets the message when it resumes.
-        let reported = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
+        let is_reachable = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
         for (_, server) in servers
             .iter_mut()
-            .filter(|(at, server)| server.id() == id && reported(at))
+            .filter(|(at, server)| server.id() == id && is_reachable(at))
         {
             server.disk.left = true;
         }

@@ -171,7 +171,7 @@ impl RaftModel {
         for member in due {
             let state = match self.open_both(&member) {
                 Ok(()) => ScriptPhase::Runs(ScriptMonitor::default()),
-                Err(reported) => self.end(&member.pod, reported),
+                Err(message) => self.end(&member.pod, message),
             };
             if let Some(script) = self.pods.get_mut(&member.pod) {
                 script.state = state;
@@ -187,7 +187,7 @@ impl RaftModel {
     fn watch(&mut self, pod: &str) {
         let now = self.now;
         let trouble = match self.health(pod) {
-            Health::Unready(reported) => Some(reported),
+            Health::Unready(message) => Some(message),
             Health::Ready | Health::Starting | Health::Ended(_) => None,
         };
         let lists = Database::BOTH.map(|database| self.members_listed(pod, database));
@@ -251,11 +251,11 @@ impl RaftModel {
         (!server.disk.left && !server.is_joining()).then(|| server.disk.config().len())
     }
 
-    fn end(&mut self, pod: &str, reported: String) -> ScriptPhase {
+    fn end(&mut self, pod: &str, message: String) -> ScriptPhase {
         for database in Database::BOTH {
             self.servers_of(database).remove(pod);
         }
-        ScriptPhase::Ended(reported)
+        ScriptPhase::Ended(message)
     }
 
     /// Starts both servers, using existing files. Only the northbound leader determines whether
@@ -339,7 +339,7 @@ impl RaftModel {
         };
         match &script.state {
             ScriptPhase::Looking { .. } => return Health::Starting,
-            ScriptPhase::Ended(reported) => return Health::Ended(reported.clone()),
+            ScriptPhase::Ended(message) => return Health::Ended(message.clone()),
             ScriptPhase::Runs(_) => {}
         }
         if self.suspended.contains(pod) {

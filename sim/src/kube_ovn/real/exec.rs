@@ -63,13 +63,11 @@ impl ContainerEnv {
             .map_or_else(|| word.to_owned(), |(seen, real)| word.replace(seen, &real))
     }
 
-    fn as_seen(&self, reported: &[u8]) -> Vec<u8> {
-        let reported = String::from_utf8_lossy(reported).into_owned();
+    fn as_seen(&self, output: &[u8]) -> Vec<u8> {
+        let output = String::from_utf8_lossy(output).into_owned();
         self.names()
             .into_iter()
-            .fold(reported, |reported, (seen, real)| {
-                reported.replace(&real, seen)
-            })
+            .fold(output, |output, (seen, real)| output.replace(&real, seen))
             .into_bytes()
     }
 }

@@ -254,24 +254,24 @@ impl ServerMonitor {
             } else {
                 None
             };
-            let reported = match condition {
+            let message = match condition {
                 ProcessHealth::Member(_) => continue,
-                ProcessHealth::Unwell(reported) => reported,
+                ProcessHealth::Unwell(message) => message,
                 // The socket appears shortly after the process starts.
-                ProcessHealth::Silent(reported) => {
-                    pause = if reported.contains("No such file") {
+                ProcessHealth::Silent(message) => {
+                    pause = if message.contains("No such file") {
                         POLL_INTERVAL / 4
                     } else {
                         UNRESPONSIVE_POLL_INTERVAL
                     };
-                    reported
+                    message
                 }
-                ProcessHealth::Dead(reported) => {
+                ProcessHealth::Dead(message) => {
                     dead = true;
-                    reported
+                    message
                 }
             };
-            words.push(format!("{}: {reported}", server.database.schema()));
+            words.push(format!("{}: {message}", server.database.schema()));
         }
         self.members = members;
         self.were = self.were.max(members.unwrap_or(0));

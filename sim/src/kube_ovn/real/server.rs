@@ -25,7 +25,7 @@ pub(super) struct OvsdbProcess {
     pub(super) database: Database,
     child: Child,
     control: PathBuf,
-    reported: PathBuf,
+    log: PathBuf,
 }
 
 /// A server's health.
@@ -50,7 +50,7 @@ impl OvsdbProcess {
     ) -> io::Result<Self> {
         let named = |ending: &str| place.run.join(format!("{}.{ending}", database.stem()));
         let control = named("ctl");
-        let reported = named("out");
+        let log = named("out");
         let mut command = tools::tethered("ovsdb-server")?;
         command.args(["-vconsole:emer", "-vsyslog:off", "-vfile:info"]);
         command.arg(option("--log-file", &named("log").display()));
@@ -66,13 +66,13 @@ impl OvsdbProcess {
             .arg(option("--unixctl", &control.display()))
             .arg(option("--pidfile", &named("pid").display()));
         command.arg(place.file(database));
-        let out = File::create(&reported)?;
+        let out = File::create(&log)?;
         let child = command.stdout(Stdio::null()).stderr(out).spawn()?;
         Ok(Self {
             database,
             child,
             control,
-            reported,
+            log,
         })
     }
 
@@ -95,9 +95,8 @@ impl OvsdbProcess {
     }
 
     fn last_output(&self, status: &str) -> String {
-        let reported = std::fs::read_to_string(&self.reported).unwrap_or_default();
-        reported
-            .lines()
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+        log.lines()
             .rfind(|line| !line.is_empty())
             .unwrap_or(status)
             .to_owned()

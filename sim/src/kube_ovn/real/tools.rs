@@ -147,10 +147,10 @@ pub(super) fn ovsdb_tool(words: &[&OsStr]) -> io::Result<String> {
     let mut command = tethered("ovsdb-tool")?;
     command.args(["-vconsole:off", "-vsyslog:off"]).args(words);
     let output = run(command, LIMIT)?;
-    let reported = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    let printed = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     if output.code == 0 {
-        Ok(reported(&output.stdout))
+        Ok(printed(&output.stdout))
     } else {
-        Err(io::Error::other(reported(&output.stderr)))
+        Err(io::Error::other(printed(&output.stderr)))
     }
 }

@@ -113,7 +113,7 @@ impl ClusterShape {
                 "databases" => self.add_ons.databases = 1,
                 "node-health-checks" => self = self.with_node_health_checks(NODE_HEALTH_CHECK),
                 "aro" => self = self.with(Extra::Aro),
-                "vsphere" => self.suit_vsphere(),
+                "vsphere" => self.use_vsphere(),
                 "multi-arch" => self = self.with(Extra::MultiArch),
                 "disconnected" => _ = self.disconnect(),
                 "stale-mirror" => self.disconnect().stale = true,
@@ -177,15 +177,15 @@ impl ClusterShape {
     }
 
     /// Makes the nodes virtual machines of a vCenter.
-    pub fn suit_vsphere(&mut self) {
+    pub fn use_vsphere(&mut self) {
         self.platform = Platform::VSphere;
         self.add_ons.vsphere.get_or_insert_default();
     }
 
-    /// Like [`ClusterShape::suit_vsphere`].
+    /// Like [`ClusterShape::use_vsphere`].
     #[must_use]
     pub fn with_vsphere(mut self) -> Self {
-        self.suit_vsphere();
+        self.use_vsphere();
         self
     }
 

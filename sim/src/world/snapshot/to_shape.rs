@@ -142,13 +142,13 @@ impl SnapshotFile {
             .filter(|o| !judged.contains(&name(o)));
         let objection = |operator: &Value| {
             let conditions = operator["status"]["conditions"].as_array()?;
-            let reported = conditions
+            let found = conditions
                 .iter()
                 .find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
             Some(NotUpgradeableShape {
                 operator: name(operator).to_owned(),
-                reason: text(reported, "/reason").to_owned(),
-                message: text(reported, "/message").to_owned(),
+                reason: text(found, "/reason").to_owned(),
+                message: text(found, "/message").to_owned(),
             })
         };
         others.filter_map(objection).collect()

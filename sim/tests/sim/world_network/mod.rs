@@ -259,17 +259,17 @@ async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
         "nodes still run the old plugin"
     );
     for node in &nodes {
-        let reported = arm(
+        let output = arm(
             &sim,
             node,
             if node.starts_with("master") { 240 } else { 60 },
         )
         .await;
         assert_eq!(
-            reported.code,
+            output.code,
             0,
             "{}",
-            String::from_utf8_lossy(&reported.stderr)
+            String::from_utf8_lossy(&output.stderr)
         );
         assert_ne!(
             arm(&sim, node, 60).await.code,

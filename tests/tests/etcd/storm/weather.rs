@@ -198,11 +198,11 @@ impl StormWeather<'_> {
             active
                 .any(|other| other.victim == index && other.harm.is_of_etcd() == harm.is_of_etcd())
         };
-        let whole: Vec<usize> = (0..3).filter(|index| !is_harmed(*index)).collect();
-        let any = whole[self.below(whole.len() as u64)];
+        let healthy: Vec<usize> = (0..3).filter(|index| !is_harmed(*index)).collect();
+        let any = healthy[self.below(healthy.len() as u64)];
         let holder = self.clusters[self.below(CLUSTERS)].holder();
         let risks_quorum = self.rng.chance(QUORUM_LOSS);
-        match (whole.len(), harm.is_of_etcd()) {
+        match (healthy.len(), harm.is_of_etcd()) {
             (1, _) => None,
             (2, true) => risks_quorum.then(|| {
                 self.tally.add("quorum losses", 1);
@@ -211,7 +211,7 @@ impl StormWeather<'_> {
             (_, true) => Some(any),
             (_, false) => {
                 let drives = |index: &usize| self.workers[*index].pid() == holder;
-                whole.into_iter().find(drives).or(Some(any))
+                healthy.into_iter().find(drives).or(Some(any))
             }
         }
     }

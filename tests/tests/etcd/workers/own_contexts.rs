@@ -36,11 +36,11 @@ fn a_server_drives_a_run_through_any_context_for_its_cluster_or_start_says_why_n
         .arg("--detach")
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&started.stderr);
-    assert_eq!(started.status.code(), Some(3), "{said}");
+    let output = String::from_utf8_lossy(&started.stderr);
+    assert_eq!(started.status.code(), Some(3), "{output}");
     assert!(
-        said.contains("a server says: the kubeconfig has no"),
-        "{said}"
+        output.contains("a server says: the kubeconfig has no"),
+        "{output}"
     );
     let run = site.only_run();
     let list = ana.run(&["list"]);
@@ -100,10 +100,10 @@ fn a_start_keeps_the_context_of_a_fleet() {
     let mut ana = site.machine();
     site.give_kubeconfig(&mut ana, |file| rename(file, PERSONAL));
     let refused = ana.command(&[]).args(&start).output().unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
+    let output = String::from_utf8_lossy(&refused.stderr);
     assert!(
-        said.contains(&format!("journal set-aside {child:#}")),
-        "{said}"
+        output.contains(&format!("journal set-aside {child:#}")),
+        "{output}"
     );
     ana.succeed(&["journal", "set-aside", &child.to_string()]);
     site.await_view(fleet, |view| {

@@ -167,8 +167,8 @@ fn a_review_shows_each_distinct_plan_once_and_the_digest_that_apply_takes() {
     assert!(older.starts_with("fleet patch night: "), "{older}");
 
     served.serve(&[]);
-    let terms = ["--detach", "--digest", digest.split('`').next().unwrap()];
-    served.succeed(&[&["apply"], &file[..], &terms].concat());
+    let options = ["--detach", "--digest", digest.split('`').next().unwrap()];
+    served.succeed(&[&["apply"], &file[..], &options].concat());
     write(&served, "fleet.yaml", &FLEET.replace("Sat", "Sun"));
     let changed = planned(&served, &[&file[..], &["-o", "markdown"]].concat());
     assert!(changed.contains("Replaces the open run"), "{changed}");

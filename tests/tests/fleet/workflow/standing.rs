@@ -80,7 +80,7 @@ async fn standing(clusters: &SimulatedFleet, cluster: usize, fleet: &str) -> Str
     }
 }
 
-fn terms_with_window(window: &str) -> Value {
+fn settings_with_window(window: &str) -> Value {
     let calendar = Calendar::from_flags(&[window.to_owned()], &[], "UTC");
     json!({"windows": calendar.unwrap()})
 }
@@ -182,7 +182,7 @@ async fn a_retry_continues_what_the_run_before_it_has_left() {
 async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     let mut clusters = SimulatedFleet::of(3);
     let mut input = clusters.plan(&[0, 2, 1], tolerating(1)).await;
-    clusters.update["terms"] = terms_with_window("Sat 01:00-23:00 UTC");
+    clusters.update["terms"] = settings_with_window("Sat 01:00-23:00 UTC");
     let weekend = clusters.prepare(1).await;
     let waiting = &mut input.waves[1].clusters[1];
     waiting.approved = Some(ApprovedScope::of(&weekend.plan.scope, &mut input.covered));
@@ -225,7 +225,7 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     let left_open = format!("run {:#} of an earlier fleet night is open", child(old, 0));
     assert!(refusal.message.starts_with(&left_open), "{refusal:?}");
 
-    // With other terms, and with the adopted run in the last wave.
+    // With other settings, and with the adopted run in the last wave.
     clusters.update["pause_days"] = json!(15);
     let strategy = RolloutStrategy {
         max_concurrency: Some(ClusterCount::Number(1)),
@@ -420,7 +420,7 @@ async fn a_hosted_cluster_that_has_the_changes_is_done() {
 async fn a_cluster_ends_when_its_own_plan_would_have_it_end() {
     let mut clusters =
         SimulatedFleet::of_shape(1, &ClusterShape::default().with_nodes("3+50").unwrap());
-    clusters.update["terms"] = terms_with_window("Mon-Sun 22:00-02:00 UTC");
+    clusters.update["terms"] = settings_with_window("Mon-Sun 22:00-02:00 UTC");
     let prepared = clusters.prepare(0).await;
     assert!(
         prepared.outline.windows > 1,

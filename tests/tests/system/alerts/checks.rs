@@ -75,8 +75,8 @@ fn block_stops_before_a_step_and_an_approval_covers_only_that_step() {
             fires("CartDown", "shop", &always, None),
         ]));
         cluster.sim.clock().sleep(MINUTE).await;
-        let terms = json!({"mode": "block", "accept": ["Old"], "block": ["CartDown"]});
-        start(&cluster, &input(&terms)).await;
+        let settings = json!({"mode": "block", "accept": ["Old"], "block": ["CartDown"]});
+        start(&cluster, &input(&settings)).await;
         assert_eq!(
             (cluster.ending(), hops(&cluster)),
             (at_gate("alerts-hop-1"), 0)

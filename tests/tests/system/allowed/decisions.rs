@@ -109,8 +109,10 @@ fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
         store
             .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
             .unwrap();
-        let terms = json!({"layered": ["OpenShift Data Foundation"]});
-        drive(&cluster, terms, &["ack-hop-1", "layered-hop-1"], async {}).await;
+        let settings = json!({"layered": ["OpenShift Data Foundation"]});
+        drive(&cluster, settings, &["ack-hop-1", "layered-hop-1"], async {
+        })
+        .await;
         assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
         let text = cluster.gate_text("layered-hop-1");
         assert!(text.contains("Foundation is still at 4.16"), "{text}");
@@ -128,8 +130,8 @@ fn an_answer_that_the_products_are_updated_is_checked() {
         store
             .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
             .unwrap();
-        let terms = json!({"layered": ["shop"], "operators": {}});
-        drive(&cluster, terms, &["ack-hop-1"], async {}).await;
+        let settings = json!({"layered": ["shop"], "operators": {}});
+        drive(&cluster, settings, &["ack-hop-1"], async {}).await;
         assert_eq!(cluster.ending(), at_gate("layered-hop-1"));
         cluster.approve("layered-hop-1").await.unwrap();
         assert_eq!(cluster.ending(), at_gate("layered-hop-1-again"));
@@ -145,14 +147,14 @@ fn a_wave_that_fails_after_its_window_is_cordoned_but_not_drained() {
     for (soak_minutes, is_drained) in [(10, true), (6 * 60, false)] {
         on_paused_time(async {
             let cluster = update(Scenario::default());
-            let mut terms = nights();
-            terms["canary"] = json!({
+            let mut settings = nights();
+            settings["canary"] = json!({
                 "waves": [{"name": "first", "select": {"nodes": ["worker-1"]}}],
                 "soak_minutes": soak_minutes,
                 "on_failure": "drain",
             });
             let gates = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-first"];
-            drive(&cluster, terms, &gates, async {
+            drive(&cluster, settings, &gates, async {
                 until(&cluster.sim, || is_open(&cluster, "await-wave-healthy")).await;
                 cluster.sim.clock().sleep(MINUTE * 5).await;
                 let fault = json!({

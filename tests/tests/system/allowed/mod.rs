@@ -32,9 +32,15 @@ fn update(scenario: Scenario) -> TestCluster {
     TestCluster::new("eus-update", ClusterShape::default(), scenario)
 }
 
-/// Drives the update with these terms and approvals, beside what other people and programs `act`.
-async fn drive(cluster: &TestCluster, terms: Value, gates: &[&str], act: impl Future<Output = ()>) {
-    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
+/// Drives the update with these settings and approvals, beside what other people and programs `act`.
+async fn drive(
+    cluster: &TestCluster,
+    settings: Value,
+    gates: &[&str],
+    act: impl Future<Output = ()>,
+) {
+    let input =
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings});
     let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
     let (started, ()) = tokio::join!(cluster.start(&input, &gates, None, None), act);
     started.expect("the worker runs");

@@ -89,7 +89,7 @@ fn a_wave_that_renders_differently_after_the_hops_does_not_boot() {
 
 #[test]
 fn a_wave_that_was_left_between_the_hops_goes_first_soaks_and_is_dissolved() {
-    for mut terms in [canary(), json!({})] {
+    for mut settings in [canary(), json!({})] {
         on_paused_time(async {
             let cluster = update(Scenario::default());
             drive(&cluster, canary(), &["ack-hop-1"], async {}).await;
@@ -97,9 +97,9 @@ fn a_wave_that_was_left_between_the_hops_goes_first_soaks_and_is_dissolved() {
             cluster.resume(None).await.unwrap();
             let cluster = cluster.next_run("eus-update");
             let find = windlass_activities::update::canary::FindLeftWaves {};
-            terms["left_waves"] = json!(cluster.run_alone(find, drop).await.unwrap());
+            settings["left_waves"] = json!(cluster.run_alone(find, drop).await.unwrap());
             let gates = [&GATES[..], &[WAVE_GATE]].concat();
-            drive(&cluster, terms, &gates, async {}).await;
+            drive(&cluster, settings, &gates, async {}).await;
             assert_completed(&cluster);
             assert_eq!(rebooted_workers(&cluster.sim)[0], "worker-1");
             assert!(is_open(&cluster, "await-wave-healthy"));

@@ -40,13 +40,13 @@ fn a_day_between_windows_takes_few_requests_and_an_unpause_is_still_undone_in_a_
         let sim = &cluster.sim;
         let spread = |minutes: u64| json!({"p50_seconds": 60, "p90_seconds": minutes * 60});
         let slot = json!({"days": ["tue"], "from": "00:00", "until": "03:30"});
-        let terms = json!({
+        let settings = json!({
             "windows": {"zone": "UTC", "slots": [slot]},
             "estimates": {"hop": spread(180), "node": spread(12), "source": []},
         });
         let audit = sim.audit();
         let requests = || *audit.reading().borrow() + *audit.writing().borrow();
-        drive(&cluster, terms, &GATES, async {
+        drive(&cluster, settings, &GATES, async {
             sim.clock().sleep(DAY * 2).await;
             assert_eq!(version(sim)["status"]["desired"]["version"], "4.17.11");
             let before = requests();

@@ -56,10 +56,10 @@ impl HookTrial {
         let shop = json!({"metadata": metadata, "data": {"mode": "busy"}});
         let created = cluster.sim.store().create(&CONFIGMAPS, shop);
         created.expect("it is new");
-        let terms = json!({"extras": extras(file, folder.path())});
+        let settings = json!({"extras": extras(file, folder.path())});
         Self {
             cluster,
-            input: json!({"wanted": "newest", "pause_days": 14, "terms": terms}),
+            input: json!({"wanted": "newest", "pause_days": 14, "terms": settings}),
             folder,
         }
     }

@@ -317,8 +317,8 @@ async fn a_change_of_ovn_central_has_hooks_around_its_disruptions() {
         ..small_cluster(2)
     };
     let cluster = TestCluster::new("ovn-central-replace", shape, Scenario::default());
-    let terms = json!({"extras": rehearsed(FILE)});
-    let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": terms});
+    let settings = json!({"extras": rehearsed(FILE)});
+    let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": settings});
     insta::assert_snapshot!(complete(&cluster, &input).await);
 }
 
@@ -326,7 +326,7 @@ async fn a_change_of_ovn_central_has_hooks_around_its_disruptions() {
 async fn a_hosted_update_has_hooks_around_its_hop_and_its_pools() {
     let shape = ClusterShape::management(HostedShape::only("shop"));
     let cluster = TestCluster::new("hosted-update", shape, Scenario::default());
-    let terms = json!({"cluster": "clusters/shop", "extras": rehearsed(FILE)});
-    let input = json!({"to": "4.17.11", "terms": terms});
+    let settings = json!({"cluster": "clusters/shop", "extras": rehearsed(FILE)});
+    let input = json!({"to": "4.17.11", "terms": settings});
     insta::assert_snapshot!(complete(&cluster, &input).await);
 }

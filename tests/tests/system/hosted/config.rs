@@ -12,7 +12,7 @@ use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs}
 use super::roles::assert_within_roles;
 use super::update::proxy::{paused, rolled};
 use super::update::support::{
-    HostedTrial, assert_changes_recorded, assert_has, hosted, names, only, terms,
+    HostedTrial, assert_changes_recorded, assert_has, hosted, names, only, settings,
 };
 
 const CONFIG: &str = "hosted-config";
@@ -40,7 +40,7 @@ fn input(manifests: &[&str]) -> Value {
     for manifest in manifests {
         changes.read(manifest).expect("valid changes");
     }
-    json!({"terms": terms("shop"), "changes": changes})
+    json!({"terms": settings("shop"), "changes": changes})
 }
 
 /// `shop-b` is smaller, and updates in place.
@@ -223,7 +223,7 @@ async fn a_canary_that_gets_no_new_nodes_is_taken_back_by_a_second_run() {
         .await;
 
     let trial = trial.next(CONFIG);
-    let remove = json!({"terms": terms("shop"), "changes": {"removed": ["bad"]}});
+    let remove = json!({"terms": settings("shop"), "changes": {"removed": ["bad"]}});
     assert_has(&trial.warnings(&remove).await, &["shop-a is still rolling"]);
     trial.start(&remove, &GATES).await;
     assert_has(&trial.completed(), &[r#""pools":["shop-a"]"#]);
@@ -240,7 +240,7 @@ async fn a_profile_without_kernel_arguments_rolls_nothing_and_can_be_removed() {
     assert!(spec_of(&trial.cluster, "shop-b")["tuningConfig"][0].is_object());
 
     let trial = trial.next(CONFIG);
-    let remove = json!({"terms": terms("shop"), "changes": {"removed": ["ours"]}});
+    let remove = json!({"terms": settings("shop"), "changes": {"removed": ["ours"]}});
     trial.start(&remove, &GATES).await;
     assert_has(&trial.completed(), &[r#""pools":["shop-b"]"#]);
     assert!(spec_of(&trial.cluster, "shop-b")["tuningConfig"].is_null());

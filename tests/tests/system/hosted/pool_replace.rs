@@ -12,7 +12,7 @@ use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 use super::update::support::{
     HostedTrial, MINUTE, accepting, assert_changes_recorded, assert_has, hosted, inside, names,
-    only, staged, terms,
+    only, settings, staged,
 };
 
 const REPLACE: &str = "hosted-pool-replace";
@@ -20,7 +20,7 @@ const GATES: [&str; 3] = ["drain-wave-1", "drain-wave-2", "delete-pool"];
 
 fn input(cluster: &str, changes: &Value) -> Value {
     json!({
-        "terms": terms(cluster),
+        "terms": settings(cluster),
         "pool": format!("{cluster}-a"),
         "name": "new",
         "changes": changes,

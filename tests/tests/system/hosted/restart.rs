@@ -9,14 +9,14 @@ use windlass_sim::store::resources::PODS;
 use windlass_tests::{Hooks, Proof, TestCluster, proofs};
 
 use super::update::support::{
-    HostedTrial, MINUTE, assert_has, hosted, only, staged, terms, without_commands,
+    HostedTrial, MINUTE, assert_has, hosted, only, settings, staged, without_commands,
 };
 
 const RESTART: &str = "hosted-restart";
 const RESTART_DATE: &str = "hypershift.openshift.io/restart-date";
 
 fn input(cluster: &str) -> Value {
-    json!({"terms": terms(cluster)})
+    json!({"terms": settings(cluster)})
 }
 
 /// Asserts that there was one restart, and that every API server has been through it.

@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use support::{
     HostedTrial, MINUTE, accepting, assert_changes_recorded, assert_has, hosted, names, only,
-    terms, without_commands,
+    settings, without_commands,
 };
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::hosted::shape::{managed, target};
@@ -30,7 +30,7 @@ const SHOP_POOLS: [&str; 2] = ["shop-a", "shop-b"];
 const SHOP_GATES: [&str; 3] = ["ack-hop-2", "pool-shop-a", "pool-shop-b"];
 
 fn input(cluster: &str, to: &str) -> Value {
-    json!({"terms": terms(cluster), "to": to})
+    json!({"terms": settings(cluster), "to": to})
 }
 
 /// The smallest run with every kind of write: channel, acknowledgement, both kinds of health

@@ -30,10 +30,10 @@ fn check_obstacle(obstacle: &Obstacle) {
                 | RunOutcome::Parked(_)
                 | RunOutcome::Stuck(_) => Vec::new(),
             };
-            let reported: Vec<String> = gates.iter().map(|gate| cluster.gate_text(gate)).collect();
+            let text: Vec<String> = gates.iter().map(|gate| cluster.gate_text(gate)).collect();
             assert!(
-                reported.iter().any(|reported| reported.contains(words)),
-                "{reported:?} does not say {words:?}"
+                text.iter().any(|text| text.contains(words)),
+                "{text:?} does not say {words:?}"
             );
             (obstacle.fix)(&cluster);
             approve(&cluster, gates).await;

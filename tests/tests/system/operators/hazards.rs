@@ -231,7 +231,7 @@ async fn a_catalog_whose_image_is_set_back_stops_the_slot() {
     use windlass_sim::store::resources::CATALOGSOURCES;
     let mut trial =
         super::Trial::one_hop(super::shape(&[windlass_sim::shape::OlmOperator::Gantry]));
-    trial.input["terms"]["operators"] = super::terms();
+    trial.input["terms"]["operators"] = super::settings();
     let sim = &trial.cluster.sim;
     let at = Some("openshift-marketplace");
     let image = || {

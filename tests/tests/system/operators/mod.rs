@@ -39,7 +39,7 @@ pub(super) fn shape(operators: &[OlmOperator]) -> ClusterShape {
     shape.with_operators(operators.iter().copied())
 }
 
-pub(super) fn terms() -> Value {
+pub(super) fn settings() -> Value {
     let image = "registry.example.com/harbour/operator-index:v{release}";
     json!({"update": true, "rules": {"catalogs": {"harbour-operators": image}}})
 }
@@ -201,7 +201,7 @@ fn every_kind_of_operator_follows_both_hops_and_none_moves_by_itself() {
         let mut trial = Trial::eus(shape(&[
             Anchor, Beacon, Cargo, Crane, Dredger, Ferry, Gantry,
         ]));
-        trial.input["terms"]["operators"] = terms();
+        trial.input["terms"]["operators"] = settings();
         trial.start_as_planned().await;
         let versions = [
             ("anchor-operator", "1.2.1"),

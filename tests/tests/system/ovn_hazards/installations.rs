@@ -58,7 +58,7 @@ async fn start(test_cluster: &TestCluster, input: &Value, gates: &[&str]) {
     test_cluster
         .start(input, &gates, None, None)
         .await
-        .expect("the stage works");
+        .expect("the worker runs");
 }
 
 /// The output of a run that left everything healthy, with the monitor on a member.
@@ -298,7 +298,7 @@ async fn unreadable_or_unsafe_placement_is_refused() {
     let refused = async |test_cluster: TestCluster, why: &str| {
         start(&test_cluster, &exchange(false), &[SWITCH, KICK]).await;
         assert!(
-            matches!(test_cluster.ending(), RunOutcome::Failed(reported) if reported.contains(why)),
+            matches!(test_cluster.ending(), RunOutcome::Failed(text) if text.contains(why)),
             "{:?}",
             test_cluster.ending()
         );

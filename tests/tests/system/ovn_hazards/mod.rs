@@ -121,7 +121,7 @@ impl<'a> Harness<'a> {
             self.cluster
                 .start(&self.case.change.input(), &[], None, None)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
             self.advance_minutes(1).await;
             self.cluster
                 .approve(&self.case.change.approvals()[0])
@@ -133,7 +133,7 @@ impl<'a> Harness<'a> {
             self.cluster
                 .start(&input, &approvals, None, hook)
                 .await
-                .expect("the stage works");
+                .expect("the worker runs");
         }
         self.cluster.ending()
     }

@@ -154,7 +154,7 @@ impl MirrorSite {
             let reader = reader.expect("it is a journal");
             let records: Vec<_> = reader
                 .records()
-                .map(|it| it.expect("it is whole"))
+                .map(|it| it.expect("it is intact"))
                 .collect();
             self.write(&format!("{WRITTEN}/{journal}.txt"), format!("{records:?}"));
             let run = records.last().expect("it has a run").run;

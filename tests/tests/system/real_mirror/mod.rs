@@ -90,8 +90,8 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     let whole = std::fs::read(&layer).unwrap();
     std::fs::write(&layer, &whole[..whole.len() / 2]).unwrap();
     assert!(!site.path("disk/index.json").exists());
-    let said = site.succeed("outer", "resume --yes").await;
-    assert!(said.contains("was damaged"), "{said}");
+    let output = site.succeed("outer", "resume --yes").await;
+    assert!(output.contains("was damaged"), "{output}");
     assert_eq!(std::fs::read(&layer).unwrap(), whole);
 
     // By a path, the same disk needs no copy, and gets the graph. The last command decides.
@@ -104,29 +104,29 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     assert!(saved.contains(&digest), "{saved}");
     let index = std::fs::read_to_string(site.path("disk/index.json")).unwrap();
     site.write("disk/index.json", index.replace(&digest, &component));
-    let said = site.fail("outer", &outside).await;
-    assert!(said.contains("has other releases"), "{said}");
+    let output = site.fail("outer", &outside).await;
+    assert!(output.contains("has other releases"), "{output}");
     site.write("disk/index.json", index);
     let required = format!("{outside} --mirror-required");
-    let said = site.fail("outer", &required).await;
-    assert!(said.contains("no cluster that could keep"), "{said}");
+    let output = site.fail("outer", &required).await;
+    assert!(output.contains("no cluster that could keep"), "{output}");
     // A disk shows no goal, so a file runs once.
     let file = serde_json::json!({"workflow": "release-mirror", "options": {
         "to-image": [release.image], "to-disk": "disk",
         "registry-auth": "auth.json", "registry-ca": "ca.crt",
     }});
     site.write("disk.yaml", file.to_string());
-    let said = site.succeed("outer", "apply -f disk.yaml --yes").await;
-    assert!(said.contains("without a cluster"), "{said}");
-    let said = site.succeed("outer", "apply -f disk.yaml --yes").await;
-    assert!(said.contains("another `name` runs it again"), "{said}");
+    let output = site.succeed("outer", "apply -f disk.yaml --yes").await;
+    assert!(output.contains("without a cluster"), "{output}");
+    let output = site.succeed("outer", "apply -f disk.yaml --yes").await;
+    assert!(output.contains("another `name` runs it again"), "{output}");
 
     let signature = STANDARD.encode(&release.signature);
     drop((source, release));
     let inside = start_line(&format!("--from-disk disk --registry {}", site.mirror.host));
     std::fs::write(&layer, &whole[1..]).unwrap();
-    let said = site.fail("inner", &inside).await;
-    assert!(said.contains("missing or damaged"), "{said}");
+    let output = site.fail("inner", &inside).await;
+    assert!(output.contains("missing or damaged"), "{output}");
     std::fs::write(&layer, &whole).unwrap();
     site.kill_at("/openshift/release:", "inner", &inside).await;
     site.kill_at("release-images:", "inner", "resume --yes")
@@ -164,8 +164,8 @@ async fn what_a_real_mirror_has_lost_blocks_the_plan_and_is_copied_again() {
     ));
     let plan = format!("plan cluster-update --to-image {image} {}", fixture::ACCESS);
     site.succeed("inner", &copy).await;
-    let said = site.succeed("inner", &plan).await;
-    assert!(said.contains(SignedRelease::VERSION), "{said}");
+    let output = site.succeed("inner", &plan).await;
+    assert!(output.contains(SignedRelease::VERSION), "{output}");
 
     let manifest = format!("{COMPONENTS}/manifests/{component}");
     let layer = layer_of(&site.mirror.send(&site, ACCEPT, &manifest).await.body);
@@ -174,10 +174,10 @@ async fn what_a_real_mirror_has_lost_blocks_the_plan_and_is_copied_again() {
             site.mirror.send(&site, "-X DELETE", &lost).await.status,
             202
         );
-        let said = site.fail("inner", &plan).await;
+        let output = site.fail("inner", &plan).await;
         assert!(
-            said.contains("pod") && said.contains(&site.mirror.host),
-            "{said}"
+            output.contains("pod") && output.contains(&site.mirror.host),
+            "{output}"
         );
         site.succeed("inner", &copy).await;
         assert_mirrored(&site, digest, component).await;
@@ -194,8 +194,8 @@ async fn a_refused_login_or_signature_copies_nothing_and_is_not_repeated() {
     let copy = start_line(&format!("--to-image {image} --to-disk disk"));
     let wrong = "slack-water-2205";
     site.log_in("auth.json", &[&source], wrong);
-    let said = site.fail("outer", &copy).await;
-    assert!(said.contains("refuses this machine's login"), "{said}");
+    let output = site.fail("outer", &copy).await;
+    assert!(output.contains("refuses this machine's login"), "{output}");
     site.assert_no_login(wrong, &[]).await;
 
     // The same claim, signed by a key that the release does not name.
@@ -204,7 +204,7 @@ async fn a_refused_login_or_signature_copies_nothing_and_is_not_repeated() {
         "signature",
         windlass_sim::registry::signature(&release.digest),
     );
-    let said = site.fail("outer", &copy).await;
-    assert!(said.contains("has no good signature"), "{said}");
+    let output = site.fail("outer", &copy).await;
+    assert!(output.contains("has no good signature"), "{output}");
     assert!(!site.path("disk").exists());
 }

@@ -30,11 +30,11 @@ fn shape(workers: usize, stalls: bool) -> ClusterShape {
     shape
 }
 
-fn eus(mut terms: Value) -> Value {
-    if terms["rhel"].is_null() {
-        terms["rhel"] = json!({"inventory": "/hosts"});
+fn eus(mut settings: Value) -> Value {
+    if settings["rhel"].is_null() {
+        settings["rhel"] = json!({"inventory": "/hosts"});
     }
-    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms})
+    json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings})
 }
 
 fn gates() -> Vec<String> {
@@ -218,8 +218,8 @@ async fn a_node_that_is_down_at_the_close_calls_a_person_and_waits_for_the_next_
 #[tokio::test(start_paused = true)]
 async fn a_patch_update_runs_the_playbook_too_and_its_plan_says_so() {
     let cluster = TestCluster::new("cluster-update", shape(3, false), Scenario::calm());
-    let terms = json!({"rhel": {"inventory": "/hosts"}});
-    let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
+    let settings = json!({"rhel": {"inventory": "/hosts"}});
+    let input = json!({"wanted": "newest", "pause_days": 14, "terms": settings});
     let plan = cluster.plan(&input).await.unwrap();
     let steps = plan.steps.iter();
     let steps: Vec<_> = steps
@@ -245,8 +245,8 @@ async fn an_old_mark_counts_for_nothing_in_the_next_update() {
     let config = annotations["machineconfiguration.openshift.io/desiredConfig"].as_str();
     let mark = format!("step boot {}", config.unwrap());
     annotate(sim, "worker-0", "windlass.dev/playbook", &mark);
-    let terms = json!({"rhel": {"inventory": "/hosts"}});
-    let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
+    let settings = json!({"rhel": {"inventory": "/hosts"}});
+    let input = json!({"wanted": "newest", "pause_days": 14, "terms": settings});
     start(&cluster, &input).await;
     assert_finished(&cluster, &["worker-0"]).await;
     let all = sim.disruptions();
@@ -392,8 +392,8 @@ async fn without_an_inventory_a_gate_shows_the_command_and_the_next_run_finishes
 async fn the_next_run_brings_back_a_node_that_was_left_down() {
     let slots = json!([{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}]);
     let in_rounds = json!({"windows": {"zone": "UTC", "slots": slots}, "rounds": true});
-    for terms in [json!({}), in_rounds] {
-        let input = eus(terms);
+    for settings in [json!({}), in_rounds] {
+        let input = eus(settings);
         let cluster = cluster(3, true);
         (cluster.sim.rhel()).fail_next("worker-0", PlaybookFault::Packages);
         start(&cluster, &input).await;

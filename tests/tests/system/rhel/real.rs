@@ -125,19 +125,19 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
         .stdout(std::process::Stdio::piped())
         .output();
     let refusal = refusal.await.unwrap();
-    let said = String::from_utf8([refusal.stdout, refusal.stderr].concat()).unwrap();
-    assert!(!refusal.status.success(), "{said}");
-    assert!(said.contains("calls itself worker-0"), "{said}");
+    let output = String::from_utf8([refusal.stdout, refusal.stderr].concat()).unwrap();
+    assert!(!refusal.status.success(), "{output}");
+    assert!(output.contains("calls itself worker-0"), "{output}");
 
     put_host_in(&harness, "workers");
     let mut worker = command(&harness).spawn().unwrap();
     let mut errors = worker.stderr.take().unwrap();
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     let has_started = tokio::select! {
         () = until("the playbook starts", || !started().is_empty()) => true,
-        _ = tokio::io::copy(&mut errors, &mut said) => false,
+        _ = tokio::io::copy(&mut errors, &mut output) => false,
     };
-    assert!(has_started, "{}", String::from_utf8_lossy(&said));
+    assert!(has_started, "{}", String::from_utf8_lossy(&output));
     worker.kill().await.unwrap();
 
     let resumed = tokio::time::timeout(TIMEOUT, command(&harness).output());
@@ -158,8 +158,8 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
     };
     let (resumed, ()) = tokio::join!(resumed, playbook);
     let resumed = resumed.unwrap().unwrap();
-    let said = String::from_utf8_lossy(&resumed.stderr);
-    assert!(resumed.status.success(), "{said}");
+    let output = String::from_utf8_lossy(&resumed.stderr);
+    assert!(resumed.status.success(), "{output}");
     assert_eq!(started(), "rhel.invalid force false\n");
     assert_updated(harness.sim());
 }

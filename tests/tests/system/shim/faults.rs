@@ -78,12 +78,12 @@ const CASES: [(&str, Fault); 7] = [
 /// Catches: a failed sync is retried or ignored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_error_is_reported_and_the_update_resumes_later() {
-    let reported: Vec<String> = stream::iter(CASES)
+    let output: Vec<String> = stream::iter(CASES)
         .map(|(name, fault)| refused(name, fault))
         .buffered(AT_ONCE)
         .collect()
         .await;
-    insta::assert_snapshot!(reported.concat());
+    insta::assert_snapshot!(output.concat());
 }
 
 async fn refused(name: &str, fault: Fault) -> String {
@@ -95,18 +95,13 @@ async fn refused(name: &str, fault: Fault) -> String {
     assert_no_sync_after_a_failed_one(name, &harness);
     harness.finish(name).await;
     harness.verify(name, &known);
-    let mut reported = format!("{name}: exit code {}\n", status.code().unwrap());
+    let mut printed = format!("{name}: exit code {}\n", status.code().unwrap());
     let lines: Vec<&str> = output.lines().collect();
     for line in &lines[lines.len().saturating_sub(2)..] {
         let disk = harness.disk();
-        writeln!(
-            reported,
-            "  {}",
-            line.replace(&*disk.to_string_lossy(), "…")
-        )
-        .unwrap();
+        writeln!(printed, "  {}", line.replace(&*disk.to_string_lossy(), "…")).unwrap();
     }
-    reported
+    printed
 }
 
 fn assert_no_sync_after_a_failed_one(name: &str, harness: &CliHarness) {

@@ -81,20 +81,20 @@ fn is_log(call: &Call) -> bool {
     call.path.extension().is_some_and(|end| end == "seg")
 }
 
-fn assert_same(reported: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
+fn assert_same(files: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
     let real = Disk::load(folder).contents();
     assert_eq!(
-        reported.keys().collect::<Vec<_>>(),
+        files.keys().collect::<Vec<_>>(),
         real.keys().collect::<Vec<_>>(),
         "the files"
     );
     for (path, content) in &real {
         assert!(
-            reported[path] == *content,
+            files[path] == *content,
             "{}: {} bytes, told of {}",
             path.display(),
             content.len(),
-            reported[path].len()
+            files[path].len()
         );
     }
 }

@@ -53,7 +53,7 @@ async fn crash_in_a_row(seed: u64) {
             nth: 1 + rng.range(0..CALLS),
             what: kill,
         };
-        let (_, reported) = run_with_fault(&harness, &shim, &fault).await;
+        let (_, printed) = run_with_fault(&harness, &shim, &fault).await;
         disk.apply(&trace(&harness.beside("trace")));
         what = format!("{what}, {kill:?} at call {}", fault.nth);
         if rng.chance(0.66) {
@@ -61,7 +61,7 @@ async fn crash_in_a_row(seed: u64) {
             disk.store(&harness.disk());
             what = format!("{what} with the power");
         }
-        assert_on_record(&what, &reported, &harness.records());
+        assert_on_record(&what, &printed, &harness.records());
     }
     harness.finish(&what).await;
     harness.verify(&what, &[]);
@@ -92,14 +92,14 @@ async fn kill_at(nth: u64, what: FaultKind) {
         nth,
         what,
     };
-    let (status, reported) =
+    let (status, printed) =
         run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
     assert!(
         status.success() || status.signal() == Some(9),
-        "{fault:?}: {status}: {reported}"
+        "{fault:?}: {status}: {printed}"
     );
     let known = harness.records();
-    assert_on_record(&format!("{fault:?}"), &reported, &known);
+    assert_on_record(&format!("{fault:?}"), &printed, &known);
     if !status.success() {
         harness.finish(&format!("{fault:?}")).await;
     }
@@ -131,9 +131,9 @@ pub(crate) async fn run_with_fault(
 }
 
 /// Asserts that each step logged as started or done is recorded as such.
-pub(crate) fn assert_on_record(what: &str, reported: &str, records: &[Record]) {
+pub(crate) fn assert_on_record(what: &str, output: &str, records: &[Record]) {
     let steps = |word: &str| {
-        let numbers = reported.lines().filter_map(|line| {
+        let numbers = output.lines().filter_map(|line| {
             line.split_once(word)?
                 .1
                 .split_whitespace()

@@ -3,12 +3,12 @@
 use windlass_activities::hosted::etcd::restore::{
     RemoveEtcdVolumePods, RevertEtcdData, StagedData, old_data_directory, volume_pod_name,
 };
-use windlass_activities::hosted::etcd::{AwaitEtcdWhole, EtcdFile};
+use windlass_activities::hosted::etcd::{AwaitEtcdHealthy, EtcdFile};
 use windlass_activities::hosted::scale::AwaitPlaneStopped;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::{Restore, etcd, writers};
-use crate::hosted::etcd_steps::{await_whole, failed_repair_task, local_copy_task};
+use crate::hosted::etcd_steps::{await_healthy, failed_repair_task, local_copy_task};
 use crate::hosted::restart::restart_control_plane;
 
 use crate::run::{Change, Rank, Reverted};
@@ -44,7 +44,7 @@ impl Restore {
             format!("of {cluster} when the requested update may start")
         } else {
             restart_control_plane(run, None).await?;
-            await_whole(run, AwaitEtcdWhole::of(cluster)).await?;
+            await_healthy(run, AwaitEtcdHealthy::of(cluster)).await?;
             return Ok(follow_up);
         };
         follow_up.insert(0, format!("end the pause {pause}; then {restart}"));

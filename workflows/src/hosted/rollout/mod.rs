@@ -108,7 +108,7 @@ impl PoolRollout<'_> {
             cluster: self.run.target(),
             releases,
             registry: registry.clone(),
-            accepted: self.run.terms.accepted_checks.clone(),
+            accepted: self.run.settings.accepted_checks.clone(),
         };
         Box::pin(check_again(self.run, step, find, first)).await
     }
@@ -167,7 +167,7 @@ impl PoolRollout<'_> {
     }
 
     fn command_for(&self, release: Option<&Release>, has_changes: bool, pools: &[&str]) -> String {
-        let cluster = &self.run.terms.cluster;
+        let cluster = &self.run.settings.cluster;
         let start = match release {
             Some(release) => format!("hosted-update --cluster {cluster} --to {}", release.version),
             None => format!("hosted-config --cluster {cluster}"),

@@ -233,7 +233,7 @@ impl PoolRollout<'_> {
             lines.push("These drains hang until someone fixes the cause:".to_owned());
             lines.extend(hanging.iter().map(|line| format!("- {line}")));
         }
-        let when = match &self.run.terms.windows {
+        let when = match &self.run.settings.windows {
             _ if change.from == change.to.image && change.held.is_none() => {
                 "take over the update that was requested earlier"
             }

@@ -1,7 +1,7 @@
 //! Updates the control plane, one minor release at a time.
 
 use windlass_activities::hooks::StageKind;
-use windlass_activities::hosted::etcd::AwaitEtcdWhole;
+use windlass_activities::hosted::etcd::AwaitEtcdHealthy;
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::update::{
@@ -14,7 +14,7 @@ use windlass_engine::WorkflowResult;
 
 use super::run::Update;
 use crate::hosted::etcd_snapshot::take_snapshot;
-use crate::hosted::etcd_steps::await_whole;
+use crate::hosted::etcd_steps::await_healthy;
 use crate::hosted::rollout::is_under_way;
 use crate::hosted::steps::{Latest, p90};
 use crate::steps::control_plane::confirm_gates;
@@ -138,7 +138,7 @@ impl Update<'_> {
             ..self.health()
         };
         self.healthy_before(&hop.name, health).await?;
-        await_whole(run, AwaitEtcdWhole::of(&run.cluster)).await?;
+        await_healthy(run, AwaitEtcdHealthy::of(&run.cluster)).await?;
         let offer = AwaitHostedOffer {
             cluster: cluster(),
             release: hop.change.to.clone(),

@@ -39,13 +39,13 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
     revision: 1,
     summary: "update a hosted cluster: its control plane, then each node pool once",
     activities: &[
-        super::terms::ACTIVITIES,
+        super::settings::ACTIVITIES,
         super::rollout::ACTIVITIES,
         operators::ACTIVITIES,
         super::etcd_snapshot::SNAPSHOT_ACTIVITIES,
         &[
             Activities::Always(cards! {
-                hosted::etcd::{AwaitEtcdWhole, CheckEtcd},
+                hosted::etcd::{AwaitEtcdHealthy, CheckEtcd},
                 hosted::update::{AwaitHostedControlPlane, AwaitHostedOffer, CheckHostedUpdate,
                     ReadHostedGates, RemoveForcedUpdate, RequestHostedRelease, SetHostedChannel};
                 InHosted<AcknowledgeGate>
@@ -63,11 +63,11 @@ pub(crate) const HOSTED_UPDATE: Declaration = Declaration {
 };
 
 async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUpdateReport> {
-    let run = HostedRun::new(run, &input.terms);
+    let run = HostedRun::new(run, &input.settings);
     let found = preflight(&run, &input).await?;
     let update = Update::new(&run, &input, &found)?;
     let forecast = update.forecast().await?;
-    let windows = input.terms.windows.as_ref();
+    let windows = input.settings.windows.as_ref();
     let operators = Operators::new(&run, input.operators.as_ref(), &forecast, windows);
     let path = update.path;
     let mut evidence = Vec::new();
@@ -90,7 +90,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
     evidence.extend(run.evidence());
     evidence.extend(update.left_behind());
     Ok(HostedUpdateReport {
-        cluster: input.terms.cluster.clone(),
+        cluster: input.settings.cluster.clone(),
         from: path.from.clone(),
         through: path.under_way.iter().chain(&path.hops).cloned().collect(),
         pools: update.pool_names(),
@@ -102,7 +102,7 @@ async fn hosted_update(run: Run, input: HostedUpdate) -> WorkflowResult<HostedUp
 async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<UpdateFindings> {
     run.status("checking the hosted cluster before anything is changed");
     let check = CheckHostedUpdate {
-        cluster: input.terms.target(),
+        cluster: input.settings.target(),
         query: input.query.clone(),
         pools: input.pools.clone(),
         updates_engine: input.operators.as_ref().is_some_and(|it| it.update),
@@ -112,7 +112,7 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
     // During an update that is under way, etcd itself may be rolling.
     let path = found.path.as_ref();
     if path.is_some_and(|path| path.under_way.is_some()) {
-        run.terms.require(&found.findings)?;
+        run.settings.require(&found.findings)?;
     } else {
         run.require_with_etcd(&mut found.findings).await?;
     }
@@ -127,6 +127,6 @@ async fn preflight(run: &HostedRun, input: &HostedUpdate) -> WorkflowResult<Upda
         with_api: found.with_api,
         config: found.config.clone(),
     };
-    run.terms.refuse_interference(run, change).await?;
+    run.settings.refuse_interference(run, change).await?;
     Ok(found)
 }

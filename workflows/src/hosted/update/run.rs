@@ -8,19 +8,20 @@ use windlass_activities::hosted::config::ConfigChanges;
 use windlass_activities::hosted::update::{
     HostedPath, HostedPathQuery, PoolChoice, UpdateFindings,
 };
-use windlass_activities::operators::{Forecast, ForecastOperators, OperatorTerms};
+use windlass_activities::operators::{Forecast, ForecastOperators, OperatorSettings};
 use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::release::Minor;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use crate::hosted::rollout::{Pace, PoolRollout};
+use crate::hosted::settings::HostedSettings;
 use crate::hosted::steps::HostedRun;
-use crate::hosted::terms::HostedTerms;
 use crate::steps::forecast::forecast;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedUpdate {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     #[serde(flatten)]
     pub query: HostedPathQuery,
     #[serde(default)]
@@ -44,7 +45,7 @@ pub struct HostedUpdate {
     pub node_time: Option<Spread>,
     /// What to do about the management cluster's multicluster engine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operators: Option<OperatorTerms>,
+    pub operators: Option<OperatorSettings>,
 }
 
 pub(super) struct Update<'a> {
@@ -99,14 +100,18 @@ impl<'a> Update<'a> {
     /// The multicluster engine must support each release before its hop.
     pub(super) async fn forecast(&self) -> WorkflowResult<Forecast> {
         let hops = self.path.hops.iter().map(|hop| Minor::of(&hop.version));
-        let read = self.input.operators.clone().map(|terms| ForecastOperators {
-            terms,
-            from: Minor::of(&self.path.from.version),
-            hops: hops.collect(),
-            hosted: true,
-        });
-        let terms = &self.input.terms;
-        forecast(self.run, read, &terms.accepted_checks, &terms.planned).await
+        let read = self
+            .input
+            .operators
+            .clone()
+            .map(|settings| ForecastOperators {
+                settings,
+                from: Minor::of(&self.path.from.version),
+                hops: hops.collect(),
+                hosted: true,
+            });
+        let settings = &self.input.settings;
+        forecast(self.run, read, &settings.accepted_checks, &settings.planned).await
     }
     pub(super) fn left_behind(&self) -> Option<String> {
         let pools: Vec<&str> = self.found.left_behind.iter().map(String::as_str).collect();

@@ -74,9 +74,9 @@ impl Migration<'_> {
 
     /// A cluster keeps no record of its backups, so the user confirms one that the run does not take.
     pub(crate) async fn take_or_confirm_etcd_backup(&self) -> WorkflowResult<()> {
-        if let Some(terms) = &self.input.etcd_backup {
-            check_backup(self.run, Some(terms)).await?;
-            return back_up_etcd(self.run, terms, "before the migration").await;
+        if let Some(settings) = &self.input.etcd_backup {
+            check_backup(self.run, Some(settings)).await?;
+            return back_up_etcd(self.run, settings, "before the migration").await;
         }
         if !self.run.patched("etcd-backup-gate") {
             return Ok(());

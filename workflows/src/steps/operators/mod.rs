@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::operators::act::{AwaitOlm, OperatorHolds};
-use windlass_activities::operators::{Forecast, OperatorForecast, OperatorTerms};
+use windlass_activities::operators::{Forecast, OperatorForecast, OperatorSettings};
 use windlass_activities::update::pool::PoolState;
 use windlass_activities::update::release::Minor;
 use windlass_activities::windows::Calendar;
@@ -19,7 +19,7 @@ use super::pools::{pause_pool, pool_key};
 use super::update::Update;
 use crate::declaration::{Activities, Purpose, cards};
 use crate::run::Run;
-use crate::terms::Terms;
+use crate::settings::UpdateSettings;
 use slot::ApprovedSlot;
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
@@ -77,11 +77,11 @@ impl Progress {
 impl<'a> Operators<'a> {
     pub(crate) fn new(
         run: &'a Run,
-        terms: Option<&OperatorTerms>,
+        settings: Option<&OperatorSettings>,
         forecast: &'a Forecast,
         windows: Option<&'a Calendar>,
     ) -> Self {
-        let is_on = terms.is_some_and(|terms| terms.update);
+        let is_on = settings.is_some_and(|settings| settings.update);
         Self {
             run,
             forecast,
@@ -91,12 +91,16 @@ impl<'a> Operators<'a> {
         }
     }
 
-    pub(crate) fn of_update(run: &'a Run, terms: &'a Terms, forecast: &'a Forecast) -> Self {
+    pub(crate) fn of_update(
+        run: &'a Run,
+        settings: &'a UpdateSettings,
+        forecast: &'a Forecast,
+    ) -> Self {
         Self::new(
             run,
-            terms.operators.as_ref(),
+            settings.operators.as_ref(),
             forecast,
-            terms.windows.as_ref(),
+            settings.windows.as_ref(),
         )
     }
 

@@ -9,16 +9,17 @@ use windlass_engine::{
 };
 
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
-use crate::hosted::etcd::wait::AwaitEtcdWhole;
+use crate::hosted::etcd::wait::AwaitEtcdHealthy;
 use crate::hosted::limits;
 use crate::hosted::scale::{ReadPlaneReplicas, ScalePlaneWorkload};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// Starts the first API server, if the restored etcd is still whole.
+/// Starts the first API server, if the restored etcd is still healthy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResumeEtcdWriter {
-    pub whole: AwaitEtcdWhole,
+    #[serde(rename = "whole")]
+    pub healthy: AwaitEtcdHealthy,
     pub scale: ScalePlaneWorkload,
 }
 
@@ -59,7 +60,7 @@ impl Activity for ResumeEtcdWriter {
         if self.is_started(cx.clone()).await? {
             return Ok(self.started());
         }
-        let verdict = self.whole.observe(cx.world(), Duration::ZERO).await?;
+        let verdict = self.healthy.observe(cx.world(), Duration::ZERO).await?;
         if !verdict.is_met() {
             return Err(ActivityError::transient(
                 "etcd-not-whole",
@@ -90,7 +91,7 @@ impl ClusterActivity for ResumeEtcdWriter {
 
     fn permissions() -> Vec<Permission> {
         [
-            AwaitEtcdWhole::permissions(),
+            AwaitEtcdHealthy::permissions(),
             ScalePlaneWorkload::permissions(),
         ]
         .concat()

@@ -5,14 +5,14 @@ use super::super::super::observe::version_of;
 use super::super::super::{CentralNode, CentralPod, OvnNamespace};
 use super::*;
 
-const WHOLE: [MemberFixture; 3] = [
+const HEALTHY: [MemberFixture; 3] = [
     MemberFixture::Leading,
     MemberFixture::Following,
     MemberFixture::Following,
 ];
 
 /// Three members and the non-member `node-4`, with both databases in the same state.
-fn scene(states: &[MemberFixture]) -> CentralObservation {
+fn observation(states: &[MemberFixture]) -> CentralObservation {
     let raft = |database: Database| {
         let mut answers = answers(states);
         for answer in &mut answers {
@@ -116,7 +116,7 @@ fn lines(lines: &[String], parts: &[&str]) {
 
 #[test]
 fn healthy_cluster_may_be_changed() {
-    let report = judge(&remove("node-3"), &scene(&WHOLE));
+    let report = judge(&remove("node-3"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
         format!(
@@ -142,7 +142,7 @@ fn healthy_cluster_may_be_changed() {
         [(Database::Northbound, false), (Database::Southbound, false)]
     );
 
-    let report = judge(&replace("node-1", "node-4"), &scene(&WHOLE));
+    let report = judge(&replace("node-1", "node-4"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(4)));
     let first = "172.18.0.3 is the first in NODE_IPS";
@@ -159,14 +159,14 @@ fn healthy_cluster_may_be_changed() {
         report.warnings
     );
 
-    let report = judge(&replace("node-3", "node-3"), &scene(&WHOLE));
+    let report = judge(&replace("node-3", "node-3"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(3)));
 }
 
 #[test]
 fn adding_a_member_is_allowed_with_warnings() {
-    let report = judge(&add("node-4"), &scene(&WHOLE));
+    let report = judge(&add("node-4"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
     lines(
         &report.warnings,
@@ -177,7 +177,7 @@ fn adding_a_member_is_allowed_with_warnings() {
             add_first: true,
             ..replace("node-3", "node-4")
         },
-        &scene(&WHOLE),
+        &observation(&HEALTHY),
     );
     lines(&report.blockers, &[]);
     assert!(
@@ -204,14 +204,14 @@ fn dead_member_may_be_removed_if_the_others_are_healthy() {
     ] {
         let report = judge(
             &replace("node-3", "node-4"),
-            &scene(&[MemberFixture::Leading, MemberFixture::Following, dead]),
+            &observation(&[MemberFixture::Leading, MemberFixture::Following, dead]),
         );
         lines(&report.blockers, &[]);
         assert!(report.leaving.is_some());
     }
     let report = judge(
         &remove("node-3"),
-        &scene(&[
+        &observation(&[
             MemberFixture::Leading,
             MemberFixture::Following,
             MemberFixture::Silent,
@@ -231,16 +231,16 @@ fn dead_member_may_be_removed_if_the_others_are_healthy() {
 #[test]
 fn everything_that_forbids_a_change_is_named() {
     let edited = |edit: &dyn Fn(&mut CentralObservation)| {
-        let mut look = scene(&WHOLE);
+        let mut look = observation(&HEALTHY);
         edit(&mut look);
         look
     };
-    let whole = scene(&WHOLE);
+    let healthy = observation(&HEALTHY);
     let sets = "the lists of members do not match";
     let remove_3 = remove("node-3");
     assert_blockers(
         &remove("node-4"),
-        &whole,
+        &healthy,
         &[
             "node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  \
              NODE_IPS",
@@ -248,24 +248,25 @@ fn everything_that_forbids_a_change_is_named() {
     );
     assert_blockers(
         &remove("node-9"),
-        &whole,
+        &healthy,
         &["node node-9 does not exist:\n  NODE_IPS"],
     );
     assert_blockers(
         &remove("172.18.0.5"),
-        &whole,
+        &healthy,
         &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"],
     );
     assert_blockers(
         &remove("172.18.0.9"),
-        &whole,
+        &healthy,
         &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"],
     );
     let only_one = edited(&|look| {
-        look.central.databases[1] = scene(&[MemberFixture::Leading, MemberFixture::Following])
-            .central
-            .databases
-            .remove(1);
+        look.central.databases[1] =
+            observation(&[MemberFixture::Leading, MemberFixture::Following])
+                .central
+                .databases
+                .remove(1);
     });
     assert_blockers(&replace("node-2", "node-2"), &only_one, &[sets]);
     // The repair of a removal that stopped halfway.
@@ -277,7 +278,7 @@ fn everything_that_forbids_a_change_is_named() {
 #[test]
 fn mismatched_members_or_unsafe_version_forbid_a_change() {
     let edited = |edit: &dyn Fn(&mut CentralObservation)| {
-        let mut look = scene(&WHOLE);
+        let mut look = observation(&HEALTHY);
         edit(&mut look);
         look
     };
@@ -326,8 +327,9 @@ fn mismatched_members_or_unsafe_version_forbid_a_change() {
 fn risk_to_quorum_forbids_a_change() {
     let remove_3 = remove("node-3");
     let add_4 = add("node-4");
-    let short =
-        |state: MemberFixture| scene(&[MemberFixture::Leading, state, MemberFixture::Following]);
+    let short = |state: MemberFixture| {
+        observation(&[MemberFixture::Leading, state, MemberFixture::Following])
+    };
     for state in [MemberFixture::Silent, MemberFixture::Lagging(5000)] {
         let parts = [
             "not safe to remove 172.18.0.5 (northbound",
@@ -337,7 +339,11 @@ fn risk_to_quorum_forbids_a_change() {
         assert_blockers(&replace("node-3", "node-4"), &short(state), &parts);
     }
     let only = ["it is the only member", "it is the only member"];
-    assert_blockers(&remove("node-1"), &scene(&[MemberFixture::Leading]), &only);
+    assert_blockers(
+        &remove("node-1"),
+        &observation(&[MemberFixture::Leading]),
+        &only,
+    );
     let restart = [
         "not safe to restart the members one after the other (northbound",
         "one after the other (southbound",
@@ -362,7 +368,7 @@ fn risk_to_quorum_forbids_a_change() {
     ];
     assert_blockers(
         &remove("node-4"),
-        &scene(&five),
+        &observation(&five),
         &[
             "not safe to remove 172.18.0.6",
             "not safe to remove 172.18.0.6",
@@ -373,7 +379,7 @@ fn risk_to_quorum_forbids_a_change() {
 #[test]
 fn joining_node_must_be_eligible_and_new() {
     let check = |edit: &dyn Fn(&mut Node), part: &str| {
-        let mut look = scene(&WHOLE);
+        let mut look = observation(&HEALTHY);
         edit(look.nodes.last_mut().unwrap());
         lines(
             &judge(&replace("node-3", "node-4"), &look).blockers,
@@ -404,11 +410,11 @@ fn joining_node_must_be_eligible_and_new() {
         "node-4, which should join, already has the label kube-ovn/role=master",
     );
     lines(
-        &judge(&add("node-9"), &scene(&WHOLE)).blockers,
+        &judge(&add("node-9"), &observation(&HEALTHY)).blockers,
         &["node node-9, which should join, does not exist"],
     );
     lines(
-        &judge(&replace("node-3", "node-2"), &scene(&WHOLE)).blockers,
+        &judge(&replace("node-3", "node-2"), &observation(&HEALTHY)).blockers,
         &[
             "node-2 (172.18.0.4), which should join, is already a member in the northbound \
              database, 172.18.0.4 (2222) follows: remove it first",
@@ -424,7 +430,7 @@ fn joining_node_must_be_eligible_and_new() {
 #[test]
 fn warns_about_write_outages() {
     let two = [MemberFixture::Leading, MemberFixture::Following];
-    let report = judge(&add("node-3"), &scene(&two));
+    let report = judge(&add("node-3"), &observation(&two));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
         format!(
@@ -436,7 +442,7 @@ fn warns_about_write_outages() {
         &report.warnings,
         &[&outage("northbound"), &outage("southbound")],
     );
-    let report = judge(&remove("node-2"), &scene(&two));
+    let report = judge(&remove("node-2"), &observation(&two));
     lines(&report.blockers, &[]);
     assert!(
         report.warnings.iter().any(|line| line.starts_with("only one member of the northbound database will be left")),
@@ -448,7 +454,7 @@ fn warns_about_write_outages() {
 /// A member without a node is identified by address, and mismatches about it are ignored.
 #[test]
 fn member_without_a_node_is_removed_by_address() {
-    let mut look = scene(&[
+    let mut look = observation(&[
         MemberFixture::Leading,
         MemberFixture::Following,
         MemberFixture::Silent,
@@ -491,7 +497,7 @@ fn member_without_a_node_is_removed_by_address() {
 #[test]
 fn a_member_that_is_leaving_is_waited_for_and_a_foreign_one_rejoins() {
     let advice = |state: MemberFixture| {
-        let look = scene(&[MemberFixture::Leading, MemberFixture::Following, state]);
+        let look = observation(&[MemberFixture::Leading, MemberFixture::Following, state]);
         let report = super::judge(&add("node-4"), &look, &DatabaseDirectory::default());
         report.blockers.last().cloned().unwrap()
     };

@@ -11,7 +11,7 @@ use crate::world_support::send;
 #[tokio::test(start_paused = true)]
 async fn writes_to_the_hosted_api_reach_every_member() {
     let admin = EtcdAdmin::new(unattended());
-    admin.assert_whole();
+    admin.assert_healthy();
     let keys = admin.etcd.keys("etcd-1").unwrap();
     assert!(
         keys.keys()
@@ -61,7 +61,7 @@ pub async fn replace_a_broken_member(admin: &EtcdAdmin) {
     assert_ne!(admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-1"), claim);
     assert_ne!(admin.etcd.members()[1].id, old);
     assert_eq!(admin.values("during")[1].as_deref(), Some("outage"));
-    admin.assert_whole();
+    admin.assert_healthy();
 }
 
 #[tokio::test(start_paused = true)]
@@ -81,7 +81,7 @@ pub async fn add_a_missing_member(admin: &EtcdAdmin) {
     admin
         .until("all members are ready", |admin| admin.ready() == 3)
         .await;
-    admin.assert_whole();
+    admin.assert_healthy();
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,7 +152,7 @@ async fn deleting_a_second_member_is_a_violation() {
             a.uid(&PODS, "etcd-0") != old && a.ready() == 3
         })
         .await;
-    admin.assert_whole();
+    admin.assert_healthy();
     admin.etcd.corrupt("etcd-2").unwrap();
     admin.delete("pods", "etcd-1").await;
     admin.pass(1).await;
@@ -176,7 +176,7 @@ async fn a_member_is_away_with_its_node_and_catches_up() {
     admin.until("it is back", |admin| admin.ready() == 3).await;
     assert_eq!(admin.values("during")[1].as_deref(), Some("outage"));
     assert_eq!(admin.condition("EtcdRecoveryActive"), None);
-    admin.assert_whole();
+    admin.assert_healthy();
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,7 +23,7 @@ async fn assert_repairs_itself(admin: &EtcdAdmin) {
         .await;
     assert!(admin.get(&JOBS, "etcd-recovery").is_none());
     assert_ne!(admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-2"), claim);
-    admin.assert_whole();
+    admin.assert_healthy();
 }
 
 #[tokio::test(start_paused = true)]
@@ -80,5 +80,5 @@ async fn a_failed_job_stays_until_the_member_is_replaced_by_hand() {
     admin.replace("etcd-2").await;
     until_recovery_is(&admin, "False/AsExpected").await;
     assert!(admin.get(&JOBS, "etcd-recovery").is_none());
-    admin.assert_whole();
+    admin.assert_healthy();
 }

@@ -20,7 +20,7 @@ pub async fn restore_all_members(admin: &EtcdAdmin, flags: &str) {
     admin.restore(&snapshot, &MEMBERS, flags).await;
     assert!(admin.values("kept").iter().all(Option::is_some));
     assert_eq!(admin.values("lost"), [None, None, None]);
-    admin.assert_whole();
+    admin.assert_healthy();
 }
 
 /// Raft sees three equal members, and new writes reach all of them. Only the keys differ.

@@ -290,7 +290,7 @@ impl EtcdAdmin {
         MEMBERS.map(|member| self.etcd.keys(member).expect("an answer").remove(key))
     }
 
-    pub fn assert_whole(&self) {
+    pub fn assert_healthy(&self) {
         let members = self.etcd.members();
         assert_eq!(members.len(), 3, "{members:#?}");
         for member in &members {

@@ -15,7 +15,7 @@ use windlass_sim::{Rng, Scenario, Sim, SimClock};
 use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
 
 use super::support::{
-    MEMBERS, assert_everywhere, assert_whole, changes_left, etcd, run_directories, shape,
+    MEMBERS, assert_everywhere, assert_healthy, changes_left, etcd, run_directories, shape,
     snapshot_file, unattended,
 };
 
@@ -134,7 +134,7 @@ async fn trial(seed: u64) -> Result<()> {
         verify(&dir.join("journal"))?.damage.is_none(),
         "the journal is damaged"
     );
-    assert_whole(&sim);
+    assert_healthy(&sim);
     assert_everywhere(&sim, "order", Some("paid"));
     assert_eq!(changes_left(&sim), [""; 0]);
     assert_eq!(

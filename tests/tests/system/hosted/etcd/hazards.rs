@@ -5,9 +5,9 @@ use windlass_sim::hosted::etcd::{EtcdShape, EtcdState};
 use windlass_tests::TestCluster;
 
 use super::support::{
-    BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_reverted, assert_says,
-    assert_whole, blockers, cluster, etcd, failure, pass, paused_until, question, replace_input,
-    restore_input, result, shape, snapshot_file, snapshot_input, start, unattended,
+    BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_healthy,
+    assert_reverted, assert_says, blockers, cluster, etcd, failure, pass, paused_until, question,
+    replace_input, restore_input, result, shape, snapshot_file, snapshot_input, start, unattended,
 };
 
 fn staged(workflow: &'static str, number: u8) -> TestCluster {
@@ -34,7 +34,7 @@ async fn f81_the_operator_repairs_and_the_run_only_waits() {
         &["operator is repairing etcd"],
     );
     assert_eq!(cluster.effects(), [""; 0]);
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,7 +63,7 @@ async fn f82_a_large_database_is_copied_without_its_volume_and_not_restored_besi
             .any(|it| it.contains("%2Fvar%2Flib"))
     );
     assert_says(&cluster.effects().join("\n"), &["%2Ftmp%2F"]);
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
     let blockers = blockers(&staged(RESTORE, 82), &restore_input(None)).await;
     assert_says(
         &blockers,
@@ -84,7 +84,7 @@ async fn f83_a_pause_that_is_none_is_made_a_real_one() {
             .contains("end the pause")
     );
     assert_eq!(paused_until(&cluster.sim), "null");
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,7 +98,7 @@ async fn f84_empty_members_are_found_and_get_the_data() {
         &result(&cluster)["evidence"].to_string(),
         &["the volume of etcd-0"],
     );
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
     let restored = etcd(&cluster.sim).keys("etcd-1").unwrap();
     assert!(keys.keys().all(|key| restored.contains_key(key)));
 }
@@ -111,7 +111,7 @@ async fn f85_three_clusters_are_found_and_made_one() {
     assert_says(&question(&cluster, "restore-etcd"), &["separate clusters"]);
     cluster.approve("restore-etcd").await.unwrap();
     result(&cluster);
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 #[tokio::test(start_paused = true)]
@@ -131,6 +131,6 @@ async fn f100_an_expired_url_is_named_and_a_file_gets_etcd_started() {
     )
     .await;
     result(&cluster);
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
     assert!(!format!("{:?}", cluster.history()).contains("X-Amz"));
 }

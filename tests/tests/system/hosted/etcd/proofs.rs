@@ -5,9 +5,9 @@ use windlass_sim::hosted::etcd::EtcdState;
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 use super::support::{
-    BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_reverted, assert_whole,
-    changes_left, names, replace_input, restore_input, run_directories, shape, snapshot_input,
-    unattended,
+    BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_healthy,
+    assert_reverted, changes_left, names, replace_input, restore_input, run_directories, shape,
+    snapshot_input, unattended,
 };
 
 /// Our own pods and files may be made again. Renames, deletions and new members must not repeat.
@@ -33,7 +33,7 @@ fn hooks() -> Hooks {
     Hooks {
         after: |cluster| {
             async {
-                assert_whole(&cluster.sim);
+                assert_healthy(&cluster.sim);
                 assert_reverted(cluster);
             }
             .boxed_local()

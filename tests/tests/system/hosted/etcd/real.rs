@@ -5,7 +5,7 @@ use windlass_tests::TestCluster;
 
 use super::support::{
     BACKUP, MEMBERS, REPLACE, REPLACE_GATES, RESTORE, RESTORE_GATES, assert_everywhere,
-    assert_reverted, assert_whole, cluster, etcd, pass, reject, replace_input, restore_input,
+    assert_healthy, assert_reverted, cluster, etcd, pass, reject, replace_input, restore_input,
     result, snapshot_input, start, unattended,
 };
 
@@ -31,7 +31,7 @@ fn real(workflow: &'static str) -> Option<TestCluster> {
 
 #[track_caller]
 fn assert_has_every_order(cluster: &TestCluster) {
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
     for member in MEMBERS {
         let keys = etcd(&cluster.sim).keys(member).unwrap();
         assert_eq!(

@@ -11,8 +11,9 @@ use windlass_sim::store::resources::{PERSISTENTVOLUMECLAIMS, PODS};
 use windlass_tests::TestCluster;
 
 use super::support::{
-    MEMBERS, PLANE, REPLACE, RESTORE, RESTORE_GATES, assert_says, assert_whole, blockers, cluster,
-    pass, question, replace_input, restore_input, result, shape, start, start_with, unattended,
+    MEMBERS, PLANE, REPLACE, RESTORE, RESTORE_GATES, assert_healthy, assert_says, blockers,
+    cluster, pass, question, replace_input, restore_input, result, shape, start, start_with,
+    unattended,
 };
 
 /// The workflow that a refusal names, with its input.
@@ -34,7 +35,7 @@ fn suggested(refusal: &str) -> (&'static str, Value) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_command_in_a_refusal_makes_etcd_whole() {
+async fn the_command_in_a_refusal_makes_etcd_healthy() {
     use EtcdState::{MemberBroken, MemberMissing, QuorumLost, RestoredAlone, Split};
     for state in [
         MemberBroken,
@@ -49,7 +50,7 @@ async fn the_command_in_a_refusal_makes_etcd_whole() {
         let gates = ["delete-member-etcd-2", "restore-etcd", "resume-writers"];
         start(&cluster, &input, &gates).await;
         result(&cluster);
-        assert_whole(&cluster.sim);
+        assert_healthy(&cluster.sim);
     }
 }
 
@@ -71,7 +72,7 @@ async fn a_restore_accepts_members_whose_claims_are_being_deleted() {
         &evidence,
         &["the volume of etcd-0", "etcd-2 had no usable data"],
     );
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 /// upstream: etcd-members-apart
@@ -90,7 +91,7 @@ async fn a_new_volume_is_made_where_its_member_can_run() {
             pass(&cluster, 60).await;
             cluster.approve("retry-volumes").await.unwrap();
             result(&cluster);
-            assert_whole(&cluster.sim);
+            assert_healthy(&cluster.sim);
             let pods = MEMBERS.map(|name| cluster.sim.store().get(&PODS, Some(PLANE), name));
             let nodes = pods.map(|pod| pod.unwrap()["spec"]["nodeName"].to_string());
             assert_eq!(std::collections::BTreeSet::from(nodes).len(), 3);

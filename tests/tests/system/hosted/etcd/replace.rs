@@ -9,9 +9,9 @@ use windlass_tests::TestCluster;
 
 use super::super::roles::assert_within_roles;
 use super::support::{
-    MEMBERS, REPLACE, REPLACE_GATES, assert_everywhere, assert_reverted, assert_says, assert_whole,
-    blockers, claim_uid, cluster, etcd, failure, paused_until, question, reject, replace_input,
-    result, shape, start, start_with, unattended,
+    MEMBERS, REPLACE, REPLACE_GATES, assert_everywhere, assert_healthy, assert_reverted,
+    assert_says, blockers, claim_uid, cluster, etcd, failure, paused_until, question, reject,
+    replace_input, result, shape, start, start_with, unattended,
 };
 
 #[tokio::test(start_paused = true)]
@@ -59,7 +59,7 @@ async fn one_member_is_replaced_as_planned_and_other_clusters_stay_untouched() {
     assert_says(&deletions[1], &["pods/etcd-2", "uid"]);
     let after = MEMBERS.map(|member| claim_uid(sim, member));
     assert!(before[..2] == after[..2] && before[2] != after[2]);
-    assert_whole(sim);
+    assert_healthy(sim);
     assert_everywhere(sim, "order", Some("paid"));
     assert_reverted(&cluster);
     assert_eq!(baseline.check_maintenance(sim, "shop"), []);
@@ -82,7 +82,7 @@ async fn the_healthy_leader_can_be_replaced_with_a_warning() {
     );
     start(&cluster, &input, &[&format!("delete-member-{leader}")]).await;
     assert_eq!(result(&cluster)["replaced"], true);
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 #[tokio::test(start_paused = true)]

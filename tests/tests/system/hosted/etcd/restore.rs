@@ -15,10 +15,10 @@ use windlass_tests::TestCluster;
 
 use super::super::roles::assert_within_roles;
 use super::support::{
-    BACKUP, MEMBERS, PLANE, RESTORE, RESTORE_GATES, assert_everywhere, assert_reverted,
-    assert_says, assert_whole, blockers, changes_left, cluster, etcd, failure, names, on_activity,
-    pass, paused_until, question, reject, restore_input, result, run_directories, shape,
-    snapshot_file, snapshot_input, start, start_with, unattended,
+    BACKUP, MEMBERS, PLANE, RESTORE, RESTORE_GATES, assert_everywhere, assert_healthy,
+    assert_reverted, assert_says, blockers, changes_left, cluster, etcd, failure, names,
+    on_activity, pass, paused_until, question, reject, restore_input, result, run_directories,
+    shape, snapshot_file, snapshot_input, start, start_with, unattended,
 };
 
 fn healthy() -> TestCluster {
@@ -81,7 +81,7 @@ async fn the_newest_volume_is_restored_and_other_clusters_stay_untouched() {
     start(&cluster, &input, &RESTORE_GATES).await;
     let old = format!("/var/lib/data.{:#}", cluster.run_id());
     assert_says(&result(&cluster)["follow_up"].to_string(), &[&old]);
-    assert_whole(sim);
+    assert_healthy(sim);
     assert_everywhere(sim, "last-write", Some("kept"));
     assert_reverted(&cluster);
     assert!(sim.hosted().unwrap().is_up("shop"));
@@ -110,7 +110,7 @@ async fn a_file_is_restored_with_the_tools_of_each_etcd_version() {
             etcd(&cluster.sim).members()[0].revision > 1_000_000_000,
             bumps
         );
-        assert_whole(&cluster.sim);
+        assert_healthy(&cluster.sim);
         assert_everywhere(&cluster.sim, "earlier", Some("1"));
         assert_everywhere(&cluster.sim, "later", None);
     }
@@ -148,7 +148,7 @@ async fn a_rejection_or_cancellation_at_the_last_gate_brings_the_old_data_back()
         failure(&cluster);
         assert_reverted(&cluster);
         pass(&cluster, 300).await;
-        assert_whole(&cluster.sim);
+        assert_healthy(&cluster.sim);
         assert_everywhere(&cluster.sim, "later", Some("2"));
         assert_eq!(
             MEMBERS.map(|it| run_directories(&cluster.sim, it)),
@@ -281,7 +281,7 @@ async fn a_cluster_that_was_paused_stays_paused() {
         &["end the pause", "hosted-restart"],
     );
     assert_eq!(paused_until(&cluster.sim), "true");
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
 }
 
 #[tokio::test(start_paused = true)]
@@ -323,7 +323,7 @@ async fn a_member_whose_claim_was_deleted_gets_a_new_one() {
         &result(&cluster)["evidence"].to_string(),
         &["etcd-1 had no usable data"],
     );
-    assert_whole(&cluster.sim);
+    assert_healthy(&cluster.sim);
     assert_within_roles(&cluster, RESTORE, "shop");
 }
 

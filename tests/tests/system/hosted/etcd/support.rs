@@ -173,7 +173,7 @@ pub(super) fn assert_reverted(cluster: &TestCluster) {
 
 /// All members list each other, and have the same keys, by the simulator's own account.
 #[track_caller]
-pub(super) fn assert_whole(sim: &Sim) {
+pub(super) fn assert_healthy(sim: &Sim) {
     let etcd = etcd(sim);
     let members = etcd.members();
     assert_eq!(members.len(), 3, "{members:?}");

@@ -8,7 +8,7 @@ use windlass_sim::hosted::shape::{managed, target};
 use windlass_sim::store::resources::{HOSTEDCLUSTERS, NODEPOOLS, NODES, PDBS};
 
 use super::support::{
-    HostedTrial, MINUTE, accepting, assert_has, hosted, inside, only, staged, terms,
+    HostedTrial, MINUTE, accepting, assert_has, hosted, inside, only, settings, staged,
 };
 use super::{PATCH, SHOP_GATES, SHOP_POOLS, TWO_MINORS, UPDATE, input};
 
@@ -17,7 +17,7 @@ async fn trial(hazard: u8) -> HostedTrial {
 }
 
 fn control_plane_only(to: &str) -> Value {
-    json!({"terms": terms("shop"), "to": to, "pools": {"only": []}})
+    json!({"terms": settings("shop"), "to": to, "pools": {"only": []}})
 }
 
 #[track_caller]
@@ -387,7 +387,7 @@ async fn f99_a_stale_certificate_points_to_the_restart() {
     ];
     assert_has(&findings(&trial).await, &words);
     let trial = trial.next("hosted-restart");
-    trial.start(&json!({"terms": terms("shop")}), &[]).await;
+    trial.start(&json!({"terms": settings("shop")}), &[]).await;
     trial.completed();
     let after = findings(&trial.next(UPDATE)).await;
     assert!(

@@ -27,7 +27,7 @@ pub fn staged(number: u8) -> ClusterShape {
     shape
 }
 
-pub fn terms(cluster: &str) -> Value {
+pub fn settings(cluster: &str) -> Value {
     json!({"cluster": format!("clusters/{cluster}")})
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::backup::BackupTerms;
-use windlass_activities::operators::OperatorTerms;
+use windlass_activities::backup::BackupSettings;
+use windlass_activities::operators::OperatorSettings;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
 use windlass_activities::registry::RegistryAccess;
 use windlass_activities::update::canary::{CanarySpec, Wave};
@@ -15,7 +15,7 @@ use windlass_activities::update::health::HealthProbes;
 use windlass_activities::update::pool::PoolState;
 use windlass_activities::update::prepull::UNPIN_TIME;
 use windlass_activities::update::release::Minor;
-use windlass_activities::update::rhel::{RhelTerms, playbook_time};
+use windlass_activities::update::rhel::{RhelSettings, playbook_time};
 use windlass_activities::update::round::open_limit;
 use windlass_activities::vsphere::HardwareGoal;
 use windlass_activities::windows::{Blackout, Calendar};
@@ -27,12 +27,12 @@ use crate::run::Extras;
 /// For a pool's controller to choose the nodes, which may be a minute after the pause.
 const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
 
-/// The terms of an update. An absent term keeps the behaviour from before it existed, so that old
+/// The settings of an update. An absent one keeps the behaviour from before it existed, so that old
 /// runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
-pub struct Terms {
+pub struct UpdateSettings {
     /// When disruptive steps may begin; at any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
@@ -89,13 +89,13 @@ pub struct Terms {
     pub max_unavailable: BTreeMap<PoolName, String>,
     /// What to do about OLM's operators; only `layered` counts if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub operators: Option<OperatorTerms>,
+    pub operators: Option<OperatorSettings>,
     /// The channels and ranges of the operators, as the plan showed them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub planned: BTreeMap<String, String>,
     /// Where etcd is saved before each hop and at the end; nowhere if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub etcd_backup: Option<BackupTerms>,
+    pub etcd_backup: Option<BackupSettings>,
     /// The virtual hardware that the nodes get with their reboots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vsphere_hardware: Option<HardwareGoal>,
@@ -104,12 +104,12 @@ pub struct Terms {
     pub prepull: bool,
     /// How RHEL nodes get the vendor's playbook; absent if the plan found none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rhel: Option<RhelTerms>,
+    pub rhel: Option<RhelSettings>,
     #[serde(skip_serializing_if = "Extras::is_empty")]
     pub extras: Extras,
 }
 
-impl Terms {
+impl UpdateSettings {
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -148,7 +148,7 @@ impl Terms {
 
     /// What a hop needs of its window before its health check.
     pub(crate) fn hop_lead(&self) -> Duration {
-        let backup = self.etcd_backup.as_ref().map(BackupTerms::needs);
+        let backup = self.etcd_backup.as_ref().map(BackupSettings::needs);
         backup.unwrap_or_default() + UNPIN_TIME * u32::from(self.prepull)
     }
 
@@ -197,32 +197,35 @@ mod tests {
             "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
             "blackouts": [{"day": "2026-12-24", "reason": "shops"}],
         });
-        let terms: Terms =
+        let settings: UpdateSettings =
             serde_json::from_value(json!({"windows": windows, "longest_window_seconds": 28800,
             "probes": {"prometheus": {"url": "https://prometheus.example.com"}}}))
             .unwrap();
         // Noon of 24 December 2026, and of the day before.
         let noon = 1_798_113_600;
         let day_before = 1_798_027_200;
-        let check = |terms: &Terms, seconds: i64| {
-            terms.preflight(
+        let check = |settings: &UpdateSettings, seconds: i64| {
+            settings.preflight(
                 "4.18".parse().unwrap(),
                 14,
                 Timestamp::from_micros(seconds * 1_000_000),
             )
         };
-        let before = check(&terms, day_before);
-        assert_eq!(before.prometheus.as_ref(), terms.probes.prometheus.as_ref());
+        let before = check(&settings, day_before);
+        assert_eq!(
+            before.prometheus.as_ref(),
+            settings.probes.prometheus.as_ref()
+        );
         assert!(before.prometheus.is_some() && before.longest_step.is_some());
         assert_eq!(
             (before.window_seconds, before.blackout.as_deref()),
             (Some(28800), None)
         );
         assert_eq!(
-            check(&terms, noon).blackout.as_deref(),
+            check(&settings, noon).blackout.as_deref(),
             Some("2026-12-24 (shops)")
         );
-        let plain = check(&Terms::default(), noon);
+        let plain = check(&UpdateSettings::default(), noon);
         assert_eq!(plain, Preflight::new("4.18".parse().unwrap(), 14));
     }
 }

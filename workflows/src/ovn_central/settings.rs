@@ -16,7 +16,7 @@ use crate::run::Extras;
 /// replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct CentralTerms {
+pub struct CentralSettings {
     /// How node disks are accessed. Defaults to a short-lived pod with ovn-central's image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<HostAccess>,
@@ -36,7 +36,7 @@ pub struct CentralTerms {
     pub extras: Extras,
 }
 
-impl CentralTerms {
+impl CentralSettings {
     /// Whether no option is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()

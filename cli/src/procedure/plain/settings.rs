@@ -5,7 +5,7 @@ use windlass_activities::preflight::NotAcceptable;
 use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
 use windlass_sim::ClusterShape;
-use windlass_workflows::plain::RunTerms;
+use windlass_workflows::plain::RunSettings;
 
 use crate::args::calendar::CalendarArgs;
 use crate::procedure::accept::AcceptArgs;
@@ -25,10 +25,10 @@ pub(crate) trait PlainArgs {
     fn rehearsal_defaults(&mut self, version: &str);
 
     /// Adapts a simulated cluster to the workflow.
-    fn suit(&self, shape: &mut ClusterShape);
+    fn adapt(&self, shape: &mut ClusterShape);
 }
 
-/// `input` is the workflow's own type, whose field `terms` is a [`RunTerms`].
+/// `input` is the workflow's own type, whose field `settings` is a [`RunSettings`].
 pub(super) fn workflow_input(name: &str, input: &impl Serialize) -> Result<WorkflowInput, Failure> {
     let input = Json::of(input).map_err(|e| {
         let message = format!("the input can't be written as JSON: {e}");
@@ -38,7 +38,7 @@ pub(super) fn workflow_input(name: &str, input: &impl Serialize) -> Result<Workf
 }
 
 #[derive(clap::Args, Clone, Debug)]
-pub(crate) struct RunTermsArgs {
+pub(crate) struct RunSettingsArgs {
     #[command(flatten, next_help_heading = TERMS)]
     calendar: CalendarArgs,
     #[command(flatten, next_help_heading = TERMS)]
@@ -47,17 +47,17 @@ pub(crate) struct RunTermsArgs {
     extras: ExtrasArgs,
 }
 
-impl RunTermsArgs {
+impl RunSettingsArgs {
     /// `acceptable` resolves the names given to `--accept-check`.
-    pub(super) fn terms(
+    pub(super) fn settings(
         &self,
         acceptable: fn(&str) -> Result<Vec<String>, NotAcceptable>,
-    ) -> Result<RunTerms, Failure> {
-        Ok(RunTerms {
+    ) -> Result<RunSettings, Failure> {
+        Ok(RunSettings {
             windows: self.calendar.calendar()?,
             accepted_checks: self.accept.checks(acceptable)?,
             extras: self.extras.extras()?,
-            ..RunTerms::default()
+            ..RunSettings::default()
         })
     }
 }

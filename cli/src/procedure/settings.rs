@@ -13,7 +13,7 @@ use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
 use windlass_cluster::PoolName;
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, refuse_missing_programs};
-use windlass_workflows::Terms;
+use windlass_workflows::UpdateSettings;
 
 use super::accept::AcceptArgs;
 use super::backup::BackupArgs;
@@ -22,16 +22,16 @@ use super::operators::OperatorArgs;
 use super::registry::RegistryArgs;
 use super::rhel::RhelArgs;
 use super::vsphere::RideArgs;
-use super::words::{listed, whole};
+use super::words::{absolute, listed};
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
 
 const TERMS: &str = "When and how";
 
-/// The terms of an update.
+/// The settings of an update.
 #[derive(clap::Args, Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
-pub(crate) struct TermsArgs {
+pub(crate) struct UpdateSettingsArgs {
     #[command(flatten, next_help_heading = TERMS)]
     calendar: CalendarArgs,
     /// Longest expected control-plane update, instead of the estimate from history, e.g. 4h
@@ -100,14 +100,14 @@ pub(crate) struct TermsArgs {
     pub(super) simulated: bool,
 }
 
-impl TermsArgs {
+impl UpdateSettingsArgs {
     /// Whether the user listed the layered products to be prompted about.
     pub(crate) fn names_layered(&self) -> bool {
         !self.pause_for.is_empty()
     }
 
-    /// The terms given on the command line.
-    pub(crate) fn terms(&self) -> Result<Terms, Failure> {
+    /// The settings given on the command line.
+    pub(crate) fn settings(&self) -> Result<UpdateSettings, Failure> {
         let probes = self.asked(
             self.probes
                 .as_deref()
@@ -140,7 +140,7 @@ impl TermsArgs {
             .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         let mut extras = self.extras.extras()?;
         extras.alerts.get_or_insert_default();
-        Ok(Terms {
+        Ok(UpdateSettings {
             windows: self.calendar.calendar()?,
             longest_window_seconds: None,
             estimates: self.expectations()?,
@@ -154,7 +154,7 @@ impl TermsArgs {
             layered,
             accepted_risks: listed(&self.accept_risk),
             upstream: self.upstream.as_deref().map(service).transpose()?,
-            graphs: self.graph.iter().map(|path| whole(path)).collect(),
+            graphs: self.graph.iter().map(|path| absolute(path)).collect(),
             registry: self.registry.access()?,
             deadlines: true,
             accepted_checks: self.accept.checks(acceptable)?,
@@ -164,10 +164,10 @@ impl TermsArgs {
             enforce_pause: self.enforce_pause,
             rounds: false,
             planned: BTreeMap::new(),
-            operators: self.operators.terms()?,
-            etcd_backup: self.backup.terms()?,
+            operators: self.operators.settings()?,
+            etcd_backup: self.backup.settings()?,
             prepull: self.prepull,
-            rhel: self.rhel.terms(self.simulated),
+            rhel: self.rhel.settings(self.simulated),
             vsphere_hardware: self.ride.goal(self.simulated)?,
             max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
@@ -295,7 +295,7 @@ fn beside(file: &Path, mut probes: HealthProbes) -> HealthProbes {
     for path in programs.chain(alerts.chain(http).flatten()) {
         let near = file.parent().unwrap_or(file).join(&*path);
         if Path::new(path).is_relative() && near.is_file() {
-            *path = whole(&near);
+            *path = absolute(&near);
         }
     }
     probes
@@ -324,21 +324,21 @@ mod tests {
     #[derive(clap::Parser)]
     struct Line {
         #[command(flatten)]
-        terms: TermsArgs,
+        settings: UpdateSettingsArgs,
     }
 
-    fn terms(words: &[&str]) -> Result<Terms, (String, String)> {
+    fn settings(words: &[&str]) -> Result<UpdateSettings, (String, String)> {
         let line = std::iter::once("windlass").chain(words.iter().copied());
         Line::try_parse_from(line)
             .unwrap()
-            .terms
-            .terms()
+            .settings
+            .settings()
             .map_err(|failure| (failure.message, failure.next))
     }
 
     #[test]
     fn lists_and_durations_are_read_as_people_write_them() {
-        let settled = terms(&[
+        let settled = settings(&[
             "--accept-risk",
             "A, B",
             "--accept-risk",
@@ -358,7 +358,7 @@ mod tests {
     fn errors_suggest_the_correct_form() {
         let check = |words: &[&str], message: &str, next: &str| {
             assert_eq!(
-                terms(words).err(),
+                settings(words).err(),
                 Some((message.to_owned(), next.to_owned())),
                 "{words:?}"
             );
@@ -436,13 +436,13 @@ mod tests {
         let said = "probe \"/nonexistent/check\": this machine has no such program".to_owned();
         let next = "install it, or correct its path".to_owned();
         assert_eq!(
-            terms(&["--probes", &missing]).err(),
+            settings(&["--probes", &missing]).err(),
             Some((said.clone(), next.clone()))
         );
-        assert_eq!(terms(&["--canary", &canary]).err(), Some((said, next)));
+        assert_eq!(settings(&["--canary", &canary]).err(), Some((said, next)));
         let empty = file("empty.yaml", "# commands:\n");
         assert!(
-            terms(&["--probes", &empty])
+            settings(&["--probes", &empty])
                 .unwrap_err()
                 .0
                 .ends_with("there are no probes in it")

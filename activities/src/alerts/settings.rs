@@ -10,7 +10,7 @@ pub const WATCHDOG: &str = "Watchdog";
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct AlertTerms {
+pub struct AlertSettings {
     /// Absent if the user chose none; that warns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<AlertMode>,
@@ -33,7 +33,7 @@ pub enum AlertMode {
     Block,
 }
 
-impl AlertTerms {
+impl AlertSettings {
     pub fn reads(&self) -> bool {
         self.mode != Some(AlertMode::Off)
     }

@@ -16,7 +16,7 @@ use crate::declaration::{Activities, cards};
 use crate::plain::objections;
 use crate::run::{Extras, Run};
 
-/// What the terms themselves need.
+/// What the settings themselves need.
 pub(super) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! { windows::{FindWindow, MissedWindow} }),
     Activities::Conditional(cards! {
@@ -26,7 +26,7 @@ pub(super) const ACTIVITIES: &[Activities] = &[
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct HostedTerms {
+pub struct HostedSettings {
     pub cluster: HostedName,
     /// When disruptive steps may start; `None` means any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,7 +43,8 @@ pub struct HostedTerms {
 /// The input of any workflow on a hosted cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostedInput {
-    pub terms: HostedTerms,
+    #[serde(rename = "terms")]
+    pub settings: HostedSettings,
     #[serde(flatten)]
     pub options: Map<String, Value>,
 }
@@ -51,10 +52,10 @@ pub struct HostedInput {
 /// The hosted cluster that a run with this input works on, if any.
 pub fn hosted_cluster(input: &Json) -> Option<HostedName> {
     let input: HostedInput = input.to().ok()?;
-    Some(input.terms.cluster)
+    Some(input.settings.cluster)
 }
 
-impl HostedTerms {
+impl HostedSettings {
     /// The hosted cluster, on the run's own management cluster.
     pub fn target(&self) -> HostedRef {
         self.cluster.clone().into()

@@ -7,7 +7,7 @@ use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
 use windlass_sim::ClusterShape;
 use windlass_sim::hosted::HostedClusterShape;
-use windlass_workflows::hosted::HostedTerms;
+use windlass_workflows::hosted::HostedSettings;
 
 use crate::args::calendar::CalendarArgs;
 use crate::procedure::accept::AcceptArgs;
@@ -20,19 +20,19 @@ pub(crate) trait HostedArgs {
     /// The workflow's registered name.
     fn name(&self) -> &'static str;
 
-    fn terms(&self) -> &HostedTermsArgs;
+    fn settings(&self) -> &HostedSettingsArgs;
 
     /// The workflow's input.
-    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure>;
+    fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure>;
 
     /// Fills in what a rehearsal needs and the user left out.
     fn rehearsal_defaults(&mut self);
 
     /// Adapts a simulated management cluster to the workflow.
-    fn suit(&self, shape: &mut ClusterShape);
+    fn adapt(&self, shape: &mut ClusterShape);
 
     fn workflow_input(&self) -> Result<WorkflowInput, Failure> {
-        let HostedOptions(input) = self.input(self.terms().terms()?)?;
+        let HostedOptions(input) = self.input(self.settings().settings()?)?;
         WorkflowInput::read(self.name(), &input)
     }
 }
@@ -53,7 +53,7 @@ impl HostedOptions {
 }
 
 #[derive(clap::Args, Clone, Debug)]
-pub(crate) struct HostedTermsArgs {
+pub(crate) struct HostedSettingsArgs {
     /// The hosted cluster, as `oc get hostedclusters -A` lists it [default: the only one]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| HostedName::try_from(text.trim().to_owned()))]
     cluster: Option<HostedName>,
@@ -65,7 +65,7 @@ pub(crate) struct HostedTermsArgs {
     extras: ExtrasArgs,
 }
 
-impl HostedTermsArgs {
+impl HostedSettingsArgs {
     /// Chooses a simulated hosted cluster, unless the user named one.
     pub(super) fn rehearse_on(&mut self, name: &str) {
         self.cluster
@@ -82,13 +82,13 @@ impl HostedTermsArgs {
         self.cluster.as_ref().map(|cluster| cluster.name.as_str())
     }
 
-    fn terms(&self) -> Result<HostedTerms, Failure> {
-        Ok(HostedTerms {
+    fn settings(&self) -> Result<HostedSettings, Failure> {
+        Ok(HostedSettings {
             cluster: self.cluster.clone().unwrap_or_default(),
             windows: self.calendar.calendar()?,
             accepted_checks: self.accept.checks(HostedCheck::acceptable)?,
             extras: self.extras.extras()?,
-            ..HostedTerms::default()
+            ..HostedSettings::default()
         })
     }
 }

@@ -144,7 +144,8 @@ impl Steering {
         tracker: &Tracker,
         run: &TrackedRun,
         seen: Option<&str>,
-        (user, reason): (&str, Option<&str>),
+        user: &str,
+        reason: Option<&str>,
     ) -> Result<Action, Failure> {
         let state = run.state();
         if state.ended.is_some() {
@@ -208,7 +209,7 @@ pub(crate) async fn send(
         );
         let action = steering
             .clone()
-            .action(tracker, &current, seen, (user, reason))?;
+            .action(tracker, &current, seen, user, reason)?;
         if current.state().awaits_recovery() && matches!(action, Action::Unpause | Action::Cancel) {
             // The digest proves that the difference was shown.
             seen.ok_or_else(|| missing("a decision on a held run", "digest"))?;

@@ -155,10 +155,10 @@ impl SimServer {
     }
 
     /// Adds a context for the API under a path prefix to the kubeconfig file.
-    pub(crate) fn add_context(&self, context: (&str, &str), clock: &SimClock) -> io::Result<()> {
+    pub(crate) fn add_context(&self, name: &str, prefix: &str, clock: &SimClock) -> io::Result<()> {
         write_private(
             &self.kubeconfig,
-            &self.kubeconfig_with(&[OWN_CONTEXT, context], clock),
+            &self.kubeconfig_with(&[OWN_CONTEXT, (name, prefix)], clock),
         )
     }
 

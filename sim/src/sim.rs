@@ -13,9 +13,9 @@ use tokio::task::AbortHandle;
 use crate::api::{ApiService, UPDATE_SERVICE_PATH};
 use crate::audit::Audit;
 use crate::clock::SimClock;
-use crate::controllers::Controllers;
 use crate::controllers::cvo::updates::retrieve;
 use crate::controllers::ledger::{Ledger, Reboot};
+use crate::controllers::{Backends, Controllers, FaultSource};
 use crate::disruption::Disruption;
 use crate::faults::{FaultInjector, FaultScript};
 use crate::hosted::{Hosted, TARGET_PATH};
@@ -181,9 +181,16 @@ impl Sim {
             let registries = registries.clone();
             let vsphere = vsphere.clone();
             move || {
-                let parts = (kube_ovn.as_ref(), openstack.as_ref());
-                let faults = (script, more_faults, log);
-                Controllers::new(service, shape, graph, faults, ledger, parts, units)
+                let backends = Backends {
+                    kube_ovn: kube_ovn.as_ref(),
+                    openstack: openstack.as_ref(),
+                };
+                let faults = FaultSource {
+                    script,
+                    later: more_faults,
+                    log,
+                };
+                Controllers::new(service, shape, graph, faults, ledger, backends, units)
                     .with_playbooks(rhel)
                     .with_registries(registries)
                     .on_vsphere(vsphere)
@@ -224,7 +231,7 @@ impl Sim {
         }
         server.write_catalogs(&self.catalogs)?;
         if self.target.is_some() {
-            server.add_context(("target", TARGET_PATH), self.clock())?;
+            server.add_context("target", TARGET_PATH, self.clock())?;
         }
         if let Some(hosted) = &self.hosted {
             hosted.publish(|prefix| server.kubeconfig_with(&[("admin", prefix)], self.clock()));

@@ -32,7 +32,7 @@ const BLIND_SPELL: Duration = minutes(2);
 const POLL: Duration = Duration::from_secs(30);
 
 async fn read(client: &RouteClient<'_>) -> Result<Vec<PrometheusAlert>, String> {
-    client.ask((Method::GET, ALERTS_PATH), None, active).await
+    client.ask(Method::GET, ALERTS_PATH, None, active).await
 }
 
 async fn connect_and_read(cluster: &Cluster) -> Result<Vec<PrometheusAlert>, String> {
@@ -169,7 +169,7 @@ impl FindNewAlerts {
         let mut notes = Vec::new();
         if let Some(baseline) = &self.since {
             let path = fired_path(cx.now().since(baseline.at).as_secs().max(1));
-            let past = client.ask((Method::GET, &path), None, fired).await;
+            let past = client.ask(Method::GET, &path, None, fired).await;
             notes.extend(baseline.news(&now, &subjects(past.iter().flatten())));
             let unread = |why| format!("{NOT_CHECKED} for alerts that have resolved: {why}");
             notes.extend(past.err().map(unread));

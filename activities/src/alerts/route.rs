@@ -163,7 +163,8 @@ impl RouteClient<'_> {
     /// Sends a request, and reads its answer with `read`. Errors name the route.
     pub(super) async fn ask<T>(
         &self,
-        (method, path): (Method, &str),
+        method: Method,
+        path: &str,
         body: Option<&Value>,
         read: impl FnOnce(&HttpResponse) -> Result<T, String>,
     ) -> Result<T, String> {

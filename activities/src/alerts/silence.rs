@@ -101,7 +101,7 @@ async fn list(client: &RouteClient<'_>) -> Result<Vec<StoredSilence>, String> {
             .map_err(|error| format!("it did not answer with silences: {error}")),
         _ => Err(refusal(answer)),
     };
-    client.ask((Method::GET, SILENCES), None, read).await
+    client.ask(Method::GET, SILENCES, None, read).await
 }
 
 impl SilenceAlerts {
@@ -265,9 +265,7 @@ async fn send(
         200 => Ok(()),
         _ => Err(refusal(answer)),
     };
-    let sent = client
-        .ask((method.clone(), &path), body.as_ref(), read)
-        .await;
+    let sent = client.ask(method.clone(), &path, body.as_ref(), read).await;
     // Renewals belong to no step, and would flood the history.
     if let Some(observer) = Observer::current().filter(|it| it.step().is_some()) {
         let request = SentRequest {

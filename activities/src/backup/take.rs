@@ -169,7 +169,7 @@ impl Activity for AwaitEtcdBackup {
             ));
         }
         let files = shell.text(&["ls", "-1", &source]).await?;
-        let part = |prefix, suffix| describe_part(&shell, &source, &files, (prefix, suffix));
+        let part = |prefix, suffix| describe_part(&shell, &source, &files, prefix, suffix);
         let snapshot = part("snapshot_", ".db").await?;
         let archive = part("static_kuberesources_", ".tar.gz").await?;
         check_archive(&shell, &format!("{source}/{}", archive.name)).await?;
@@ -248,7 +248,8 @@ async fn describe_part(
     shell: &HostShell<'_>,
     dir: &str,
     files: &str,
-    (prefix, suffix): (&str, &str),
+    prefix: &str,
+    suffix: &str,
 ) -> Result<BackupPart, ActivityError> {
     // The name becomes part of a path on this machine.
     let is_it = |name: &&str| {

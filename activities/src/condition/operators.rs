@@ -71,9 +71,16 @@ pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reas
     } else {
         ROLLOUT_LIMIT
     };
-    let limits = (rollout, Duration::MAX);
     let what = "is progressing";
-    let progress = trouble(operator, now, "Progressing", Status::False, what, limits);
+    let progress = trouble(
+        operator,
+        now,
+        "Progressing",
+        Status::False,
+        what,
+        rollout,
+        Duration::MAX,
+    );
     operator_faults(operator, now).chain(progress).collect()
 }
 
@@ -94,7 +101,7 @@ pub(super) fn operator_faults(
     faults
         .into_iter()
         .filter_map(move |(kind, good, what, limit)| {
-            trouble(operator, now, kind, good, what, (NOTEWORTHY, limit))
+            trouble(operator, now, kind, good, what, NOTEWORTHY, limit)
         })
 }
 
@@ -104,7 +111,8 @@ fn trouble(
     kind: &str,
     good: Status,
     what: &str,
-    (slow, broken): (Duration, Duration),
+    slow: Duration,
+    broken: Duration,
 ) -> Option<Reason> {
     let subject = format!("operator {}", operator.name());
     let Some(condition) = operator.condition(kind) else {

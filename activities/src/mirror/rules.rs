@@ -330,12 +330,22 @@ impl Activity for AddRules {
             // An earlier attempt has added them, and only the first knew the configurations.
             (rules, _) if rules.is_empty() => {}
             (rules, true) => {
-                let names = ("ImageContentSourcePolicy", "repositoryDigestMirrors");
-                append::<ContentSourcePolicy>(cluster, names, rules).await?;
+                append::<ContentSourcePolicy>(
+                    cluster,
+                    "ImageContentSourcePolicy",
+                    "repositoryDigestMirrors",
+                    rules,
+                )
+                .await?;
             }
             (rules, false) => {
-                let names = ("ImageDigestMirrorSet", "imageDigestMirrors");
-                append::<DigestMirrorSet>(cluster, names, rules).await?;
+                append::<DigestMirrorSet>(
+                    cluster,
+                    "ImageDigestMirrorSet",
+                    "imageDigestMirrors",
+                    rules,
+                )
+                .await?;
             }
         }
         let pools = change.pools.into_iter();
@@ -345,7 +355,8 @@ impl Activity for AddRules {
 
 async fn append<K: View>(
     cluster: &Cluster,
-    (kind, field): (&str, &str),
+    kind: &str,
+    field: &str,
     rules: Vec<Value>,
 ) -> Result<(), ActivityError> {
     let written = if let Some(ours) = cluster.get_value(K::RESOURCE, None, NAME).await? {

@@ -219,8 +219,9 @@ impl UpgradeVm {
             }
         }
         let sent = if self.stop == Stop::Power {
-            let call = (Call::Write, "PowerOffVM_Task", "");
-            session.reach(vm, call, &Vm::is_off).await
+            session
+                .reach(vm, Call::Write, "PowerOffVM_Task", "", &Vm::is_off)
+                .await
         } else {
             let object = vm.object();
             let shutdown = session.call(Call::Write, "ShutdownGuest", &object, "");
@@ -354,8 +355,10 @@ fn in_doubt(error: ActivityError) -> ActivityError {
 const POWER_ON: &str = "PowerOnVM_Task";
 
 async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), ActivityError> {
-    let in_place = (Call::Rescue, POWER_ON, "");
-    let refusal = match session.reach(vm, in_place, &Vm::is_on).await {
+    let refusal = match session
+        .reach(vm, Call::Rescue, POWER_ON, "", &Vm::is_on)
+        .await
+    {
         Err(error) if error.kind == FailureKind::Permanent => error,
         started => return started,
     };
@@ -363,8 +366,9 @@ async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), ActivityError
     let own = session.vm(vm).await?.host();
     let other = session.compute_of(&own).await?.instead_of(&own);
     let host = other.ok_or(refusal)?.named("host");
-    let elsewhere = (Call::Rescue, POWER_ON, host.as_str());
-    session.reach(vm, elsewhere, &Vm::is_on).await
+    session
+        .reach(vm, Call::Rescue, POWER_ON, &host, &Vm::is_on)
+        .await
 }
 
 /// Powers a node's machine on, if it is off and still exists. Returns whether that was needed.

@@ -75,7 +75,6 @@ impl ScheduleUpgrades {
         let spec = format!(
             "<spec><scheduledHardwareUpgradeInfo>{schedule}</scheduledHardwareUpgradeInfo></spec>"
         );
-        let call = (Call::Write, "ReconfigVM_Task", spec.as_str());
         let vcenters = Vcenters::open(cx, &self.goal.vcenters).await?;
         let work = async {
             let mut outcome = Ok(());
@@ -84,7 +83,10 @@ impl ScheduleUpgrades {
                 let Some(session) = vcenters.0.iter().find(is_its) else {
                     continue;
                 };
-                match session.reach(vm, call, goal).await {
+                match session
+                    .reach(vm, Call::Write, "ReconfigVM_Task", &spec, goal)
+                    .await
+                {
                     Err(error) if is_gone(&error) => {}
                     Err(error) if !is_final(&error) => return Err(error),
                     set => outcome = outcome.and(set),

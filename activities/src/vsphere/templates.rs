@@ -156,8 +156,8 @@ impl Session<'_> {
     }
 
     async fn mark_as_template(&self, vm: &VmRef) -> Result<(), ActivityError> {
-        let call = (Call::Write, "MarkAsTemplate", "");
-        self.reach(vm, call, &Vm::is_template).await
+        self.reach(vm, Call::Write, "MarkAsTemplate", "", &Vm::is_template)
+            .await
     }
 }
 
@@ -245,8 +245,11 @@ impl UpgradeTemplate {
             let host = compute.instead_of(&seen.host());
             let host = host.unwrap_or_else(|| seen.host());
             let arguments = compute.pool.named("pool") + &host.named("host");
-            let call = (Call::Write, "MarkAsVirtualMachine", arguments.as_str());
-            session.reach(vm, call, &|vm| !vm.is_template()).await?;
+            session
+                .reach(vm, Call::Write, "MarkAsVirtualMachine", &arguments, &|vm| {
+                    !vm.is_template()
+                })
+                .await?;
         }
         let upgraded = session.upgrade(vm, self.version).await;
         if *is_marked {

@@ -178,7 +178,9 @@ impl Session<'_> {
     pub(super) async fn reach(
         &self,
         vm: &VmRef,
-        (call, method, arguments): (Call, &str, &str),
+        call: Call,
+        method: &str,
+        arguments: &str,
         goal: &(dyn Fn(&Vm) -> bool + Sync),
     ) -> Result<(), ActivityError> {
         let mut failure = None;
@@ -231,7 +233,9 @@ impl Session<'_> {
     /// Always with a version: without one, it gets the newest of its host.
     pub(super) async fn upgrade(&self, vm: &VmRef, version: u8) -> Result<(), ActivityError> {
         let arguments = field("version", version_key(version));
-        let call = (Call::Write, "UpgradeVM_Task", arguments.as_str());
-        self.reach(vm, call, &|vm| vm.version >= version).await
+        self.reach(vm, Call::Write, "UpgradeVM_Task", &arguments, &|vm| {
+            vm.version >= version
+        })
+        .await
     }
 }

@@ -71,8 +71,7 @@ pub(crate) async fn survey(
         .into_iter()
         .enumerate()
         .map(async |(index, (found, words))| {
-            let planned =
-                plan_one(app, &found, &procedures[&words], (&earlier, done), &turns).await;
+            let planned = plan_one(app, &found, &procedures[&words], &earlier, done, &turns).await;
             let (id, standing) = match planned {
                 Ok((id, standing)) => (Some(id), standing),
                 Err(failure) => (None, Err(failure)),
@@ -167,7 +166,8 @@ async fn plan_one(
     app: &App,
     cluster: &DiscoveredCluster,
     procedure: &Procedure,
-    (earlier, done): (&EarlierFleet, &BTreeMap<String, String>),
+    earlier: &EarlierFleet,
+    done: &BTreeMap<String, String>,
     turns: &Semaphore,
 ) -> Result<(String, Result<MemberStanding, Failure>), Failure> {
     if let Some(obstacle) = &cluster.obstacle {
@@ -183,7 +183,7 @@ async fn plan_one(
     }
     // The semaphore is never closed.
     let _turn = turns.acquire().await;
-    let standing = procedure.member_standing(&app.runner, (planner, &access), earlier);
+    let standing = procedure.member_standing(&app.runner, planner, &access, earlier);
     Ok((id, within(PLAN_LIMIT, standing).await))
 }
 

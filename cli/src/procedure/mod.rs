@@ -276,11 +276,17 @@ impl Procedure {
     pub(crate) async fn member_standing(
         &self,
         runner: &Runner,
-        cluster: (Planner, &ClusterAccess),
+        planner: Planner,
+        access: &ClusterAccess,
         earlier: &EarlierFleet,
     ) -> Result<MemberStanding, Failure> {
-        let standing =
-            runner.member_standing(cluster, earlier, self.input()?, !self.names_layered());
+        let standing = runner.member_standing(
+            planner,
+            access,
+            earlier,
+            self.input()?,
+            !self.names_layered(),
+        );
         let standing = standing.await?;
         if let MemberStanding::Work(prepared, None) = &standing {
             self.refuse_other_release(&prepared.outline)?;

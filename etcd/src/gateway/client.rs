@@ -357,8 +357,12 @@ impl EtcdApi for GatewayClient {
         let call = GatewayCall::bounded("/v3/watch");
         let stream = self.persist(call, wire::watch(range, from), |turn, post| {
             let body = self.io.run(self.member(turn).open(post))?;
-            let turn = (self.turn.clone(), turn);
-            Ok(GatewayStream::new(self.io.clone(), body, turn))
+            Ok(GatewayStream::new(
+                self.io.clone(),
+                body,
+                self.turn.clone(),
+                turn,
+            ))
         })?;
         Ok(Box::new(stream))
     }

@@ -16,8 +16,10 @@ use crate::error::{EtcdError, EtcdResult};
 pub(super) struct GatewayStream {
     io: IoThread,
     body: Option<Incoming>,
-    /// The client's count of failovers, and its value when this was opened.
-    turn: (Arc<AtomicUsize>, usize),
+    /// The client's count of failovers.
+    turn: Arc<AtomicUsize>,
+    /// That count when this was opened.
+    opened_in: usize,
     received: Vec<u8>,
     /// How much of `received` is known to have no line end.
     scanned: usize,
@@ -26,11 +28,17 @@ pub(super) struct GatewayStream {
 }
 
 impl GatewayStream {
-    pub(super) fn new(io: IoThread, body: Incoming, turn: (Arc<AtomicUsize>, usize)) -> Self {
+    pub(super) fn new(
+        io: IoThread,
+        body: Incoming,
+        turn: Arc<AtomicUsize>,
+        opened_in: usize,
+    ) -> Self {
         Self {
             io,
             body: Some(body),
             turn,
+            opened_in,
             received: Vec::new(),
             scanned: 0,
             fragments: Vec::new(),
@@ -121,6 +129,6 @@ impl KvStream for GatewayStream {
     }
 
     fn is_suspect(&self) -> bool {
-        self.turn.0.load(Ordering::Relaxed) != self.turn.1
+        self.turn.load(Ordering::Relaxed) != self.opened_in
     }
 }

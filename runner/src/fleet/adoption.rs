@@ -110,7 +110,8 @@ impl Runner {
     /// Makes the checks of a start, if the cluster needs a new run.
     pub fn member_standing<'a>(
         &'a self,
-        (mut planner, access): (Planner, &'a ClusterAccess),
+        mut planner: Planner,
+        access: &'a ClusterAccess,
         earlier: &'a EarlierFleet,
         mut input: WorkflowInput,
         detect_layered: bool,

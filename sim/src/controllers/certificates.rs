@@ -57,8 +57,8 @@ impl Controller for Certificates {
             .iter()
             .enumerate()
             .filter_map(|(index, signer)| Some((index, signer.secret?)));
-        let due = rotating.fold(None, |due, (signer, secret)| {
-            earlier(due, self.rotate(cx, signer, secret, ordinal))
+        let due = rotating.fold(None, |due, (signer, (ns, secret))| {
+            earlier(due, self.rotate(cx, signer, ns, secret, ordinal))
         });
         cx.shared.client_ca.forget_ended(cx.now);
         if cx.shared.client_ca != before {
@@ -74,7 +74,8 @@ impl Certificates {
         &mut self,
         cx: &mut ReconcileContext<'_>,
         signer: usize,
-        (ns, secret): (&str, &str),
+        ns: &str,
+        secret: &str,
         ordinal: u64,
     ) -> Option<DateTime<Utc>> {
         let held = cx.store.get(&SECRETS, Some(ns), secret)?;

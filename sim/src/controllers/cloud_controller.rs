@@ -70,7 +70,9 @@ impl CloudController {
                 tenant
                     .balancer(
                         &called,
-                        (text(&subnet, "/network_id"), text(&subnet, "/id"), &address),
+                        text(&subnet, "/network_id"),
+                        text(&subnet, "/id"),
+                        &address,
                     )
                     .1
             };

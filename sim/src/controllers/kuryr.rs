@@ -127,7 +127,7 @@ impl Kuryr {
             tags,
             at: cx.now,
         };
-        let port = cloud::pod_port(&mut tenant, &made, (pod_name, &address), &trunk, &groups);
+        let port = cloud::pod_port(&mut tenant, &made, pod_name, &address, &trunk, &groups);
         drop(state);
         let uid = text(pod, "/metadata/uid");
         let of = PodPort {

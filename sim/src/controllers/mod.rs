@@ -304,21 +304,36 @@ fn for_cluster(
     all
 }
 
+/// The faults that the controllers inject.
+pub(crate) struct FaultSource {
+    pub(crate) script: Vec<WorldFault>,
+    /// Those that are added while the cluster runs.
+    pub(crate) later: mpsc::UnboundedReceiver<WorldFault>,
+    pub(crate) log: FaultLog,
+}
+
+/// The systems beside the API server that some clusters have.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Backends<'a> {
+    pub(crate) kube_ovn: Option<&'a KubeOvn>,
+    pub(crate) openstack: Option<&'a OpenStack>,
+}
+
 impl Controllers {
     /// Creates the controllers for an already populated store.
     pub(crate) fn new(
         api: ApiService,
         shape: ClusterShape,
         published: Arc<Mutex<UpdateGraph>>,
-        (faults, more_faults, log): (
-            Vec<WorldFault>,
-            mpsc::UnboundedReceiver<WorldFault>,
-            FaultLog,
-        ),
+        faults: FaultSource,
         ledger: Arc<Mutex<Ledger>>,
-        (kube_ovn, openstack): (Option<&KubeOvn>, Option<&OpenStack>),
+        backends: Backends<'_>,
         units: Arc<Units>,
     ) -> Self {
+        let Backends {
+            kube_ovn,
+            openstack,
+        } = backends;
         let store = api.store().clone();
         let graph = published
             .lock()
@@ -335,7 +350,6 @@ impl Controllers {
             })
             .collect();
         let informer = Informer::new(&store);
-        let faults = FaultSchedule::new(faults, log);
         let hosts = informer
             .nodes
             .keys()
@@ -355,7 +369,7 @@ impl Controllers {
             graph_changes: 0,
             published,
             registries: None,
-            faults,
+            faults: FaultSchedule::new(faults.script, faults.log),
             hosts,
             plugins,
             both_plugins: false,
@@ -373,7 +387,7 @@ impl Controllers {
             informer,
             shared,
             slots,
-            more_faults,
+            more_faults: faults.later,
         }
     }
 
@@ -412,7 +426,11 @@ impl Controllers {
     /// from outside.
     pub(crate) fn for_workloads(api: ApiService, seed: u64) -> Self {
         let rng = Rng::new(seed).fork("workloads");
-        let faults = (vec![], mpsc::unbounded_channel().1, FaultLog::default());
+        let faults = FaultSource {
+            script: vec![],
+            later: mpsc::unbounded_channel().1,
+            log: FaultLog::default(),
+        };
         let shape = ClusterShape::default();
         let mut all = Self::new(
             api,
@@ -420,7 +438,7 @@ impl Controllers {
             Arc::default(),
             faults,
             Arc::default(),
-            (None, None),
+            Backends::default(),
             Arc::default(),
         );
         let controllers: [Box<dyn Controller>; 4] = [

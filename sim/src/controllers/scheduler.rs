@@ -95,7 +95,7 @@ impl Scheduler {
             let reaches = volumes
                 .iter()
                 .all(|volume| affinity_holds(&volume["spec"]["nodeAffinity"]["required"], node));
-            if takes(node, load, pod, (reaches, crowded), &mut refused) {
+            if takes(node, load, pod, reaches, crowded, &mut refused) {
                 best = Some((rank, name));
             }
         }
@@ -166,7 +166,8 @@ fn takes(
     node: &Value,
     load: NodeLoad,
     pod: &CachedPod,
-    (reaches_volumes, crowded): (bool, bool),
+    reaches_volumes: bool,
+    crowded: bool,
     refused: &mut FitErrors,
 ) -> bool {
     let reason = if !admits(node, &pod.object) {

@@ -22,7 +22,7 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, plane: &Value) {
             "spec": { "imageDigestMirrors": sources },
         })
     });
-    publish(cx, (ns, MIRRORS), CORE, mirrors);
+    publish(cx, ns, MIRRORS, CORE, mirrors);
     let secret = cx.get(&SECRETS, ns, text(plane, "/spec/sshKey/name"));
     let key = secret.map(|secret| {
         let user = json!({ "name": "core", "sshAuthorizedKeys": [secret["data"]["id_rsa.pub"]] });
@@ -34,13 +34,14 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, plane: &Value) {
             "spec": { "config": config },
         })
     });
-    publish(cx, (ns, SSH_KEY), CORE, key);
+    publish(cx, ns, SSH_KEY, CORE, key);
 }
 
 /// Makes a labelled ConfigMap hold a manifest, or deletes it.
 pub(super) fn publish(
     cx: &HostedContext<'_>,
-    (ns, map): (&str, &str),
+    ns: &str,
+    map: &str,
     label: &str,
     manifest: Option<Value>,
 ) {

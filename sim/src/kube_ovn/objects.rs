@@ -87,7 +87,8 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
     all.extend(deployment(
         plan,
         &central(kube_ovn, &listed),
-        (json!(0), json!(1)),
+        &json!(0),
+        &json!(1),
         &members,
     ));
     if let Some(last) = all.pop() {
@@ -105,7 +106,8 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
     all.extend(deployment(
         plan,
         &controller(kube_ovn, &listed),
-        (json!("0%"), json!("100%")),
+        &json!("0%"),
+        &json!("100%"),
         &members,
     ));
     if let Some(home) = members
@@ -116,7 +118,8 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
         all.extend(deployment(
             plan,
             &monitor(kube_ovn),
-            (json!(1), json!(1)),
+            &json!(1),
+            &json!(1),
             std::slice::from_ref(home),
         ));
     }
@@ -200,7 +203,8 @@ fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Va
 /// A single-container template with host networking.
 fn template(
     kube_ovn: &KubeOvnShape,
-    (app, container): (&str, &str),
+    app: &str,
+    container: &str,
     env: &Value,
     mounts: &[(&str, &str, &str)],
 ) -> Value {
@@ -274,7 +278,7 @@ fn member_template(kube_ovn: &KubeOvnShape, app: &str, env: &Value) -> Value {
         ("host-run-ovn", "/run/ovn", "/var/run/ovn"),
         ("host-config-ovn", &kube_ovn.directory, DATABASES),
     ];
-    let mut template = template(kube_ovn, (app, app), env, &mounts);
+    let mut template = template(kube_ovn, app, app, env, &mounts);
     apart(&mut template, app);
     confine(&mut template, kube_ovn);
     template
@@ -325,7 +329,8 @@ fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     ]);
     let mut template = template(
         kube_ovn,
-        (CONTROLLER, CONTROLLER),
+        CONTROLLER,
+        CONTROLLER,
         &env,
         &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")],
     );
@@ -353,13 +358,13 @@ fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     ComponentSpec::new(
         kube_ovn,
         "ovs-ovn",
-        template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts),
+        template(kube_ovn, "ovs", "openvswitch", &env, &mounts),
     )
 }
 
 fn agent(kube_ovn: &KubeOvnShape) -> ComponentSpec {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }]);
-    let template = template(kube_ovn, ("kube-ovn-cni", "cni-server"), &env, &[]);
+    let template = template(kube_ovn, "kube-ovn-cni", "cni-server", &env, &[]);
     ComponentSpec::new(kube_ovn, "kube-ovn-cni", template)
 }
 
@@ -367,7 +372,8 @@ fn agent(kube_ovn: &KubeOvnShape) -> ComponentSpec {
 fn deployment(
     plan: &mut BuildContext<'_>,
     part: &ComponentSpec,
-    (surge, unavailable): (Value, Value),
+    surge: &Value,
+    unavailable: &Value,
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<ObjectDraft> {
     let ComponentSpec {

@@ -42,7 +42,8 @@ pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) ->
     );
     tenant.interface(
         &machine_network.router,
-        (&service_network, &service_subnet),
+        &service_network,
+        &service_subnet,
         ["172.31.255.254", "172.31.0.3"],
     );
     let dhcp = Device {
@@ -51,7 +52,9 @@ pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) ->
     };
     tenant.port(
         "",
-        (&service_network, &service_subnet, "172.31.0.2"),
+        &service_network,
+        &service_subnet,
+        "172.31.0.2",
         &dhcp,
         &[],
     );
@@ -117,7 +120,7 @@ pub(crate) fn namespace(
     let snat = format!("10.{second}.{}.254", third + 1);
     tenant
         .untagged()
-        .interface(&base.router, (&network, &subnet), [&gateway, &snat]);
+        .interface(&base.router, &network, &subnet, [&gateway, &snat]);
     let found = NamespaceNetwork {
         network,
         subnet,
@@ -130,7 +133,9 @@ pub(crate) fn namespace(
     };
     tenant.port(
         "",
-        (&found.network, &found.subnet, &address(&found, 0)),
+        &found.network,
+        &found.subnet,
+        &address(&found, 0),
         &metadata,
         &[],
     );
@@ -149,13 +154,16 @@ pub(crate) fn address(network: &NamespaceNetwork, nth: usize) -> String {
 pub(crate) fn pod_port(
     tenant: &mut Tenant<'_>,
     network: &NamespaceNetwork,
-    (pod, address): (&str, &str),
+    pod: &str,
+    address: &str,
     trunk: &str,
     groups: &[&str],
 ) -> String {
     tenant.sub_port(
         pod,
-        (&network.network, &network.subnet, address),
+        &network.network,
+        &network.subnet,
+        address,
         trunk,
         groups,
     )

@@ -180,7 +180,8 @@ impl KuryrInstaller<'_> {
             let port = cloud::pod_port(
                 &mut self.tenant,
                 &network,
-                (name(pod), &address),
+                name(pod),
+                &address,
                 trunk,
                 &groups,
             );
@@ -215,7 +216,8 @@ impl KuryrInstaller<'_> {
             cloud::pod_port(
                 &mut self.tenant,
                 network,
-                (spare.0, &spare.1),
+                spare.0,
+                &spare.1,
                 trunk,
                 &[&base.group],
             );
@@ -231,12 +233,13 @@ impl KuryrInstaller<'_> {
         };
         self.service(
             base,
-            (ns, "web"),
+            ns,
+            "web",
             &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250),
             exposure,
         )?;
         if self.applications == 0 && self.shape.kuryr.fixed_address {
-            self.service(base, (ns, "fixed"), "172.30.9.1", Exposure::Fixed)?;
+            self.service(base, ns, "fixed", "172.30.9.1", Exposure::Fixed)?;
         }
         self.applications += 1;
         Ok(())
@@ -263,7 +266,8 @@ impl KuryrInstaller<'_> {
     fn service(
         &mut self,
         base: &Base,
-        (ns, service): (&str, &str),
+        ns: &str,
+        service: &str,
         address: &str,
         exposure: Exposure,
     ) -> Result<(), ApiError> {
@@ -272,12 +276,12 @@ impl KuryrInstaller<'_> {
         } else {
             "LoadBalancer"
         };
-        let at = (
-            base.service_network.as_str(),
-            base.service_subnet.as_str(),
+        let (balancer, port) = self.tenant.balancer(
+            &format!("{ns}/{service}"),
+            &base.service_network,
+            &base.service_subnet,
             address,
         );
-        let (balancer, port) = self.tenant.balancer(&format!("{ns}/{service}"), at);
         if self.shape.kuryr.stubborn_balancer && self.tenant.state.stubborn.is_empty() {
             self.tenant.state.stubborn.insert(balancer.clone());
         }
@@ -428,7 +432,8 @@ fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
             cloud::pod_port(
                 &mut tenant,
                 &network,
-                (&format!("web-{nth}"), &address),
+                &format!("web-{nth}"),
+                &address,
                 trunk,
                 &[&base.group, &policy],
             );
@@ -436,7 +441,9 @@ fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
         let address = format!("172.30.10.{}", index + 1);
         let (_, port) = tenant.balancer(
             &format!("{ns}/web"),
-            (&base.service_network, &base.service_subnet, &address),
+            &base.service_network,
+            &base.service_subnet,
+            &address,
         );
         tenant.floating_ip("kuryr_lb", &port);
     }
@@ -459,11 +466,7 @@ fn user_resources(state: &mut CloudState, at: DateTime<Utc>) {
         "192.168.24.1",
         None,
     );
-    person.interface(
-        &router,
-        (&network, &subnet),
-        ["192.168.24.1", "192.168.24.2"],
-    );
+    person.interface(&router, &network, &subnet, ["192.168.24.1", "192.168.24.2"]);
     let group = person.security_group("lab-ssh", "Kuryr-Kubernetes Network Policy experiments");
     let server = person.server("lab-vm", "", "192.168.24.10");
     let device = Device {
@@ -472,9 +475,11 @@ fn user_resources(state: &mut CloudState, at: DateTime<Utc>) {
     };
     person.port(
         "lab-vm",
-        (&network, &subnet, "192.168.24.10"),
+        &network,
+        &subnet,
+        "192.168.24.10",
         &device,
         &[&group],
     );
-    person.balancer("lab-lb", (&network, &subnet, "192.168.24.20"));
+    person.balancer("lab-lb", &network, &subnet, "192.168.24.20");
 }

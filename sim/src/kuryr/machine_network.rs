@@ -45,7 +45,7 @@ pub(crate) fn provision(
     );
     tenant
         .untagged()
-        .interface(&router, (&network, &subnet), ["10.0.0.1", "10.0.0.2"]);
+        .interface(&router, &network, &subnet, ["10.0.0.1", "10.0.0.2"]);
     let [masters, workers] = ["master", "worker"].map(|role| {
         let group = tenant.security_group(&named(role), &BY_INSTALLER.replace("By", "by"));
         tenant.let_in(&group, MACHINE_RANGE, "udp", [6081, 6081]);
@@ -66,7 +66,9 @@ pub(crate) fn provision(
         };
         let port = tenant.port(
             &named(&format!("{node}-port")),
-            (&network, &subnet, address),
+            &network,
+            &subnet,
+            address,
             &device,
             &[group],
         );

@@ -94,7 +94,8 @@ impl Tenant<'_> {
     pub(crate) fn interface(
         &mut self,
         router: &Router,
-        (network, subnet): (&str, &str),
+        network: &str,
+        subnet: &str,
         [gateway, snat]: [&str; 2],
     ) {
         let owner = if router.distributed {
@@ -104,7 +105,9 @@ impl Tenant<'_> {
         };
         self.port(
             "",
-            (network, subnet, gateway),
+            network,
+            subnet,
+            gateway,
             &Device {
                 id: &router.id,
                 owner,
@@ -124,7 +127,8 @@ impl Tenant<'_> {
                         ..*common
                     },
                     network,
-                    (subnet, snat),
+                    subnet,
+                    snat,
                     &device,
                     &[],
                 )
@@ -145,13 +149,14 @@ impl Tenant<'_> {
     pub(crate) fn port(
         &mut self,
         name: &str,
-        at: (&str, &str, &str),
+        network: &str,
+        subnet: &str,
+        address: &str,
         device: &Device<'_>,
         groups: &[&str],
     ) -> String {
-        let (network, subnet, address) = at;
         self.make(CloudKind::Port, name, "", |common| {
-            objects::port(common, network, (subnet, address), device, groups)
+            objects::port(common, network, subnet, address, device, groups)
         })
     }
 
@@ -165,13 +170,17 @@ impl Tenant<'_> {
     pub(crate) fn sub_port(
         &mut self,
         name: &str,
-        at: (&str, &str, &str),
+        network: &str,
+        subnet: &str,
+        address: &str,
         trunk: &str,
         groups: &[&str],
     ) -> String {
         let port = self.port(
             name,
-            at,
+            network,
+            subnet,
+            address,
             &Device {
                 id: "",
                 owner: "trunk:subport",
@@ -241,7 +250,7 @@ impl Tenant<'_> {
     pub(crate) fn server(&mut self, name: &str, cluster: &str, address: &str) -> String {
         let id = self.state.id();
         let project = self.state.project().to_owned();
-        let object = crate::openstack::server((&id, name, cluster), &project, address, self.at);
+        let object = crate::openstack::server(&id, name, cluster, &project, address, self.at);
         self.state.put(CloudKind::Server, Some(&self.owner), object)
     }
 
@@ -249,7 +258,9 @@ impl Tenant<'_> {
     pub(crate) fn balancer(
         &mut self,
         name: &str,
-        (network, subnet, address): (&str, &str, &str),
+        network: &str,
+        subnet: &str,
+        address: &str,
     ) -> (String, String) {
         let id = self.state.id();
         let project = self.state.project().to_owned();
@@ -259,13 +270,15 @@ impl Tenant<'_> {
         };
         let port = self.port(
             &format!("octavia-lb-{id}"),
-            (network, subnet, address),
+            network,
+            subnet,
+            address,
             &device,
             &[],
         );
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
         let vip = [network, subnet, port.as_str(), address];
-        let object = crate::openstack::balancer((&id, name, &project), vip, &tags, self.at);
+        let object = crate::openstack::balancer(&id, name, &project, vip, &tags, self.at);
         (
             self.state
                 .put(CloudKind::LoadBalancer, Some(&self.owner), object),

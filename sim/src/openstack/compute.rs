@@ -241,7 +241,9 @@ impl CloudState {
 
 /// A running server as Nova shows it.
 pub(crate) fn server(
-    (id, name, cluster): (&str, &str, &str),
+    id: &str,
+    name: &str,
+    cluster: &str,
     project: &str,
     address: &str,
     at: DateTime<Utc>,

@@ -210,12 +210,7 @@ fn create(
         .filter_map(Value::as_str)
         .collect();
     let vip = [network.as_str(), subnet, port.as_str(), ""];
-    let mut made = balancer(
-        (&id, text(asked, "/name"), &project),
-        vip,
-        &tags,
-        request.now,
-    );
+    let mut made = balancer(&id, text(asked, "/name"), &project, vip, &tags, request.now);
     for (key, value) in [
         ("listeners", json!([])),
         ("pools", json!([])),
@@ -299,7 +294,9 @@ fn delete(
 
 /// A load balancer as Octavia shows it; `vip` names its network, subnet, port and address.
 pub(crate) fn balancer(
-    (id, name, project): (&str, &str, &str),
+    id: &str,
+    name: &str,
+    project: &str,
     vip: [&str; 4],
     tags: &[&str],
     at: DateTime<Utc>,

@@ -43,7 +43,7 @@ pub(crate) fn show_max_pods(node: &mut Value, before: u32, now: u32) {
 }
 
 /// The KubeletConfig of one pool.
-pub(crate) fn kubelet_config((pool, labels): (&str, &Value), max_pods: u32) -> Value {
+pub(crate) fn kubelet_config(pool: &str, labels: &Value, max_pods: u32) -> Value {
     json!({
         "metadata": { "name": format!("{pool}-max-pods") },
         "spec": {
@@ -68,7 +68,8 @@ pub(crate) fn defaults(pool: &str, release: &Release) -> Vec<Value> {
 
 /// The machine configs of the KubeletConfigs that select a pool by its labels.
 pub(crate) fn requested<'a>(
-    (pool, labels): (&str, &Value),
+    pool: &str,
+    labels: &Value,
     kubelet_configs: impl Iterator<Item = &'a Value>,
     release: &Release,
 ) -> Vec<Value> {

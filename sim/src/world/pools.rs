@@ -88,7 +88,7 @@ pub(super) fn initial_rendered(plan: &BuildContext<'_>, pool: &str) -> String {
 fn kubelet_configs(plan: &BuildContext<'_>) -> Vec<Value> {
     let asked = plan.shape.max_pods.iter();
     asked
-        .map(|(pool, max_pods)| kubelets::kubelet_config((pool, &own_label(pool)), *max_pods))
+        .map(|(pool, max_pods)| kubelets::kubelet_config(pool, &own_label(pool), *max_pods))
         .collect()
 }
 
@@ -103,8 +103,13 @@ fn all_sources(plan: &BuildContext<'_>) -> Vec<Value> {
     for role in roles(plan) {
         all.extend(sources(&role, &plan.rules));
         all.extend(kubelets::defaults(&role, &plan.release));
-        let pool = (role.as_str(), &own_label(&role));
-        all.extend(kubelets::requested(pool, asked.iter(), &plan.release));
+        let labels = own_label(&role);
+        all.extend(kubelets::requested(
+            &role,
+            &labels,
+            asked.iter(),
+            &plan.release,
+        ));
         if plan.shape.add_ons.own_system_image.contains(&role) {
             let digest = blake3::hash(role.as_bytes()).to_hex();
             all.push(json!({

@@ -166,7 +166,8 @@ async fn exchange_with_fault(
     moment: Moment,
     blow: MemberFault,
     node: &'static str,
-    words: (&str, &str),
+    reason: &str,
+    member_state: &str,
 ) -> Result<()> {
     let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR)
         .await
@@ -187,7 +188,7 @@ async fn exchange_with_fault(
         struck,
         at,
     });
-    let watched = watch(&real, &strike, words);
+    let watched = watch(&real, &strike, reason, member_state);
     let (driven, watched) = tokio::join!(
         real.drive(real.cluster.journal.reopen(), Some(strike.clone())),
         watched
@@ -202,7 +203,12 @@ async fn exchange_with_fault(
     real.verify().await
 }
 
-async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str)) -> Result<()> {
+async fn watch(
+    real: &RealOvnHarness,
+    strike: &InjectFault,
+    reason: &str,
+    member_state: &str,
+) -> Result<()> {
     let clock = real.cluster.sim.clock();
     let started = until("the blow", async || strike.at().context("nothing happened")).await?;
     let address = real.address_of(strike.node)?;
@@ -211,9 +217,9 @@ async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str))
         let of_member = |output: &String| {
             output
                 .split("; ")
-                .any(|part| part.contains(&address) && part.contains(words.1))
+                .any(|part| part.contains(&address) && part.contains(member_state))
         };
-        let fits = |output: &String| output.contains(words.0) && of_member(output);
+        let fits = |output: &String| output.contains(reason) && of_member(output);
         ensure!(output.iter().any(fits), "of {address} it says {output:?}");
         Ok(())
     })
@@ -238,27 +244,28 @@ const CASES: [Case; 5] = [
             AFTER_THE_FIRST_KICK,
             MemberFault::Kill,
             "control-plane-1",
-            (NO_LEADER, SILENT),
+            NO_LEADER,
+            SILENT,
         )
         .boxed_local()
     }),
     ("the leader is killed before the pod goes", || {
-        let words = ("it is not safe to delete the pod", SILENT);
         exchange_with_fault(
             BEFORE_THE_POD_GOES,
             MemberFault::Kill,
             "control-plane-0",
-            words,
+            "it is not safe to delete the pod",
+            SILENT,
         )
         .boxed_local()
     }),
     ("the leader is killed before the patch", || {
-        let words = ("it is not safe to restart the members", SILENT);
         exchange_with_fault(
             BEFORE_THE_PATCH,
             MemberFault::Kill,
             "control-plane-0",
-            words,
+            "it is not safe to restart the members",
+            SILENT,
         )
         .boxed_local()
     }),
@@ -267,7 +274,8 @@ const CASES: [Case; 5] = [
             AFTER_THE_FIRST_KICK,
             MemberFault::Hang,
             "control-plane-1",
-            (NO_LEADER, SILENT),
+            NO_LEADER,
+            SILENT,
         )
         .boxed_local()
     }),
@@ -276,7 +284,8 @@ const CASES: [Case; 5] = [
             AFTER_THE_FIRST_KICK,
             MemberFault::CutOff,
             "control-plane-1",
-            (NO_LEADER, "has lost its connection"),
+            NO_LEADER,
+            "has lost its connection",
         )
         .boxed_local()
     }),

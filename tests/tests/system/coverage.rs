@@ -95,14 +95,20 @@ fn stage(workflow: &'static str) -> (TestCluster, Value) {
 }
 
 /// Makes Argo CD the owner of a field of the spec.
-fn own(cluster: &TestCluster, kind: &ResourceType, place: (Option<&str>, &str), field: &str) {
+fn own(
+    cluster: &TestCluster,
+    kind: &ResourceType,
+    namespace: Option<&str>,
+    name: &str,
+    field: &str,
+) {
     let mark = |object: &mut Value| {
         let fields = json!({"f:spec": {format!("f:{field}"): {}}});
         object["metadata"]["managedFields"] =
             json!([{"manager": "argocd-controller", "operation": "Update", "fieldsV1": fields}]);
     };
     let store = cluster.sim.store();
-    store.modify(kind, place.0, place.1, mark).unwrap();
+    store.modify(kind, namespace, name, mark).unwrap();
 }
 
 #[derive(Deserialize)]
@@ -149,7 +155,7 @@ async fn each_workflow_runs_each_check_or_has_a_reason() {
         let mut checks = cluster.checks(&input).await.unwrap();
         if workflow.name.contains("-to-") {
             // A migration reports this check only if it finds something.
-            own(&cluster, &NETWORKS_CONFIG, (None, "cluster"), "networkType");
+            own(&cluster, &NETWORKS_CONFIG, None, "cluster", "networkType");
             checks.extend(cluster.checks(&input).await.unwrap());
         }
         let ids = checks.into_iter().map(|check| check.id);
@@ -234,7 +240,7 @@ async fn a_dead_webhook_over_all_pods_stops_each_workflow_that_needs_new_pods() 
 async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
     let shop = (Some("clusters"), "shop");
     let central = (Some("kube-system"), "ovn-central");
-    for (workflow, kind, place, field) in [
+    for (workflow, kind, (namespace, name), field) in [
         ("hosted-update", &HOSTEDCLUSTERS, shop, "release"),
         (
             "hosted-config",
@@ -248,7 +254,7 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
         ("ovn-central-add", &DEPLOYMENTS, central, "replicas"),
     ] {
         let (cluster, input) = stage(workflow);
-        own(&cluster, kind, place, field);
+        own(&cluster, kind, namespace, name, field);
         assert_refused(&cluster, &input, "reconcilers").await;
     }
 }

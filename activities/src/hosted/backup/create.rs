@@ -179,12 +179,12 @@ impl AwaitBackup {
         let copies = VolumeCopies::uploaded(&management, &backup, &self.cluster.name).await?;
         let look = format!("velero -n {OADP} backup describe {name} --details");
         if !backup.status.has_ended() {
-            let own = progress::of_request(cluster, ("backup", &backup), &backup.status, cx.now());
-            let uploads = ("datauploads", &copies);
+            let own = progress::of_request(cluster, "backup", &backup, &backup.status, cx.now());
             let mut reasons = vec![own];
             reasons.extend(progress::of_copies(
                 cluster,
-                uploads,
+                "datauploads",
+                &copies,
                 &RestoredClaims::default(),
             ));
             return Ok(Verdict::from_reasons(reasons, String::new));

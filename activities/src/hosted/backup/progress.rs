@@ -21,7 +21,8 @@ const USUAL_START: Duration = Duration::from_secs(5 * 60);
 /// `backup nightly is InProgress, 97 of 412 items`. `kind` is `backup` or `restore`.
 pub(crate) fn of_request(
     cluster: &HostedRef,
-    (kind, request): (&str, &impl View),
+    kind: &str,
+    request: &impl View,
     status: &VeleroStatus,
     now: Timestamp,
 ) -> Reason {
@@ -89,7 +90,8 @@ impl RestoredClaims {
 /// One reason for each copy that is not complete. `kind` is `datauploads` or `datadownloads`.
 pub(crate) fn of_copies(
     cluster: &HostedRef,
-    (kind, copies): (&str, &VolumeCopies),
+    kind: &str,
+    copies: &VolumeCopies,
     restored: &RestoredClaims,
 ) -> Vec<Reason> {
     let look = format!("{} get {kind},pods,pvc", cluster.oc_in(OADP));

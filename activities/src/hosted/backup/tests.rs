@@ -236,7 +236,7 @@ fn a_request_that_velero_does_not_start_is_slow() {
     ] {
         let metadata = json!({"name": "a", "creationTimestamp": created});
         let backup: VeleroBackup = parsed(json!({"metadata": metadata, "status": status}));
-        let reason = of_request(&shop(), ("backup", &backup), &backup.status, now());
+        let reason = of_request(&shop(), "backup", &backup, &backup.status, now());
         assert_finds(&reason.to_string(), expected);
     }
 }
@@ -290,7 +290,7 @@ fn a_copy_names_what_it_waits_for() {
             binding: late(is_ignored),
         };
         let copies = VolumeCopies(vec![copy(name, phase, 0)]);
-        let reasons = of_copies(&shop(), ("datadownloads", &copies), &restored);
+        let reasons = of_copies(&shop(), "datadownloads", &copies, &restored);
         let found: String = reasons.iter().map(ToString::to_string).collect();
         assert_finds(&found, expected);
         assert_eq!(

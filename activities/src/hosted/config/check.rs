@@ -52,7 +52,7 @@ impl Activity for CheckHostedConfig {
         let machines = Box::pin(MachineFacts::read(cx.world(), state)).await?;
         let api = self.cluster.management(cx.world()).await?;
         let image = &state.hosted.spec.release.image;
-        let scope = ConfigScope::read(&api, (state, &machines), &self.changes, &chosen, image);
+        let scope = ConfigScope::read(&api, state, &machines, &self.changes, &chosen, image);
         let scope = Box::pin(scope).await?;
         let work = scope.work.clone();
         chosen.retain(|pool| work.pool(pool.name()).is_some());

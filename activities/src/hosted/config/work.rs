@@ -220,7 +220,8 @@ impl ConfigScope {
     /// `image` is the release that the control plane has when the changes are made.
     pub(crate) async fn read(
         management: &Cluster,
-        (state, machines): (&HostedObservation, &MachineFacts),
+        state: &HostedObservation,
+        machines: &MachineFacts,
         changes: &ConfigChanges,
         chosen: &[&NodePool],
         image: &str,

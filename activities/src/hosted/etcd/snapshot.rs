@@ -168,7 +168,9 @@ impl Activity for SaveEtcdSnapshot {
                 pod: member,
             };
             match save(container, report.db_bytes, &folder).await {
-                Ok(saved) => return self.keep(&cx, &management, member, saved).await,
+                Ok((file, revision)) => {
+                    return self.keep(&cx, &management, member, file, revision).await;
+                }
                 Err(error) if is_about_access(&error) => return Err(error),
                 Err(error) => failures.push(error),
             }
@@ -183,7 +185,8 @@ impl SaveEtcdSnapshot {
         cx: &ActivityContext<Cluster>,
         management: &Cluster,
         member: &str,
-        (file, revision): (EtcdFile, u64),
+        file: EtcdFile,
+        revision: u64,
     ) -> Result<EtcdSnapshot, ActivityError> {
         let hosted = self.cluster.read(management).await?;
         let origin = SnapshotOrigin {

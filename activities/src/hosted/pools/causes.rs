@@ -47,8 +47,10 @@ fn unmet<'a>(machine: &'a CapiMachine, kind: &str) -> Option<&'a Condition> {
 impl MachineCauses {
     /// These objects only add detail, so the wait does without those that can't be read.
     pub(crate) async fn read(
-        (cluster, hosted): (&HostedRef, &HostedCluster),
-        (management, guest): (&Cluster, Option<&GuestObjects>),
+        cluster: &HostedRef,
+        hosted: &HostedCluster,
+        management: &Cluster,
+        guest: Option<&GuestObjects>,
         pool: &NodePool,
         machines: &[CapiMachine],
     ) -> Self {

@@ -87,9 +87,14 @@ impl AwaitNodePool {
             return Ok(Verdict::Failed { code, message });
         }
         let guest = GuestState::read(&management, &hosted, self.with_api).await;
-        let apis = (&*management, guest.objects());
-        let causes =
-            MachineCauses::read((&self.cluster, &hosted), apis, &seen.pool, &seen.machines);
+        let causes = MachineCauses::read(
+            &self.cluster,
+            &hosted,
+            &management,
+            guest.objects(),
+            &seen.pool,
+            &seen.machines,
+        );
         let facts = PoolWaitFacts {
             causes: causes.await,
             now: management.time(),

@@ -223,8 +223,10 @@ impl CheckMove {
     /// P56.
     async fn judge_target(
         &self,
-        (source, target): (&Cluster, &Cluster),
-        (hosted, copy): (&HostedCluster, &HostedRef),
+        source: &Cluster,
+        target: &Cluster,
+        hosted: &HostedCluster,
+        copy: &HostedRef,
         claims: &[UntypedObject],
         location: Option<&StorageLocation>,
     ) -> Result<Check, ActivityError> {
@@ -349,8 +351,10 @@ impl Activity for CheckMove {
         findings.checks.extend([
             judge_names(&hosted, typed.private_access()),
             self.judge_target(
-                (source, &target),
-                (&typed, &copy),
+                source,
+                &target,
+                &typed,
+                &copy,
                 &claims,
                 tool.default_location(),
             )

@@ -154,7 +154,7 @@ impl DiscardCopy {
         let running = restores
             .iter()
             .filter(|one| !one.status.has_ended())
-            .map(|one| progress::of_request(&self.target, ("restore", one), &one.status, cx.now()));
+            .map(|one| progress::of_request(&self.target, "restore", one, &one.status, cx.now()));
         Ok(Verdict::from_reasons(running.collect(), String::new))
     }
 }

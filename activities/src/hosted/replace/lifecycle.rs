@@ -237,8 +237,15 @@ impl AwaitNodePoolGone {
         let hosted = cluster.read(&management).await?;
         let guest = GuestState::read(&management, &hosted, true).await;
         let machines = read_machines(cluster, &management, Some(&self.pool)).await?;
-        let apis = (&*management, guest.objects());
-        let causes = MachineCauses::read((cluster, &hosted), apis, &pool, &machines).await;
+        let causes = MachineCauses::read(
+            cluster,
+            &hosted,
+            &management,
+            guest.objects(),
+            &pool,
+            &machines,
+        )
+        .await;
         let mut reasons = vec![about_pool(cluster, &self.pool, "is being deleted")];
         for machine in &machines {
             reasons.push(causes.leaving(guest.objects(), machine).await);

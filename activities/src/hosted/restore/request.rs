@@ -181,12 +181,13 @@ impl AwaitRestore {
         let status = &restore.status;
         let look = format!("velero -n {OADP} restore describe {name}");
         if !status.has_ended() {
-            let own = progress::of_request(cluster, ("restore", &restore), status, cx.now());
+            let own = progress::of_request(cluster, "restore", &restore, status, cx.now());
             let restored = self.waiting_claims(&management, &copies).await?;
             let mut reasons = vec![own];
             reasons.extend(progress::of_copies(
                 cluster,
-                ("datadownloads", &copies),
+                "datadownloads",
+                &copies,
                 &restored,
             ));
             return Ok(Verdict::from_reasons(reasons, String::new));

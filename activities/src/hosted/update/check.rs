@@ -99,8 +99,8 @@ impl Activity for CheckHostedUpdate {
         if !self.changes.is_empty() {
             let last = path.iter().flat_map(|path| &path.hops).last();
             let image = last.map_or(&state.hosted.spec.release.image, |hop| &hop.image);
-            let facts = (state, &machines);
-            let read = ConfigScope::read(&management, facts, &self.changes, &chosen, image);
+            let read =
+                ConfigScope::read(&management, state, &machines, &self.changes, &chosen, image);
             config = Some(Box::pin(read).await?);
         }
         let scope = UpdateScope::new(&plane, &machines, path, &chosen, config);

@@ -136,7 +136,7 @@ pub(super) async fn take(
     };
     // Boot times are irrelevant before the switch and after completion.
     let ask = picture.applied == to.name() && !(picture.is_clean() && picture.unwell.is_empty());
-    picture.nodes = seen(cx, (to, &configs), nodes, ask).await?;
+    picture.nodes = seen(cx, to, &configs, nodes, ask).await?;
     let (then, still) = objects(cluster).await?;
     if then.meta_version() != network.meta_version()
         || still.meta_version() != operator.meta_version()
@@ -180,7 +180,8 @@ async fn pools(
 
 async fn seen(
     cx: &ActivityContext<Cluster>,
-    (to, known): (NetworkPlugin, &Configs),
+    to: NetworkPlugin,
+    known: &Configs,
     mut nodes: Vec<Node>,
     ask: bool,
 ) -> Result<Vec<MigratingNode>, ActivityError> {

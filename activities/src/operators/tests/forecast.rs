@@ -5,8 +5,8 @@ use crate::operators::Forecast;
 use crate::preflight::AcceptedCheck;
 
 /// The operator `a` with these rules, and the catalogs of both hops.
-fn of_one(installed: (&str, &str), rules: &str, hops: [&[ChannelText<'_>]; 2]) -> Forecast {
-    let state = cluster(&[("ns", "a", installed.0, installed.1)]);
+fn of_one(channel: &str, version: &str, rules: &str, hops: [&[ChannelText<'_>]; 2]) -> Forecast {
+    let state = cluster(&[("ns", "a", channel, version)]);
     let catalogs = vec![catalog("4.17", hops[0]), catalog("4.18", hops[1])];
     asking(rules, catalogs).forecast(&state)
 }
@@ -17,7 +17,8 @@ const CHAIN: &[ChannelText<'_>] = &[("a", "stable", &["1.0.0", "1.1.0 <1.0.0", "
 fn a_chain_takes_each_edge_and_a_skip_range_takes_one() {
     let skipping = ["1.2.0", "1.3.0 <1.2.0", "2.0.3-x <1.3.0 ~>=1.2.0"];
     let forecast = of_one(
-        ("stable", "1.0.0"),
+        "stable",
+        "1.0.0",
         "{}",
         [CHAIN, &[("a", "stable", &skipping)]],
     );
@@ -36,7 +37,7 @@ fn a_channel_changes_only_if_it_is_named_after_the_release_or_must() {
         ("a", "v1.1", &["1.1.0 ~1.0.x !4.18"]),
         ("a", "v1.2", &["1.2.0 ~1.x"]),
     ];
-    let lifted = of_one(("v1.0", "1.0.0 !4.17"), "{}", [both, both]);
+    let lifted = of_one("v1.0", "1.0.0 !4.17", "{}", [both, both]);
     assert_eq!(table(&lifted), ["a | 1.0.0 v1.0 | - | 1.1.0 v1.1 | -"]);
 
     let first: &[ChannelText<'_>] = &[
@@ -44,7 +45,7 @@ fn a_channel_changes_only_if_it_is_named_after_the_release_or_must() {
         ("a", "4.17", &["4.17.1 ~4.16.x"]),
     ];
     let second: &[ChannelText<'_>] = &[("a", "4.17", &["4.17.1"]), ("a", "4.18", &["4.18.0"])];
-    let named = of_one(("4.16", "4.16.0"), "{}", [first, second]);
+    let named = of_one("4.16", "4.16.0", "{}", [first, second]);
     assert_eq!(table(&named), ["a | 4.16.0 4.16 | - | 4.17.1 4.17 | -"]);
     assert!(
         warnings(&named).contains("it keeps its channel: channel 4.18 has no edge from 4.17.1")
@@ -78,9 +79,9 @@ fn between_two_eus_releases_operators_catch_up_before_the_hop() {
 
 #[test]
 fn dead_ends_are_named_with_their_slot() {
-    let check = |installed, rules, second: &[ChannelText<'_>], expect: &str| {
+    let check = |(channel, version), rules, second: &[ChannelText<'_>], expect: &str| {
         assert_eq!(
-            dead_ends(&of_one(installed, rules, [CHAIN, second])),
+            dead_ends(&of_one(channel, version, rules, [CHAIN, second])),
             [expect]
         );
     };

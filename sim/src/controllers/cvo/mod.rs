@@ -326,7 +326,8 @@ impl Cvo {
         cx.shared.wake("disruptions");
         self.rollout = Some(PayloadRollout::new(
             cx,
-            (release, image.clone()),
+            release,
+            image.clone(),
             self.revision,
             &mut self.rng,
         ));

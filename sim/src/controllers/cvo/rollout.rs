@@ -65,7 +65,8 @@ pub(super) struct RolloutWait {
 impl PayloadRollout {
     pub(super) fn new(
         cx: &ReconcileContext<'_>,
-        (release, image): (Release, String),
+        release: Release,
+        image: String,
         revision: u64,
         rng: &mut Rng,
     ) -> Self {

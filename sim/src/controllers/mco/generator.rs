@@ -91,8 +91,8 @@ fn generate_defaults(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &
 fn generate_requested(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
     let asked = cx.store.list(&KUBELETCONFIGS);
     let of = |pool: &Arc<Value>| {
-        let pool = (name(pool), &pool["metadata"]["labels"]);
-        requested(pool, asked.iter().map(Arc::as_ref), release)
+        let labels = &pool["metadata"]["labels"];
+        requested(name(pool), labels, asked.iter().map(Arc::as_ref), release)
     };
     let wanted: Vec<Value> = pools.iter().flat_map(of).collect();
     for config in &wanted {

@@ -72,7 +72,8 @@ pub(super) fn is_waiting(node: &NodeFacts, target: &str, image: &Image) -> bool 
 /// the budget.
 pub(super) fn candidates(
     nodes: &[&NodeFacts],
-    (target, image): (&str, &Image),
+    target: &str,
+    image: &Image,
     allowed: usize,
     busy: impl Fn(&str) -> bool,
 ) -> Vec<String> {
@@ -228,7 +229,7 @@ mod tests {
     fn check(nodes: &[NodeFacts], allowed: usize, expected: &[&str]) {
         let nodes: Vec<&NodeFacts> = nodes.iter().collect();
         assert_eq!(
-            candidates(&nodes, ("r1", &Image::Plain), allowed, |_| false),
+            candidates(&nodes, "r1", &Image::Plain, allowed, |_| false),
             expected
         );
     }

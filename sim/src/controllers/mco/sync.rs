@@ -68,7 +68,7 @@ impl Steps {
         let after = |writes| now + time_of(writes * REQUESTS_PER_WRITE);
         let mut steps = VecDeque::from([(after(writes), Step::Taint(taints))]);
         let allowed = pool::max_unavailable(pool, nodes.len());
-        for node in pool::candidates(nodes, (target, image), allowed, is_busy) {
+        for node in pool::candidates(nodes, target, image, allowed, is_busy) {
             writes += 1;
             let choice = Choice {
                 node,

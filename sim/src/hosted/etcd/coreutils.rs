@@ -52,7 +52,8 @@ impl FileArguments {
     /// with `{}` for the path.
     fn each(
         &self,
-        (code, failure): (i32, &str),
+        code: i32,
+        failure: &str,
         action: impl Fn(&MountedPath) -> io::Result<Vec<u8>>,
     ) -> Output {
         let mut output = Output::default();
@@ -76,39 +77,39 @@ pub(super) fn run(words: &[&str], input: &[u8], files: &ContainerFiles) -> Optio
     let (program, words) = words.split_first()?;
     let parse = |known: &str| FileArguments::parse(words, known, files);
     Some(match *program {
-        "cat" => parse("")?.each((1, "cat: {}"), |path| fs::read(&path.local)),
-        "sha256sum" => parse("")?.each((1, "sha256sum: {}"), sha256sum),
+        "cat" => parse("")?.each(1, "cat: {}", |path| fs::read(&path.local)),
+        "sha256sum" => parse("")?.each(1, "sha256sum: {}", sha256sum),
         "dd" => dd(words, input, files)?,
         "df" => df(&parse("Pk")?),
         "du" => {
             let arguments = parse("sk").filter(|arguments| arguments.has('s'))?;
-            arguments.each((1, "du: cannot access '{}'"), |path| {
+            arguments.each(1, "du: cannot access '{}'", |path| {
                 Ok(format!("{}\t{}\n", usage(&path.local)? >> 10, path.shown).into())
             })
         }
         "ls" => {
             let arguments = parse("1A").filter(|arguments| arguments.paths.len() == 1)?;
-            arguments.each((2, "ls: cannot access '{}'"), |path| {
+            arguments.each(2, "ls: cannot access '{}'", |path| {
                 ls(path, arguments.has('A'))
             })
         }
         "mkdir" => {
             let arguments = parse("p")?;
-            arguments.each((1, "mkdir: cannot create directory '{}'"), |path| {
+            arguments.each(1, "mkdir: cannot create directory '{}'", |path| {
                 mkdir(path, arguments.has('p'))
             })
         }
         "mv" => mv(&parse("Tnf")?)?,
         "rm" => {
             let arguments = parse("rRf")?;
-            arguments.each((1, "rm: cannot remove '{}'"), |path| rm(path, &arguments))
+            arguments.each(1, "rm: cannot remove '{}'", |path| rm(path, &arguments))
         }
         "stat" => stat(words, files)?,
-        "sync" => parse("f")?.each((1, "sync: error opening '{}'"), |path| {
+        "sync" => parse("f")?.each(1, "sync: error opening '{}'", |path| {
             fs::metadata(&path.local).map(|_| vec![])
         }),
         "test" => Output::failed(i32::from(!test(words, files)?), ""),
-        "touch" => parse("")?.each((1, "touch: cannot touch '{}'"), touch),
+        "touch" => parse("")?.each(1, "touch: cannot touch '{}'", touch),
         _ => return None,
     })
 }
@@ -171,7 +172,7 @@ fn dd(words: &[&str], input: &[u8], files: &ContainerFiles) -> Option<Output> {
 }
 
 fn df(arguments: &FileArguments) -> Output {
-    let mut output = arguments.each((1, "df: {}"), |path| {
+    let mut output = arguments.each(1, "df: {}", |path| {
         fs::metadata(&path.local)?;
         let mount = &path.mount;
         let device = mount.claim.as_ref().map_or("/dev/sda4", |_| "/dev/sdb");
@@ -284,7 +285,7 @@ fn stat(words: &[&str], files: &ContainerFiles) -> Option<Output> {
         return None;
     }
     let arguments = FileArguments::parse(paths, "", files)?;
-    Some(arguments.each((1, "stat: cannot statx '{}'"), |path| {
+    Some(arguments.each(1, "stat: cannot statx '{}'", |path| {
         let metadata = fs::metadata(&path.local)?;
         let kind = match (metadata.is_dir(), metadata.len()) {
             (true, _) => "directory",

@@ -64,7 +64,8 @@ pub(super) fn early(pool: &Value) -> PoolConditions {
 /// The conditions that are judged only with valid input, and otherwise stay as they were.
 pub(super) fn late(
     cx: &HostedContext<'_>,
-    (cluster, pool): (&Value, &Value),
+    cluster: &Value,
+    pool: &Value,
     target: &WantedNodes,
     group: &Value,
     machines: &[Arc<Value>],

@@ -75,7 +75,8 @@ impl PoolManifests {
     pub(super) fn wanted(
         &self,
         cx: &HostedContext<'_>,
-        (cluster, pool): (&Value, &Value),
+        cluster: &Value,
+        pool: &Value,
         release: &Release,
     ) -> WantedNodes {
         let version = &release.version;

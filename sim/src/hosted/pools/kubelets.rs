@@ -45,7 +45,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
                     .unwrap_or_default();
                 // A host that is installed again comes back under its old name.
                 inside.delete(&NODES, "", &instance.node);
-                inside.create(&NODES, node(cx, key, (id, instance), &pool));
+                inside.create(&NODES, node(cx, key, id, instance, &pool));
             }
             Some(shown) if shown != is_ready => show(&inside, &instance.node, is_ready),
             None | Some(_) => continue,
@@ -83,7 +83,8 @@ pub(super) fn boot_id(cx: &HostedContext<'_>, node: &str) -> String {
 fn node(
     cx: &HostedContext<'_>,
     key: &ClusterKey,
-    (id, instance): (&str, &Instance),
+    id: &str,
+    instance: &Instance,
     pool: &Value,
 ) -> Value {
     let mut labels = json!({

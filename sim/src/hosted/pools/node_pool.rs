@@ -150,11 +150,12 @@ impl NodePoolRound<'_> {
         ]);
         let manifests = PoolManifests::read(cx, cluster, pool);
         let manifests = validate(found, "ValidMachineConfig", "", manifests)?;
-        let target = manifests.wanted(cx, (cluster, pool), release);
+        let target = manifests.wanted(cx, cluster, pool, release);
         let group = cx.get(self.group_type(), &self.ns, name(pool));
         found.extend(conditions::late(
             cx,
-            (cluster, pool),
+            cluster,
+            pool,
             &target,
             &group.unwrap_or_default(),
             machines,

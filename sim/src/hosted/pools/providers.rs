@@ -48,9 +48,9 @@ const RECLAIM_SECONDS: f64 = 300.0;
 pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     let ns = key.control_plane();
     if active_cluster(cx, &ns, "capi-provider").is_some() {
-        for cloud in CLOUDS {
-            for counterpart in cx.store.list_in(cloud.0, &ns) {
-                cloud_machine(cx, key, cloud, &counterpart);
+        for (resource, finalizer, seconds) in CLOUDS {
+            for counterpart in cx.store.list_in(resource, &ns) {
+                cloud_machine(cx, key, resource, finalizer, seconds, &counterpart);
             }
         }
     }
@@ -68,7 +68,9 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
 fn cloud_machine(
     cx: &HostedContext<'_>,
     key: &ClusterKey,
-    (r, finalizer, seconds): (&ResourceType, &str, f64),
+    r: &ResourceType,
+    finalizer: &str,
+    seconds: f64,
     counterpart: &Value,
 ) {
     let guest = &cx.state.guests[key];
@@ -96,10 +98,10 @@ fn cloud_machine(
     };
     // A virtual machine that is gone is made again; an instance is not.
     let starts = known.is_empty() || (*r == KUBEVIRTMACHINES && guest.instance(&id).is_none());
-    if starts && !start(cx, key, counterpart, (&id, &node), seconds) {
+    if starts && !start(cx, key, counterpart, &id, &node, seconds) {
         return;
     }
-    report(cx, guest, (r, finalizer), counterpart, &id);
+    report(cx, guest, r, finalizer, counterpart, &id);
 }
 
 /// Starts a machine with the release of its Machine; returns false if that is gone.
@@ -107,7 +109,8 @@ fn start(
     cx: &HostedContext<'_>,
     key: &ClusterKey,
     counterpart: &Value,
-    (id, node): (&str, &str),
+    id: &str,
+    node: &str,
     seconds: f64,
 ) -> bool {
     let machine = cx
@@ -144,7 +147,8 @@ fn start(
 fn report(
     cx: &HostedContext<'_>,
     guest: &Guest,
-    (r, finalizer): (&ResourceType, &str),
+    r: &ResourceType,
+    finalizer: &str,
     counterpart: &Value,
     id: &str,
 ) {
@@ -211,13 +215,7 @@ fn agent_machine(cx: &HostedContext<'_>, key: &ClusterKey, counterpart: &Value) 
         None => Some(known.to_owned()),
     };
     if let Some(id) = id {
-        report(
-            cx,
-            guest,
-            (&AGENTMACHINES, AGENT_FINALIZER),
-            counterpart,
-            &id,
-        );
+        report(cx, guest, &AGENTMACHINES, AGENT_FINALIZER, counterpart, &id);
         return;
     }
     cx.edit(&AGENTMACHINES, counterpart, |counterpart| {
@@ -260,7 +258,8 @@ fn reserve(
         cx,
         key,
         counterpart,
-        (&id, text(agent, "/spec/hostname")),
+        &id,
+        text(agent, "/spec/hostname"),
         INSTALL_SECONDS,
     ) {
         return None;

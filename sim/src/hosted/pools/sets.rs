@@ -149,7 +149,7 @@ fn roll(cx: &HostedContext<'_>, deployment: &Value) {
     let existing = new.existing + old.iter().map(|size| size.existing).sum::<usize>();
     let available = new.available + old.iter().map(|size| size.available).sum::<usize>();
     cx.edit(&CAPI_MACHINEDEPLOYMENTS, deployment, |stored| {
-        report(cx, stored, (existing, available), least);
+        report(cx, stored, existing, available, least);
         let status = &mut stored["status"];
         status["observedGeneration"] = deployment["metadata"]["generation"].clone();
         status["updatedReplicas"] = json!(new.existing);
@@ -209,7 +209,8 @@ fn shrink_rolling(old: &mut [SetSize], new: &SetSize, least: usize) {
 fn report(
     cx: &HostedContext<'_>,
     group: &mut Value,
-    (existing, available): (usize, usize),
+    existing: usize,
+    available: usize,
     least: usize,
 ) {
     group["status"]["replicas"] = json!(existing);
@@ -287,7 +288,7 @@ fn fill(cx: &HostedContext<'_>, guest: &Guest, set: &Value) {
         .filter(|machine| is_available(machine))
         .count();
     cx.edit(&CAPI_MACHINESETS, set, |stored| {
-        report(cx, stored, (machines.len(), available), wanted);
+        report(cx, stored, machines.len(), available, wanted);
         stored["status"]["observedGeneration"] = set["metadata"]["generation"].clone();
     });
 }

@@ -39,7 +39,7 @@ pub(super) fn follow(cx: &HostedContext<'_>, ns: &str, pool: &Value) -> Result<(
     }
     let key = format!("tuned {} {arguments:?}", spec_id(pool));
     if cx.elapsed(key, cx.paced(PROFILE_SECONDS)) {
-        publish(cx, (ns, &map), GENERATED, wanted);
+        publish(cx, ns, &map, GENERATED, wanted);
     }
     Ok(())
 }

@@ -28,13 +28,14 @@ pub(super) enum ControlReply {
 /// If it does not respond within the limit.
 pub(super) fn command(
     control: &Path,
-    words: (&str, &str),
+    method: &str,
+    argument: &str,
     limit: Duration,
 ) -> io::Result<ControlReply> {
     let mut stream = UnixStream::connect(control)?;
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
-    let reply = ask(&mut stream, words.0, &json!([words.1]))?;
+    let reply = ask(&mut stream, method, &json!([argument]))?;
     Ok(match (reply["result"].as_str(), reply["error"].as_str()) {
         (Some(text), _) => ControlReply::Yes(text.to_owned()),
         (None, refusal) => {

@@ -85,7 +85,8 @@ impl OvsdbProcess {
         }
         match rpc::command(
             &self.control,
-            ("cluster/status", self.database.schema()),
+            "cluster/status",
+            self.database.schema(),
             ANSWERS_WITHIN,
         ) {
             Ok(ControlReply::Yes(status)) => parse_health(&status),

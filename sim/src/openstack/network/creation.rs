@@ -135,7 +135,7 @@ fn port(state: &CloudState, common: &Common<'_>, asked: &Value) -> Result<Value,
         .flatten()
         .filter_map(Value::as_str)
         .collect();
-    let mut port = objects::port(common, network, (subnet, &address), &device, &groups);
+    let mut port = objects::port(common, network, subnet, &address, &device, &groups);
     if subnet.is_empty() {
         port["fixed_ips"] = json!([]);
     }

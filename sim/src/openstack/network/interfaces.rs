@@ -58,7 +58,7 @@ pub(super) fn add(
     state.put(
         CloudKind::Port,
         None,
-        port(&common, &network, (&subnet_id, &gateway), &device, &[]),
+        port(&common, &network, &subnet_id, &gateway, &device, &[]),
     );
     Ok(shown(state, router, &id, &subnet_id))
 }

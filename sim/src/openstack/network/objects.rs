@@ -92,7 +92,8 @@ pub(crate) struct Device<'a> {
 pub(crate) fn port(
     common: &Common<'_>,
     network: &str,
-    (subnet, address): (&str, &str),
+    subnet: &str,
+    address: &str,
     device: &Device<'_>,
     groups: &[&str],
 ) -> Value {

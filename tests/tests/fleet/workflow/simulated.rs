@@ -81,7 +81,7 @@ impl SimulatedFleet {
         let access = access_to(&self.sims[cluster]);
         let planner = self.runner.planner(&access).await?;
         let standing =
-            (self.runner).member_standing((planner, &access), &earlier, self.input(), true);
+            (self.runner).member_standing(planner, &access, &earlier, self.input(), true);
         standing.await
     }
 

@@ -93,7 +93,8 @@ async fn oadp_must_be_able_to_copy_volumes() {
     edit(
         &cluster.sim,
         "dataprotectionapplications",
-        ("openshift-adp", "dpa"),
+        "openshift-adp",
+        "dpa",
         |dpa| {
             dpa["spec"]["configuration"] = json!({"velero": {"defaultPlugins": ["hypershift"]}});
         },
@@ -174,7 +175,7 @@ async fn f86_a_held_pool_stays_paused_and_no_second_backup_is_advised() {
 #[tokio::test(start_paused = true)]
 async fn an_administrators_pause_is_left_alone() {
     let cluster = stage(WORKFLOW, only("shop"));
-    edit(&cluster.sim, "nodepools", ("clusters", "shop-a"), |pool| {
+    edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
         pool["spec"]["pausedUntil"] = json!("true");
     });
     run(&cluster, &input("shop"), &[]).await;

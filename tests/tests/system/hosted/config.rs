@@ -137,7 +137,7 @@ async fn a_cancel_while_a_profile_is_rendered_keeps_the_pause_until_that_is_over
     let input = input(&[&tuned("[bootloader]\ncmdline_ours=hugepages=50")]);
     let cancel = async || trial.cancel().await;
     trial
-        .start_until((&input, &GATES), "gives the Node Tuning", cancel)
+        .start_until(&input, &GATES, "gives the Node Tuning", cancel)
         .await;
     let history = format!("{:?}", trial.cluster.history());
     let (_, back) = history.split_once("its old ConfigMaps").unwrap();
@@ -154,7 +154,7 @@ async fn an_early_end_leaves_the_pools_paused_and_a_second_run_continues() {
     let input = input(&[IMAGE]);
     let cancel = async || trial.cancel().await;
     trial
-        .start_until((&input, &GATES[1..]), "rolling out the new", cancel)
+        .start_until(&input, &GATES[1..], "rolling out the new", cancel)
         .await;
     assert_has(
         &ending(&trial),
@@ -219,7 +219,7 @@ async fn a_canary_that_gets_no_new_nodes_is_taken_back_by_a_second_run() {
     add["pools"] = json!({"only": ["shop-a", "shop-b"]});
     let cancel = async || trial.cancel().await;
     trial
-        .start_until((&add, &GATES), "can't get new nodes", cancel)
+        .start_until(&add, &GATES, "can't get new nodes", cancel)
         .await;
 
     let trial = trial.next(CONFIG);
@@ -281,7 +281,7 @@ async fn a_pool_that_gets_nodes_after_the_checks_stops_the_change_of_the_cluster
         (store.modify(&NODEPOOLS, Some("clusters"), "shop-a", grow)).unwrap();
     };
     trial
-        .start_until((&input(&[IMAGE]), &GATES), "sample 1 of 3", scale)
+        .start_until(&input(&[IMAGE]), &GATES, "sample 1 of 3", scale)
         .await;
     assert_has(
         &trial.at_gate("retry-config"),

@@ -216,7 +216,7 @@ async fn f77_a_pdb_holds_the_drain_and_is_named() {
     };
     let input = accepting(input, "hosted-drains");
     let said = trial
-        .start_until((&input, &GATES), "does not drain", relax)
+        .start_until(&input, &GATES, "does not drain", relax)
         .await;
     assert_has(
         &said,

@@ -211,7 +211,8 @@ async fn a_source_that_ran_only_briefly_breaks_the_fence() {
         edit(
             &cluster.sim,
             "deployments",
-            ("clusters-web", "kube-apiserver"),
+            "clusters-web",
+            "kube-apiserver",
             |api| {
                 api["spec"]["replicas"] = json!(replicas);
             },
@@ -232,7 +233,7 @@ async fn going_back_leaves_a_pool_paused_that_was_given_a_new_release() {
     let cluster = stage(WORKFLOW, movable(only("web")));
     run(&cluster, &input("web"), &["outage"]).await;
     let image = hosted(&cluster).image("4.16.23").unwrap();
-    edit(&cluster.sim, "nodepools", ("clusters", "web-a"), |pool| {
+    edit(&cluster.sim, "nodepools", "clusters", "web-a", |pool| {
         pool["spec"]["release"]["image"] = json!(image);
     });
     reject(&cluster, "switch-names").await;
@@ -274,7 +275,8 @@ async fn an_unfit_target_and_a_paused_pool_block() {
     edit(
         sim,
         "configmaps",
-        ("hypershift", "supported-versions"),
+        "hypershift",
+        "supported-versions",
         |map| {
             map["data"]["supported-versions"] = json!(r#"{"versions":["4.15"]}"#);
         },
@@ -282,12 +284,13 @@ async fn an_unfit_target_and_a_paused_pool_block() {
     edit(
         sim,
         "backupstoragelocations",
-        ("openshift-adp", "default"),
+        "openshift-adp",
+        "default",
         |location| {
             location["spec"]["objectStorage"]["prefix"] = json!("elsewhere");
         },
     );
-    edit(&cluster.sim, "nodepools", ("clusters", "shop-b"), |pool| {
+    edit(&cluster.sim, "nodepools", "clusters", "shop-b", |pool| {
         pool["spec"]["pausedUntil"] = json!("true");
     });
     let blockers = cluster.blockers(&input("shop")).await.unwrap().join("\n");
@@ -333,7 +336,8 @@ async fn a_source_whose_controllers_run_again_is_stopped_before_its_deletion() {
     edit(
         &cluster.sim,
         "deployments",
-        ("clusters-web", "capi-provider"),
+        "clusters-web",
+        "capi-provider",
         |provider| {
             provider["spec"]["replicas"] = json!(1);
         },
@@ -355,7 +359,8 @@ async fn the_source_stays_stopped_if_the_copy_was_started_by_hand() {
     edit(
         target(&cluster),
         "hostedclusters",
-        ("clusters", "shop"),
+        "clusters",
+        "shop",
         |copy| {
             copy["spec"].as_object_mut().unwrap().remove("pausedUntil");
         },

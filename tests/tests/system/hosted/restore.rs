@@ -251,7 +251,8 @@ async fn a_backup_that_expires_at_the_gate_deletes_nothing() {
     edit(
         &cluster.sim,
         "backups",
-        ("openshift-adp", "manual"),
+        "openshift-adp",
+        "manual",
         |backup| {
             backup["status"]["expiration"] = json!(soon);
         },
@@ -264,7 +265,7 @@ async fn a_backup_that_expires_at_the_gate_deletes_nothing() {
 #[tokio::test(start_paused = true)]
 async fn the_wrong_backup_and_harmful_leftovers_block() {
     let cluster = stage(WORKFLOW, with_nightly(all_three()));
-    edit(&cluster.sim, "hostedclusters", ("clusters", "web"), |web| {
+    edit(&cluster.sim, "hostedclusters", "clusters", "web", |web| {
         web["metadata"]["annotations"]["hypershift.openshift.io/cleanup-cloud-resources"] =
             json!("true");
     });
@@ -296,7 +297,7 @@ async fn an_agent_without_its_label_blocks() {
         .iter()
         .find(|one| one["spec"]["clusterDeploymentName"].is_object());
     let name = bound.unwrap()["metadata"]["name"].as_str().unwrap();
-    edit(sim, "agents", (namespace, name), |agent| {
+    edit(sim, "agents", namespace, name, |agent| {
         agent["metadata"]["labels"] = json!({});
     });
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;

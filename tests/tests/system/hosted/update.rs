@@ -191,7 +191,7 @@ async fn a_later_run_takes_over_what_was_accepted_before_a_cancel() {
     ] {
         let trial = HostedTrial::new(UPDATE, only("shop")).await;
         trial
-            .start_until((&input, &SHOP_GATES), words, async || trial.cancel().await)
+            .start_until(&input, &SHOP_GATES, words, async || trial.cancel().await)
             .await;
         let windlass_tests::RunOutcome::Failed(error) = trial.cluster.ending() else {
             panic!("{:?}", trial.cluster.ending());
@@ -223,7 +223,7 @@ async fn a_pool_that_was_approved_in_advance_asks_if_its_drains_would_now_hang()
     let mut input = input("shop", "4.17.11");
     input["pools"] = json!({"only": ["shop-a"]});
     trial
-        .start_until((&input, &SHOP_GATES), "has not completed 4.17.11", forbid)
+        .start_until(&input, &SHOP_GATES, "has not completed 4.17.11", forbid)
         .await;
     assert_has(
         &trial.at_gate("pool-shop-a"),

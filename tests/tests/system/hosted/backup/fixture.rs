@@ -138,12 +138,7 @@ pub fn object(sim: &Sim, plural: &str, namespace: &str, name: &str) -> Arc<Value
         .unwrap()
 }
 
-pub fn edit(
-    sim: &Sim,
-    plural: &str,
-    (namespace, name): (&str, &str),
-    change: impl FnOnce(&mut Value),
-) {
+pub fn edit(sim: &Sim, plural: &str, namespace: &str, name: &str, change: impl FnOnce(&mut Value)) {
     sim.store()
         .modify(resource(sim, plural), Some(namespace), name, change)
         .unwrap();
@@ -190,7 +185,7 @@ pub fn has_monitoring_volume(cluster: &TestCluster, name: &str) -> bool {
 
 /// Leaves a pool as `hosted-update` does, or with only the mark of a hold that has ended.
 pub fn mark_pool(cluster: &TestCluster, pool: &str, is_held: bool) {
-    edit(&cluster.sim, "nodepools", ("clusters", pool), |pool| {
+    edit(&cluster.sim, "nodepools", "clusters", pool, |pool| {
         pool["metadata"]["annotations"]["windlass.dev/paused-at-release"] = json!("earlier");
         if is_held {
             pool["spec"]["pausedUntil"] = json!(HELD_UNTIL);

@@ -84,8 +84,15 @@ async fn a_new_volume_is_made_where_its_member_can_run() {
             managed(&mut shape).storage = reach;
             let cluster = TestCluster::new(RESTORE, shape, Scenario::default());
             let stuck = || Before::Fail(ActivityError::permanent("injected", "a lost node"));
-            let run = (&restore_input(None), &RESTORE_GATES[..]);
-            start_with(&cluster, run, "inspect-etcd-volumes", stuck).await;
+            let input = restore_input(None);
+            start_with(
+                &cluster,
+                &input,
+                &RESTORE_GATES,
+                "inspect-etcd-volumes",
+                stuck,
+            )
+            .await;
             question(&cluster, "retry-volumes");
             delete_claim(&cluster, lost);
             pass(&cluster, 60).await;

@@ -124,7 +124,8 @@ async fn a_member_that_fails_right_before_a_deletion_stops_it() {
         };
         start_with(
             &cluster,
-            (&replace_input("etcd-2"), &REPLACE_GATES),
+            &replace_input("etcd-2"),
+            &REPLACE_GATES,
             activity,
             fail,
         )

@@ -213,13 +213,7 @@ async fn a_file_that_changes_after_the_approval_is_not_restored() {
         std::fs::write(&path, &bytes).unwrap();
         Before::Proceed
     };
-    start_with(
-        &cluster,
-        (&input, &RESTORE_GATES),
-        "stage-etcd-data",
-        damage,
-    )
-    .await;
+    start_with(&cluster, &input, &RESTORE_GATES, "stage-etcd-data", damage).await;
     assert_says(
         &question(&cluster, "retry-stage-etcd-0"),
         &["no longer has SHA-256"],
@@ -305,7 +299,8 @@ async fn a_member_whose_claim_was_deleted_gets_a_new_one() {
     let stuck = || Before::Fail(ActivityError::permanent("injected", "an injected failure"));
     start_with(
         &cluster,
-        (&restore_input(None), &RESTORE_GATES),
+        &restore_input(None),
+        &RESTORE_GATES,
         "inspect-etcd-volumes",
         stuck,
     )
@@ -334,7 +329,8 @@ async fn a_volume_that_is_behind_what_etcd_reported_needs_its_own_approval() {
     let stuck = || Before::Fail(ActivityError::permanent("injected", "an injected failure"));
     start_with(
         &cluster,
-        (&restore_input(None), &RESTORE_GATES),
+        &restore_input(None),
+        &RESTORE_GATES,
         "inspect-etcd-volumes",
         stuck,
     )

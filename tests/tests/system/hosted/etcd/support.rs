@@ -230,7 +230,8 @@ pub(super) fn on_activity(
 /// Starts a run, and calls `action` before each attempt of one activity.
 pub(super) async fn start_with(
     cluster: &TestCluster,
-    (input, gates): (&Value, &[&str]),
+    input: &Value,
+    gates: &[&str],
     activity: &'static str,
     action: impl Fn() -> Before + Send + Sync + 'static,
 ) {

@@ -11,19 +11,24 @@ use crate::hosted::backup::fixture::{
 use crate::hosted::roles::bind_narrow_role;
 use crate::hosted::update::support::accepting;
 
-const OPERATOR: (&str, &str) = ("hypershift", "operator");
 const CONTAINER: &str = "/spec/template/spec/containers/0";
 
 fn set_target_environment(cluster: &TestCluster, variables: Value) {
-    edit(target(cluster), "deployments", OPERATOR, |operator| {
-        operator.pointer_mut(CONTAINER).unwrap()["env"] = variables;
-    });
+    edit(
+        target(cluster),
+        "deployments",
+        "hypershift",
+        "operator",
+        |operator| {
+            operator.pointer_mut(CONTAINER).unwrap()["env"] = variables;
+        },
+    );
 }
 
 /// `web` is `PublicAndPrivate`, and both operators have AWS credentials.
 fn with_credentials() -> TestCluster {
     let cluster = stage(WORKFLOW, with_hazard(only("web"), 107));
-    let source = object(&cluster.sim, "deployments", OPERATOR.0, OPERATOR.1);
+    let source = object(&cluster.sim, "deployments", "hypershift", "operator");
     set_target_environment(&cluster, source.pointer(CONTAINER).unwrap()["env"].clone());
     cluster
 }

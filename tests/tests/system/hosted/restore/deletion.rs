@@ -44,7 +44,7 @@ async fn paused_with_update_pending(name: &str) -> TestCluster {
     let image = hosted(&cluster).image("4.16.23").unwrap();
     let pool = format!("{name}-a");
     for (plural, object) in [("hostedclusters", name), ("nodepools", &pool)] {
-        edit(&cluster.sim, plural, ("clusters", object), |one| {
+        edit(&cluster.sim, plural, "clusters", object, |one| {
             one["spec"]["pausedUntil"] = json!("true");
             one["spec"]["release"]["image"] = json!(image);
         });
@@ -98,10 +98,15 @@ async fn a_second_run_finishes_a_deletion_that_hangs_on_a_pause() {
 async fn the_wait_names_a_foreign_finalizer() {
     let cluster = stage(WORKFLOW, with_nightly(only("web")));
     let hold = |finalizers| {
-        let plane = ("clusters-web", "web");
-        edit(&cluster.sim, "hostedcontrolplanes", plane, |plane| {
-            plane["metadata"]["finalizers"] = finalizers;
-        });
+        edit(
+            &cluster.sim,
+            "hostedcontrolplanes",
+            "clusters-web",
+            "web",
+            |plane| {
+                plane["metadata"]["finalizers"] = finalizers;
+            },
+        );
     };
     hold(json!(["example.com/audit"]));
     let owner = async {

@@ -67,7 +67,8 @@ async fn f110_nothing_is_unpaused_until_the_api_has_its_address_again() {
     edit(
         &cluster.sim,
         "services",
-        ("clusters-shop", "kube-apiserver"),
+        "clusters-shop",
+        "kube-apiserver",
         |service| {
             service["spec"]["loadBalancerIP"] = json!(before);
         },
@@ -85,7 +86,7 @@ async fn a_pool_that_an_update_held_in_the_backup_stays_paused() {
     let image = hosted(&cluster).image("4.16.23").unwrap();
     mark_pool(&cluster, "shop-a", true);
     mark_pool(&cluster, "shop-b", false);
-    edit(&cluster.sim, "nodepools", ("clusters", "shop-a"), |pool| {
+    edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
         pool["spec"]["release"]["image"] = json!(image);
     });
     back_up(&cluster, "shop").await;

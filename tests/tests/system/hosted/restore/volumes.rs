@@ -111,11 +111,16 @@ async fn f106_nothing_is_deleted_until_velero_restores_claims_without_a_pod() {
     assert_failed(&cluster, "restorePVC.ignoreDelayBinding");
     assert_eq!(writes(&cluster), [""; 0]);
 
-    let dpa = ("openshift-adp", "dpa");
-    edit(&cluster.sim, "dataprotectionapplications", dpa, |dpa| {
-        let agent = &mut dpa["spec"]["configuration"]["nodeAgent"];
-        agent["restorePVC"] = json!({"ignoreDelayBinding": true});
-    });
+    edit(
+        &cluster.sim,
+        "dataprotectionapplications",
+        "openshift-adp",
+        "dpa",
+        |dpa| {
+            let agent = &mut dpa["spec"]["configuration"]["nodeAgent"];
+            agent["restorePVC"] = json!({"ignoreDelayBinding": true});
+        },
+    );
     let cluster = cluster.next_run(WORKFLOW);
     run(&cluster, &input, &["destroy-lab"]).await;
     assert_restored(&cluster, "lab");

@@ -21,8 +21,15 @@ async fn f111_a_machine_that_waits_for_its_volumes_says_so() {
             guest.modify(&NODES, None, name, clear).unwrap();
         }
     };
-    let run = (&input("web", PATCH), &["pool-web-a", "pool-web-b"][..]);
-    let said = trial.start_until(run, "!! machine web-a-", detach).await;
+    let input = input("web", PATCH);
+    let said = trial
+        .start_until(
+            &input,
+            &["pool-web-a", "pool-web-b"],
+            "!! machine web-a-",
+            detach,
+        )
+        .await;
     assert_has(&said, &["waits without a limit for the volumes of node"]);
     trial.assert_updated("web", &[PATCH], &["web-a", "web-b"]);
 }
@@ -85,8 +92,8 @@ async fn a_pod_that_holds_up_the_control_plane_is_named_with_its_event() {
         });
         store.create(&EVENTS, event).unwrap();
     };
-    let run = (&input("shop", PATCH), &[][..]);
-    (trial.start_until(run, "component kube-apiserver has ", add_pod)).await;
+    let input = input("shop", PATCH);
+    (trial.start_until(&input, &[], "component kube-apiserver has ", add_pod)).await;
     assert_has(
         &trial.said(),
         &[

@@ -63,7 +63,7 @@ async fn f71_a_refused_update_does_not_start_after_a_cancel() {
         }
         trial.edit_shop(|shop| shop["spec"]["pausedUntil"] = json!("true"));
     };
-    let run = trial.start_until((&input, &[]), "refuses 4.16.25", async || {
+    let run = trial.start_until(&input, &[], "refuses 4.16.25", async || {
         trial.cancel().await;
     });
     tokio::join!(run, pause_then_cancel);
@@ -168,7 +168,7 @@ async fn f76_a_surge_without_a_free_agent_is_foreseen_and_named() {
     let input = accepting(input, "spare-machines");
     let words = "has no host: no free agent matches";
     let said = trial
-        .start_until((&input, &SHOP_GATES), words, async || trial.cancel().await)
+        .start_until(&input, &SHOP_GATES, words, async || trial.cancel().await)
         .await;
     assert_has(&said, &["!! machine shop-b-"]);
     assert_has(
@@ -202,7 +202,7 @@ async fn f77_a_pdb_that_holds_a_drain_is_foreseen_and_named() {
                 .unwrap();
         };
         let said = trial
-            .start_until((&input, &SHOP_GATES), "does not drain", relax)
+            .start_until(&input, &SHOP_GATES, "does not drain", relax)
             .await;
         assert_has(
             &said,
@@ -233,7 +233,7 @@ async fn f79_a_changed_configuration_is_named_and_awaited() {
     let change = async || trial.edit_shop(|shop| shop["spec"]["configuration"] = proxy(8080));
     let later = accepting(input("shop", "4.17.11"), "hosted-proxy");
     trial
-        .start_until((&later, &SHOP_GATES), "is being drained", change)
+        .start_until(&later, &SHOP_GATES, "is being drained", change)
         .await;
     trial.completed();
     assert_has(

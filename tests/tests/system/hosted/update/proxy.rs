@@ -135,7 +135,8 @@ async fn a_persons_pause_after_a_hold_is_not_lifted() {
     edit(
         &trial.cluster.sim,
         "nodepools",
-        ("clusters", "shop-a"),
+        "clusters",
+        "shop-a",
         |pool| {
             pool["spec"]["pausedUntil"] = json!("true");
         },
@@ -153,7 +154,8 @@ async fn a_held_pool_that_is_short_of_nodes_is_updated() {
     edit(
         &trial.cluster.sim,
         "nodepools",
-        ("clusters", "shop-b"),
+        "clusters",
+        "shop-b",
         |pool| {
             pool["spec"]["replicas"] = json!(2);
         },
@@ -172,7 +174,7 @@ async fn a_cancel_during_a_hop_leaves_the_pools_paused() {
     let input = input("shop", PATCH);
     let cancel = async || trial.cancel().await;
     trial
-        .start_until((&input, &SHOP_GATES), "component ", cancel)
+        .start_until(&input, &SHOP_GATES, "component ", cancel)
         .await;
     assert!(matches!(trial.cluster.ending(), RunOutcome::Failed(_)));
     assert_eq!(paused(&trial.cluster), SHOP_POOLS);

@@ -135,7 +135,8 @@ impl HostedTrial {
     /// Starts the run, and calls `then` once a wait has said `words`. Returns what it said.
     pub async fn start_until(
         &self,
-        (input, gates): (&Value, &[&str]),
+        input: &Value,
+        gates: &[&str],
         words: &str,
         then: impl AsyncFnOnce(),
     ) -> String {

@@ -17,11 +17,6 @@ pub struct EtcdAddress {
 }
 
 impl EtcdAddress {
-    /// Whether the text is meant as such an address, valid or not.
-    pub fn is_address(text: &str) -> bool {
-        text.starts_with("etcd:")
-    }
-
     /// Each member as `host:port`.
     pub fn members(&self) -> &[String] {
         &self.members

@@ -27,7 +27,7 @@ pub use nodes::{drains_blocked, nodes_healthy};
 pub(crate) use operators::objections;
 pub use operators::{operator_troubles, operators_healthy};
 pub(crate) use pods::{pod_trouble, stays_unready, unschedulable};
-pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
+pub use pools::{pool_rolled_out, pool_troubles};
 pub use report::{
     Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, READING, Severity, WaitReport, rollouts,
 };

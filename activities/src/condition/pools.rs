@@ -60,19 +60,6 @@ pub fn pool_rolled_out(
     })
 }
 
-pub fn pool_paused(snapshot: &Snapshot, name: &PoolName) -> Verdict {
-    match snapshot.pool(name) {
-        Some(pool) if pool.spec.paused => Verdict::Met {
-            evidence: format!("pool {name} is paused"),
-        },
-        Some(_) => Verdict::not_yet(Reason::waiting(format!("pool {name}"), "is not paused")),
-        None => Verdict::Failed {
-            code: "not-found",
-            message: format!("pool {name} does not exist; plan again"),
-        },
-    }
-}
-
 /// Failures reported by a pool or its nodes.
 pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     // `Degraded` only sums up `RenderDegraded`, `NodeDegraded` and the like, without a reason.

@@ -57,14 +57,6 @@ impl Database {
             Self::Southbound => 6644,
         }
     }
-
-    /// The port on which clients are served.
-    pub fn client_port(self) -> u16 {
-        match self {
-            Self::Northbound => 6641,
-            Self::Southbound => 6642,
-        }
-    }
 }
 
 impl fmt::Display for Database {

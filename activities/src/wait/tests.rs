@@ -8,7 +8,19 @@ use windlass_cluster::views::MachineConfigPool;
 use windlass_engine::{Activity as _, FailureKind};
 
 use super::*;
-use crate::condition::{operators_healthy, pool_paused};
+use crate::condition::operators_healthy;
+
+fn worker_paused(snapshot: &Snapshot) -> Verdict {
+    if snapshot
+        .pool(&"worker".into())
+        .is_some_and(|pool| pool.spec.paused)
+    {
+        let evidence = "pool worker is paused".to_owned();
+        Verdict::Met { evidence }
+    } else {
+        Verdict::not_yet(Reason::waiting("pool worker", "is not paused"))
+    }
+}
 
 /// Waits for healthy operators while `script` runs against a server whose `dns` is degraded.
 async fn check(
@@ -257,7 +269,7 @@ async fn snapshot_from_before_our_write_is_not_evaluated() {
         version["metadata"]["labels"] = json!({"a": "b"});
     });
     let paused = wait_for(&cx, WaitOptions::default(), |snapshot| {
-        let verdict = crate::condition::pool_paused(snapshot, &"worker".into());
+        let verdict = worker_paused(snapshot);
         assert!(verdict.is_met(), "judged the picture before the write");
         verdict
     });
@@ -340,9 +352,7 @@ async fn waits_out_403s_from_a_starting_server() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     let seconds = |count| tokio::time::sleep(Duration::from_secs(count));
-    let wait = wait_for(&cx, WaitOptions::default(), |snapshot| {
-        pool_paused(snapshot, &"worker".into())
-    });
+    let wait = wait_for(&cx, WaitOptions::default(), worker_paused);
     let command = async {
         seconds(12).await;
         server.cluster().await

@@ -19,14 +19,6 @@ pub struct Placement {
     pub latest_start: Timestamp,
 }
 
-impl Placement {
-    /// Whether the step can start now and end in the window. If not, find another: the machine may
-    /// have been off when this one opened.
-    pub fn holds_at(&self, now: Timestamp) -> bool {
-        self.begin_at <= now && now <= self.latest_start
-    }
-}
-
 impl Calendar {
     /// The earliest start at or after `at` where `need` fits in one window.
     pub fn place(&self, at: Timestamp, need: Duration) -> Result<Placement, CalendarError> {

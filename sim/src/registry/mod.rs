@@ -200,12 +200,6 @@ impl Registries {
         })
     }
 
-    pub fn tags(&self, repository: &str) -> Vec<String> {
-        let state = self.state();
-        let repository = state.repositories.get(repository).into_iter();
-        repository.flat_map(|it| it.tags.keys().cloned()).collect()
-    }
-
     /// Each destination that `oc` has written, in order.
     pub fn copied(&self) -> Vec<String> {
         self.state().copied.clone()

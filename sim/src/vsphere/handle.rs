@@ -184,10 +184,6 @@ impl Vcenter {
         self.lock().faults.denied.insert(privilege.to_owned());
     }
 
-    pub fn expire_sessions(&self) {
-        self.lock().sessions.clear();
-    }
-
     /// Ends the next call of a method, or its task, in a fault.
     pub fn fail_next(&self, method: &str) {
         self.lock().faults.failing.insert(method.to_owned());

@@ -64,7 +64,6 @@ impl EsxHost {
 pub enum Power {
     On,
     Off,
-    Suspended,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

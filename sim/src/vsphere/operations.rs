@@ -411,7 +411,6 @@ fn wrong_power(requested: Power, existing: Power) -> MethodFault {
     let state = match existing {
         Power::On => "Powered on",
         Power::Off => "Powered off",
-        Power::Suspended => "Suspended",
     };
     let message =
         format!("The attempted operation cannot be performed in the current state ({state}).");

@@ -22,7 +22,6 @@ impl From<Power> for Wire {
         let state = match power {
             Power::On => "poweredOn",
             Power::Off => "poweredOff",
-            Power::Suspended => "suspended",
         };
         Self::Simple("VirtualMachinePowerState", state.to_owned())
     }

@@ -434,11 +434,8 @@ fn a_step_goes_where_it_fits() {
     );
     assert_eq!(calendar.longest(at("2026-11-23T12:00")), hours(8));
     let placed = calendar.place(at("2026-11-23T12:00"), hours(1)).unwrap();
-    let holds = |now: &str, expect: bool| assert_eq!(placed.holds_at(at(now)), expect, "{now}");
-    holds("2026-11-25T19:59", false);
-    holds("2026-11-25T20:00", true);
-    holds("2026-11-25T21:00", true);
-    holds("2026-11-25T21:01", false);
+    assert_eq!(placed.begin_at, at("2026-11-25T20:00"));
+    assert_eq!(placed.latest_start, at("2026-11-25T21:00"));
 }
 
 #[test]

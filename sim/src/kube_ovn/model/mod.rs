@@ -57,7 +57,6 @@ struct RaftModel {
     suspended: BTreeSet<String>,
     cut: BTreeSet<String>,
     hung: BTreeSet<(String, Database)>,
-    removed: Vec<(Database, uuid::Uuid)>,
     /// The state on disk.
     saved: BTreeMap<(String, Database), Disk>,
 }
@@ -75,7 +74,6 @@ impl Modelled {
             suspended: BTreeSet::new(),
             cut: BTreeSet::new(),
             hung: BTreeSet::new(),
-            removed: vec![],
             saved: BTreeMap::new(),
         };
         Self {
@@ -123,11 +121,6 @@ impl Modelled {
             let id = world.rng.uuid();
             world.on(database, |servers, _| raft::exchange(servers, pod, id));
         }
-    }
-
-    /// One entry per removal of a server from a database.
-    pub fn removed(&self) -> Vec<(Database, uuid::Uuid)> {
-        self.lock().removed.clone()
     }
 
     /// The state, advanced to now.
@@ -246,9 +239,7 @@ impl RaftModel {
                 (self.now + step).min(to)
             };
             for database in Database::BOTH {
-                let gone = self.on(database, raft::step);
-                self.removed
-                    .extend(gone.into_iter().map(|id| (database, id)));
+                self.on(database, raft::step);
             }
             self.follow_scripts();
             self.save();

@@ -47,9 +47,8 @@ impl Net<'_> {
     }
 }
 
-/// Steps every server once; returns the removed servers.
-pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
-    let mut gone = vec![];
+/// Steps every server once.
+pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) {
     // Leaders go first; otherwise followers would time out after a long step.
     let (first, then): (Vec<_>, Vec<_>) = servers
         .iter()
@@ -66,7 +65,7 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
         if net.moves(&pod) && !server.disk.left {
             connect(&pod, &mut server, servers, net);
             if server.leading().is_some() {
-                gone.extend(lead(&pod, &mut server, servers, net));
+                lead(&pod, &mut server, servers, net);
             } else if server.is_joining() {
                 request_join(&pod, &mut server, servers, net);
             } else if server.leaving {
@@ -79,7 +78,6 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
         }
         servers.insert(pod, server);
     }
-    gone
 }
 
 /// Whether the state is stable without external input.
@@ -146,12 +144,7 @@ fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>
     server.connected = now;
 }
 
-fn lead(
-    pod: &str,
-    leader: &mut ModelServer,
-    servers: &mut Servers,
-    net: &mut Net<'_>,
-) -> Vec<Uuid> {
+fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {
     let config = leader.disk.config();
     for (_, other) in servers.iter_mut().filter(|(at, _)| net.reach(pod, at)) {
         let id = other.id();
@@ -165,7 +158,7 @@ fn lead(
         if other.disk.term > leader.disk.term {
             leader.enter_term(other.disk.term);
             leader.due = net.election_deadline(leader);
-            return vec![];
+            return;
         }
         other.follow(leader, net.now);
         leader.last_contact.insert(id, net.now);
@@ -192,10 +185,10 @@ fn lead(
         // A leader without a majority starts a new election and drops its pending changes.
         stand(pod, leader, servers, net, "timeout");
         leader.retrying = leader.leading().is_none();
-        return vec![];
+        return;
     }
     agree(leader);
-    reconfigure(leader, servers, net, pod)
+    reconfigure(leader, servers, net, pod);
 }
 
 /// Commits the entries that a majority has.
@@ -228,35 +221,28 @@ fn agree(leader: &mut ModelServer) {
 }
 
 /// Advances membership changes one at a time, each committed before the next.
-fn reconfigure(
-    leader: &mut ModelServer,
-    servers: &mut Servers,
-    net: &Net<'_>,
-    pod: &str,
-) -> Vec<Uuid> {
+fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, pod: &str) {
     let now = net.now;
     let changing = leader.is_changing();
     let own = leader.id();
     let length = leader.disk.log.len();
     let Some(leading) = leader.leading_mut() else {
-        return vec![];
+        return;
     };
     for (id, adding) in &mut leading.adding {
         adding.caught_up =
             now - adding.since >= CATCHES_UP_IN && leading.matched.get(id) == Some(&length);
     }
     if changing {
-        return vec![];
+        return;
     }
     for id in std::mem::take(&mut leading.committing) {
         for server in servers.values_mut().filter(|server| server.id() == id) {
             server.disk.remotes.clear();
         }
     }
-    let mut gone = vec![];
     let mut leaves = false;
     if let Some((id, _)) = leading.removing.take() {
-        gone.push(id);
         leaves = id == own;
         // A frozen server gets the message when it resumes.
         let is_reachable = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
@@ -270,7 +256,7 @@ fn reconfigure(
     if leaves {
         leader.disk.left = true;
         leader.part = ServerRole::Follower;
-        return gone;
+        return;
     }
     let caught_up = leading
         .adding
@@ -285,7 +271,6 @@ fn reconfigure(
     } else {
         begin_removal(leader);
     }
-    gone
 }
 
 fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {

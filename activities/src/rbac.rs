@@ -105,6 +105,8 @@ pub(crate) const READ_VERSION: Permission = on("get", CONFIG, "clusterversions")
 pub(crate) const PATCH_VERSION: Permission =
     on("patch", CONFIG, "clusterversions").named("version");
 pub(crate) const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpools");
+pub(crate) const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
+pub(crate) const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 
 /// Most clusters have none of these, and older roles do not cover them.
 pub(crate) const LIST_OS_CONFIGS: Permission = on("list", MACHINE_CONFIG, "machineosconfigs");

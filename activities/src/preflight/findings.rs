@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::PreflightReport;
 use super::check::{AcceptedCheck, Check};
+use super::report::PreflightReport;
 use crate::drain::PredictedDrain;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

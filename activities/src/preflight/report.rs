@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use windlass_engine::ActivityError;
 
-use super::OptionalRead;
 use super::check::{Check, CheckVerdict};
+use super::facts::OptionalRead;
 use crate::drain::PredictedDrain;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::machine_health::owner_of;
 use super::release::Minor;
 use crate::card::{ClusterActivity, Planning, card};
-use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, Permission, on};
+use crate::rbac::{LIST_POOLS, MACHINE_CONFIG, PATCH_POOL, Permission, READ_POOL, on};
 use crate::text::requests::patch_line;
 
 /// The first release that serves admission policies.
@@ -24,7 +24,6 @@ pub const HELD_BY: &str = "windlass.dev/held-by";
 const GROUP: &str = "admissionregistration.k8s.io";
 const POLICIES: &str = AdmissionPolicy::RESOURCE.plural;
 const BINDINGS: &str = AdmissionPolicyBinding::RESOURCE.plural;
-const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 
 /// The annotation is tested on the stored pool, or one write could drop it along with the pause.
 /// An expression that fails allows the write, so each field is tested before it is read.
@@ -210,7 +209,7 @@ impl ClusterActivity for AllowUnpause {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![on("get", MACHINE_CONFIG, "machineconfigpools"), PATCH_POOL]
+        vec![READ_POOL, PATCH_POOL]
     }
 }
 

@@ -8,9 +8,8 @@ use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::pool::{PATCH_POOL, READ_POOL};
 use crate::card::{ClusterActivity, Planning, card};
-use crate::rbac::Permission;
+use crate::rbac::{PATCH_POOL, Permission, READ_POOL};
 use crate::text::requests::patch_line;
 
 /// The annotation of a pool whose `maxUnavailable` a run has changed.

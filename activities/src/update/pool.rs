@@ -17,7 +17,7 @@ use crate::card::{
 };
 use crate::condition::{Verdict, pool_rolled_out};
 use crate::rbac::{
-    LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, Permission, READ_VERSION, WAIT, on,
+    LIST_OS_CONFIGS, LIST_POOLS, PATCH_POOL, Permission, READ_POOL, READ_VERSION, WAIT, on,
 };
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
@@ -136,9 +136,6 @@ impl Activity for ListPools {
         Ok(pools.iter().map(PoolState::of).collect())
     }
 }
-
-pub(super) const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
-pub(super) const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 
 impl ClusterActivity for ListPools {
     const PLANNING: Planning<Self> = Planning::Run;

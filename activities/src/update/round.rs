@@ -13,14 +13,14 @@ use windlass_engine::{
     RetryPolicy, Timestamp,
 };
 
-use super::pool::{PATCH_POOL, RENDER_LIMIT, paused_line, rollout_limit, set_paused};
+use super::pool::{RENDER_LIMIT, paused_line, rollout_limit, set_paused};
 use super::rhel::{RhelNode, stalled};
 use super::verify::version_troubles;
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::condition::{Reason, Round, Verdict, moves};
-use crate::rbac::{Permission, WAIT};
+use crate::rbac::{PATCH_POOL, Permission, WAIT};
 use crate::text::requests::patch_line;
 use crate::wait::{STALL, WaitOptions, wait_for};
 

@@ -11,6 +11,7 @@ mod node_times;
 mod open;
 mod plan_signal;
 mod scope;
+mod selection;
 mod start_lock;
 mod view;
 mod workers;

@@ -17,8 +17,8 @@ use windlass_engine::replica::{
 use windlass_workflows::fleet::FLEET;
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
-use super::options::{IN_CLUSTER, ReplicaOptions};
-use super::saved::{LastKnownReplica, SavedReplica};
+use super::options::ReplicaOptions;
+use super::saved::{IN_CLUSTER, LastKnownReplica, SavedReplica};
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;

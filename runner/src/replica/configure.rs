@@ -10,8 +10,8 @@ use windlass_cluster::replica::ClusterReplica;
 use windlass_engine::Clock;
 use windlass_engine::replica::{Directory, ReplicaTarget};
 
-use super::options::{IN_CLUSTER, NONE, ReplicaOptions};
-use super::saved::{LastKnownReplica, SavedReplica};
+use super::options::ReplicaOptions;
+use super::saved::{IN_CLUSTER, LastKnownReplica, NONE, SavedReplica};
 use crate::failure::{Failure, FailureClass};
 
 /// The journal and cluster that a replica belongs to.

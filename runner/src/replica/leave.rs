@@ -10,8 +10,7 @@ use windlass_cluster::views::{TlsSecret as SecretMetadata, View as _};
 use windlass_engine::replica::ReplicaError;
 
 use super::configure::ReplicaSetup;
-use super::options::IN_CLUSTER;
-use super::saved::SavedReplica;
+use super::saved::{IN_CLUSTER, SavedReplica};
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
 use crate::runner::Runner;

@@ -11,8 +11,9 @@ mod status;
 
 pub(crate) use attached::needs_lease;
 pub use leave::replica_selector;
-pub use options::{IN_CLUSTER, ReplicaOptions};
+pub use options::ReplicaOptions;
 pub(crate) use replicas::{ClusterReplication, Replicas};
+pub use saved::IN_CLUSTER;
 pub(crate) use source::ReplicaSource;
 pub use source::WITHOUT_REPLICA;
 pub use status::{ReplicaStatus, has_replica, is_replica_chosen};

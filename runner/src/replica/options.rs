@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::saved::IN_CLUSTER;
 use super::status::is_replica_chosen;
 
 /// The default keeps the replica that the journal already has.
@@ -28,9 +29,3 @@ impl ReplicaOptions {
         self.target.is_some() || self.required
     }
 }
-
-/// Selects the replica in the target cluster. Use `./cluster` for a directory of that name.
-pub const IN_CLUSTER: &str = "cluster";
-
-/// Stops replication.
-pub(super) const NONE: &str = "none";

@@ -9,8 +9,13 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::journal::private;
 use windlass_engine::replica::ReplicaState;
 
-use super::options::{IN_CLUSTER, NONE};
 use crate::failure::{Failure, FailureClass};
+
+/// Selects the replica in the target cluster. Use `./cluster` for a directory of that name.
+pub const IN_CLUSTER: &str = "cluster";
+
+/// Stops replication.
+pub(super) const NONE: &str = "none";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedReplica {

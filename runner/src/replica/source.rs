@@ -8,7 +8,7 @@ use windlass_cluster::replica::read_cluster;
 use windlass_cluster::shell::quote;
 use windlass_engine::replica::{Adoptable, ReplicaError, adoptable, read_directory};
 
-use super::options::IN_CLUSTER;
+use super::saved::IN_CLUSTER;
 use crate::failure::{Failure, FailureClass};
 
 /// What is left to do for a run that is lost with its machine.

@@ -5,8 +5,7 @@ use std::path::Path;
 use windlass_engine::Timestamp;
 use windlass_engine::replica::ReplicaState;
 
-use super::options::{IN_CLUSTER, NONE};
-use super::saved::SavedReplica;
+use super::saved::{IN_CLUSTER, NONE, SavedReplica};
 use crate::failure::Failure;
 use crate::journal::JournalView;
 

@@ -1,5 +1,6 @@
 //! The simulated cluster's objects: served resources, storage and change history.
 
+mod admission_resources;
 mod builders;
 mod columns;
 mod delegation;

@@ -3,43 +3,8 @@
 
 use serde_json::Value;
 
-use super::builders::builtin;
-use super::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
+use super::resources::{BINDINGS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, POLICIES, WEBHOOKS};
 use super::{ApiError, ResourceType, Store};
-
-const GROUP: &str = "admissionregistration.k8s.io";
-
-pub const POLICIES: ResourceType = builtin(
-    GROUP,
-    "v1",
-    [
-        "validatingadmissionpolicies",
-        "validatingadmissionpolicy",
-        "ValidatingAdmissionPolicy",
-    ],
-    &[],
-);
-pub const BINDINGS: ResourceType = builtin(
-    GROUP,
-    "v1",
-    [
-        "validatingadmissionpolicybindings",
-        "validatingadmissionpolicybinding",
-        "ValidatingAdmissionPolicyBinding",
-    ],
-    &[],
-);
-/// Stored and served, but never called.
-pub const WEBHOOKS: ResourceType = builtin(
-    GROUP,
-    "v1",
-    [
-        "validatingwebhookconfigurations",
-        "validatingwebhookconfiguration",
-        "ValidatingWebhookConfiguration",
-    ],
-    &[],
-);
 
 const PAUSE_POLICY: &str = "windlass-enforce-pause";
 const HELD_BY: &str = "windlass.dev/held-by";
@@ -54,7 +19,7 @@ pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
         entry["state"] == "Completed" && minor.and_then(|minor| minor.parse().ok()) >= Some(17_u32)
     };
     r.plural == WEBHOOKS.plural
-        || r.group == GROUP
+        || r.group == POLICIES.group
             && store
                 .get(&CLUSTERVERSIONS, None, "version")
                 .is_some_and(|version| {

@@ -1,9 +1,10 @@
 //! The served resources.
 
+pub use super::admission_resources::*;
 use super::builders::{builtin, custom};
 pub use super::hosted_resources::*;
 pub use super::olm_resources::*;
-use super::{ResourceType, columns, policies};
+use super::{ResourceType, columns};
 
 /// The resources that every cluster serves.
 pub const ALL: &[&ResourceType] = &[
@@ -89,9 +90,9 @@ pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static Resourc
     let mut all = every().chain([
         &PINNEDIMAGESETS,
         &CONTROLPLANEMACHINESETS,
-        &policies::POLICIES,
-        &policies::BINDINGS,
-        &policies::WEBHOOKS,
+        &POLICIES,
+        &BINDINGS,
+        &WEBHOOKS,
     ]);
     all.find(|r| r.plural == plural && r.group == group && r.version == version)
 }

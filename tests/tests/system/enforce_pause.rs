@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 use windlass_activities::update::enforce_pause::HELD_BY;
 use windlass_engine::control::Action;
-use windlass_sim::store::policies::{BINDINGS, POLICIES};
-use windlass_sim::store::resources::MACHINECONFIGPOOLS;
+use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_sim::store::{Edit, Scope};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};

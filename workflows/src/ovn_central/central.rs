@@ -14,7 +14,7 @@ use windlass_activities::ovn::{Database, MemberPlacement};
 use windlass_cluster::shell::quote;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
-use super::clients::list_clients;
+use super::clients::{list_clients, update_client};
 use super::{CentralChanged, CentralSettings, Pins, UNFINISHED_KEY};
 use crate::run::{Disruption, Run, Step};
 
@@ -256,6 +256,15 @@ impl<'a> Central<'a> {
             )
         });
         [advice].into_iter().chain(retire).collect()
+    }
+
+    /// Sets the current member addresses on every client workload.
+    pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
+        for client in &mut self.clients {
+            update_client(self.run, name, client, &self.node_ips).await?;
+            client.addresses.clone_from(&self.node_ips);
+        }
+        Ok(())
     }
 }
 

@@ -11,21 +11,9 @@ use windlass_activities::ovn::clients::{
 use windlass_activities::ovn::list;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
-use super::central::Central;
 use crate::run::Run;
 
-impl Central<'_> {
-    /// Sets the current member addresses on every client workload.
-    pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
-        for client in &mut self.clients {
-            update_client(self.run, name, client, &self.node_ips).await?;
-            client.addresses.clone_from(&self.node_ips);
-        }
-        Ok(())
-    }
-}
-
-async fn update_client(
+pub(super) async fn update_client(
     run: &Run,
     name: &str,
     client: &OvnClient,

@@ -19,7 +19,7 @@ use windlass_engine::{Effect, Registry};
 
 use super::hooks::is_hook;
 use super::oracle::Draft;
-use super::sources::predicted;
+use super::predicted::predicted;
 use crate::catalogue;
 
 /// The id of the check, for `--accept-check`.

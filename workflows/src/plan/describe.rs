@@ -18,8 +18,8 @@ use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
 use super::hooks::{is_hook, never_run};
-use super::oracle::is;
-use super::sources::{PlanSources, activities, from_results, is_step, outage, predicted, results};
+use super::predicted::{is, predicted, results};
+use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::waits::{long_pause, pause, wait_for_window};
 use super::{PlacedStep, Plan, PlanScope, PlannedStep};
 use crate::duration::format_duration;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use windlass_activities::hooks::{HOOK, Hook, HookPoint, HookStep};
 
 use super::oracle::Draft;
-use super::sources::predicted;
+use super::predicted::predicted;
 
 /// Whether it is the summary of a hook's step, or the text of its temporary change.
 pub(super) fn is_hook(text: &str) -> bool {

@@ -10,6 +10,7 @@ mod methods;
 mod nights;
 mod oracle;
 mod outline;
+mod predicted;
 mod rhel;
 mod scope;
 mod sources;

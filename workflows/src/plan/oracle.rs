@@ -23,10 +23,10 @@ use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::dry_run::{
     ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, TimedStep, dry_run,
 };
-use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
+use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use super::nights::Nights;
-use super::sources::results;
+use super::predicted::{is, results};
 use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
@@ -312,10 +312,6 @@ impl PlanOracle<'_> {
         }
         Ok(output)
     }
-}
-
-pub(super) fn is<A: Activity>(asked: &ActivityRequest) -> bool {
-    asked.activity == A::NAME.as_str()
 }
 
 fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread)> {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode, playbook_time};
 
-use super::sources::{PlanSources, activities, results};
+use super::predicted::results;
+use super::sources::{PlanSources, activities};
 use crate::duration::format_duration;
 
 /// Those that get the playbook.

@@ -19,7 +19,8 @@ use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::vsphere::CheckHardware;
 use windlass_engine::{Effect, Json};
 
-use super::sources::{PlanSources, results};
+use super::predicted::results;
+use super::sources::PlanSources;
 use super::{Plan, changed, short_digest};
 use crate::{
     CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,

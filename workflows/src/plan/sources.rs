@@ -4,10 +4,11 @@ use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
-use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunStep};
-use windlass_engine::{Activity, ActivityError, Effect, Json, Registry};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
+use windlass_engine::{Activity, Effect, Json, Registry};
 
-use super::oracle::{Draft, is};
+use super::oracle::Draft;
+use super::predicted::{is, predicted, results};
 
 /// The inputs to a plan.
 pub struct PlanSources<'a> {
@@ -36,24 +37,6 @@ pub(super) fn from_results<A: Activity, R>(
 ) -> Vec<R> {
     let outputs = results::<A>(&sources.draft.dry_run);
     outputs.flat_map(extract).collect()
-}
-
-/// An activity's predicted results, in order.
-pub(super) fn results<A: Activity>(dry_run: &DryRun) -> impl Iterator<Item = A::Output> {
-    let of_kind = predicted(dry_run).filter(|(asked, _)| is::<A>(asked));
-    of_kind.filter_map(|(_, result)| result.as_ref().ok()?.to().ok())
-}
-
-/// Every activity and its predicted result, in order.
-pub(super) fn predicted(
-    dry_run: &DryRun,
-) -> impl Iterator<Item = (&ActivityRequest, &Result<Json, ActivityError>)> {
-    dry_run.deeds.iter().filter_map(|timed| {
-        let DryRunStep::Activity { asked, result } = &timed.what else {
-            return None;
-        };
-        Some((asked, result))
-    })
 }
 
 /// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is

@@ -7,6 +7,7 @@ mod hosts;
 mod mark;
 mod nodes;
 mod playbook;
+mod return_node;
 
 use std::ffi::OsString;
 
@@ -16,10 +17,11 @@ use windlass_cluster::shell::{join, quote};
 use crate::card::Spread;
 
 pub use hosts::{FindRhelHost, FindRhelProblems, RhelHost};
-pub use mark::{PLAYBOOK_MARK, ReturnRhelNode};
+pub use mark::PLAYBOOK_MARK;
 pub use nodes::{AwaitPlaybook, FindRhelNodes, RhelNode};
 pub(crate) use nodes::{is_rhel, stalled, with_unfinished_playbook};
 pub use playbook::RunPlaybook;
+pub use return_node::ReturnRhelNode;
 
 /// Where the RPM installs them.
 const PLAYBOOKS: &str = "/usr/share/ansible/openshift-ansible";

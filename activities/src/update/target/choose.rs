@@ -4,7 +4,6 @@ use semver::Version;
 use windlass_engine::ActivityError;
 
 use super::offers::{AvailableUpdates, Offer};
-use super::resolve::check_pullspec;
 use super::{Risk, Wanted};
 use crate::text::list;
 use crate::update::release::{Minor, Release};
@@ -319,6 +318,26 @@ fn refuse_unknown_risks<'a>(
          --accept-risk"
     );
     Err(ActivityError::permanent("unknown-risk", message))
+}
+
+/// A tag may be moved between the plan and the update; only a digest names one image.
+pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
+    let digest = image
+        .split_once("@sha256:")
+        .filter(|(repository, _)| !repository.is_empty())
+        .map(|(_, digest)| digest);
+    if digest.is_some_and(|digest| {
+        digest.len() == 64
+            && digest
+                .bytes()
+                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    }) {
+        return Ok(());
+    }
+    Err(format!(
+        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal \
+         digits, which `oc adm release info IMAGE -o jsonpath={{.digest}}` prints"
+    ))
 }
 
 #[cfg(test)]

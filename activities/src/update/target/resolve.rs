@@ -10,7 +10,7 @@ use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::by_digest::{PAYLOADS, RISKS_UNKNOWN, offer, own_architecture, read_payload};
-use super::choose::choose;
+use super::choose::{check_pullspec, choose};
 use super::offers::{self, AvailableUpdates};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, LIST_POOLS, Permission, READ_GRAPH};
@@ -60,26 +60,6 @@ impl fmt::Display for Wanted {
             Self::Digest(image) => f.write_str(image),
         }
     }
-}
-
-/// A tag may be moved between the plan and the update; only a digest names one image.
-pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
-    let digest = image
-        .split_once("@sha256:")
-        .filter(|(repository, _)| !repository.is_empty())
-        .map(|(_, digest)| digest);
-    if digest.is_some_and(|digest| {
-        digest.len() == 64
-            && digest
-                .bytes()
-                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-    }) {
-        return Ok(());
-    }
-    Err(format!(
-        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal \
-         digits, which `oc adm release info IMAGE -o jsonpath={{.digest}}` prints"
-    ))
 }
 
 /// Finds the requested release, in the current or next minor, and its known risks.

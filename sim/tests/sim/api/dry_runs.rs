@@ -2,8 +2,9 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use windlass_sim::store::policies::{BINDINGS, POLICIES};
-use windlass_sim::store::resources::{CONFIGMAPS, MACHINECONFIGPOOLS, NODES, PODS};
+use windlass_sim::store::resources::{
+    BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, NODES, PODS, POLICIES,
+};
 
 use crate::api::harness::{APPLY, ApiHarness, MERGE, config_map, node, pod};
 

@@ -1,7 +1,5 @@
 //! Takes the operators of one namespace, or one extension, to their targets.
 
-use std::collections::BTreeMap;
-
 use windlass_activities::operators::Target;
 use windlass_activities::operators::act::{
     ApproveInstallPlan, AwaitEdge, AwaitExtension, DeleteInstallPlans, FindInstallPlan,
@@ -9,23 +7,10 @@ use windlass_activities::operators::act::{
 };
 use windlass_engine::{Activity as _, ActivityError, WorkflowError, WorkflowResult};
 
-use super::slot::{ApprovedSlot, edge_time};
+use super::slot::{ApprovedSlot, Outcome, edge_time};
 
 /// How many steps in a row may pass without an edge. A plan that no approval covers takes five.
 const MAX_DETOURS: u32 = 15;
-
-pub(super) enum Outcome {
-    Done,
-    /// A catalog may have changed since the targets were pinned.
-    PinAgain,
-}
-
-/// The CSVs that plans have named, and that were not expected.
-#[derive(Default)]
-pub(super) struct Surprises {
-    times_seen: BTreeMap<Vec<String>, u32>,
-    allowed: Vec<String>,
-}
 
 impl ApprovedSlot<'_> {
     pub(super) async fn update_group(&mut self, targets: &[Target]) -> WorkflowResult<Outcome> {

@@ -1,5 +1,6 @@
 //! One slot: its gate, its windows, its catalogs, and then one namespace after the other.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use windlass_activities::card::{ClusterActivity, Spread};
@@ -11,7 +12,6 @@ use windlass_activities::operators::{CatalogForecast, CatalogId, Pinned, Slot, T
 use windlass_engine::{ActivityError, Approval, WorkflowError, WorkflowResult};
 
 use super::Operators;
-use super::edges::{Outcome, Surprises};
 use crate::run::{Disruption, ROUND_CHECKS};
 
 /// A slot that has its approval.
@@ -30,6 +30,19 @@ pub(crate) struct ApprovedSlot<'a> {
     /// Whether nothing has started since the first window and checks.
     is_untouched: bool,
     pub(super) surprises: Surprises,
+}
+
+pub(super) enum Outcome {
+    Done,
+    /// A catalog may have changed since the targets were pinned.
+    PinAgain,
+}
+
+/// The CSVs that plans have named, and that were not expected.
+#[derive(Default)]
+pub(super) struct Surprises {
+    pub(super) times_seen: BTreeMap<Vec<String>, u32>,
+    pub(super) allowed: Vec<String>,
 }
 
 /// What must be left of a window for one edge of these.

@@ -1,0 +1,38 @@
+//! The resources that configure admission.
+
+use super::ResourceType;
+use super::builders::builtin;
+
+const GROUP: &str = "admissionregistration.k8s.io";
+
+pub const POLICIES: ResourceType = builtin(
+    GROUP,
+    "v1",
+    [
+        "validatingadmissionpolicies",
+        "validatingadmissionpolicy",
+        "ValidatingAdmissionPolicy",
+    ],
+    &[],
+);
+pub const BINDINGS: ResourceType = builtin(
+    GROUP,
+    "v1",
+    [
+        "validatingadmissionpolicybindings",
+        "validatingadmissionpolicybinding",
+        "ValidatingAdmissionPolicyBinding",
+    ],
+    &[],
+);
+/// Stored and served, but never called.
+pub const WEBHOOKS: ResourceType = builtin(
+    GROUP,
+    "v1",
+    [
+        "validatingwebhookconfigurations",
+        "validatingwebhookconfiguration",
+        "ValidatingWebhookConfiguration",
+    ],
+    &[],
+);

@@ -172,15 +172,15 @@ impl PrometheusAlert {
 
     pub(crate) fn describe(&self) -> String {
         let whose = bracketed(&self.whose(&["namespace", "name", "node", "pod", "job"]));
-        let told = ["summary", "message", "description"]
+        let summary = ["summary", "message", "description"]
             .into_iter()
             .find_map(|key| self.annotations.get(key));
-        let told = told
+        let summary = summary
             .map(|text| format!(": {}", trimmed(text)))
             .unwrap_or_default();
         let name = self.name();
         let since = &self.active_at;
-        trimmed(&format!("{name} has been firing since {since}{whose}")) + &told
+        trimmed(&format!("{name} has been firing since {since}{whose}")) + &summary
     }
 
     fn whose(&self, keys: &[&str]) -> Vec<String> {

@@ -141,8 +141,8 @@ mod tests {
         let check = |refused, says: &str, fails_after: i64, with: &str| {
             let mut snapshot = requested(refused);
             let wanted = release("4.17.9");
-            let said = not_accepted(snapshot.version().unwrap(), &wanted).unwrap();
-            assert!(said.to_string().contains(says), "{said}");
+            let rejection = not_accepted(snapshot.version().unwrap(), &wanted).unwrap();
+            assert!(rejection.to_string().contains(says), "{rejection}");
             let mut acceptance = UpdateAcceptance::new(Duration::ZERO);
             let failed = (0..100).find_map(|minute| {
                 snapshot.now = at(minute);

@@ -132,9 +132,11 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
             }
         }
         Some(_) => {
-            let told =
+            let explanation =
                 progressing.map_or("no progress reported", |condition| condition.explanation());
-            reasons.push(Reason::waiting(SUBJECT, format!("is under way: {told}")).since(since));
+            reasons.push(
+                Reason::waiting(SUBJECT, format!("is under way: {explanation}")).since(since),
+            );
         }
         None => reasons.push(Reason::waiting(SUBJECT, "is accepted but has not started")),
     }

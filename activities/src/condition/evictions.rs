@@ -320,13 +320,13 @@ mod tests {
         let many: Vec<Pod> = (1..=5)
             .map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet"))
             .collect();
-        let told = look(&many, &[budget("cart", 0, 2)], 1)
+        let lines = look(&many, &[budget("cart", 0, 2)], 1)
             .reasons
             .remove(0)
             .what;
         assert!(
-            told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
-            "{told}"
+            lines.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
+            "{lines}"
         );
     }
 

@@ -42,16 +42,16 @@ pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
 /// minutes, and accepts a request by that sum, so each operator is asked too.
 pub(crate) fn objections(snapshot: &Snapshot) -> Vec<Reason> {
     const SUM: &str = "the cluster version";
-    let objection = |subject: String, said: Option<&Condition>| {
-        let said = said.filter(|it| it.status == Status::False)?;
-        if said.reason == "UpdateInProgress" {
+    let objection = |subject: String, upgradeable: Option<&Condition>| {
+        let upgradeable = upgradeable.filter(|it| it.status == Status::False)?;
+        if upgradeable.reason == "UpdateInProgress" {
             let what =
                 "has not registered the end of the last update yet, which takes up to two minutes";
             return Some(Reason::waiting(subject, what));
         }
-        let why = said.explanation();
-        let what = format!("blocks a new minor release ({}): {why}", said.reason);
-        let reason = Reason::waiting(subject, what).since(said.since());
+        let why = upgradeable.explanation();
+        let what = format!("blocks a new minor release ({}): {why}", upgradeable.reason);
+        let reason = Reason::waiting(subject, what).since(upgradeable.since());
         Some(reason.graded(Concern::Broken))
     };
     let operators = snapshot.operators.values().filter_map(|operator| {

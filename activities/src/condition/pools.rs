@@ -64,9 +64,10 @@ pub fn pool_rolled_out(
 pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     // `Degraded` only sums up `RenderDegraded`, `NodeDegraded` and the like, without a reason.
     let conditions = pool.conditions().iter();
-    let told = (conditions.filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True))
-        .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
-    let reason = told.map(|condition| {
+    let degraded = (conditions
+        .filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True))
+    .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
+    let reason = degraded.map(|condition| {
         Reason::waiting(
             subject(pool),
             format!("is degraded: {}", condition.explanation()),
@@ -97,11 +98,11 @@ pub(super) fn standstill(pool: &MachineConfigPool, nodes: &[&Node]) -> Vec<Reaso
                     .into_iter()
                     .find_map(|it| node.holds(it))
             };
-            let said = unready.or_else(pressed)?;
-            let why = said.explanation();
-            let what = format!("has {}={:?} ({why}): {effect}", said.kind, said.status);
+            let cause = unready.or_else(pressed)?;
+            let why = cause.explanation();
+            let what = format!("has {}={:?} ({why}): {effect}", cause.kind, cause.status);
             let reason = Reason::waiting(super::nodes::subject(node), what);
-            Some(reason.since(said.since()).graded(Concern::Slow))
+            Some(reason.since(cause.since()).graded(Concern::Slow))
         };
         match held_by_cordon(node, &effect).or_else(unfit) {
             Some(reason) if !moves(node) => holding.push(reason),
@@ -421,9 +422,9 @@ mod tests {
                 .reasons()
                 .iter()
                 .filter(|it| it.concern < Concern::Odd);
-            let told =
+            let shown =
                 grave.map(|it| format!("{} {}", it.what, it.remedy.as_deref().unwrap_or("-")));
-            assert_eq!(told.collect::<Vec<_>>(), expect);
+            assert_eq!(shown.collect::<Vec<_>>(), expect);
         };
         let cordon = |node: &mut Node| node.spec.unschedulable = true;
         let held = "is cordoned, and not by the update: pool worker can't go on find out why, \

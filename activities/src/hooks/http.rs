@@ -122,10 +122,10 @@ impl HookRequest {
 
     pub(super) fn local_use(&self) -> String {
         let with = |words: &str, file: &Option<String>| {
-            let said = file
+            let detail = file
                 .as_ref()
                 .map(|it| format!("{words} {}", shell::quote(it)));
-            said.unwrap_or_default()
+            detail.unwrap_or_default()
         };
         let token = with(" with the token in", &self.token_file);
         let trust = with(", trusting", &self.ca_file);

@@ -212,9 +212,12 @@ fn failure(end: &ProgramEnd) -> ActivityError {
             shown.take(500).collect()
         })
         .collect();
-    let said = errors.join("; ");
-    let message = format!("oc image mirror ended with exit code {}: {said}", end.code);
-    let lower = said.to_lowercase();
+    let detail = errors.join("; ");
+    let message = format!(
+        "oc image mirror ended with exit code {}: {detail}",
+        end.code
+    );
+    let lower = detail.to_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let advice = if has(&["unauthorized", "denied", "authentication required"]) {
         "give --registry-auth a file with the logins for both registries"

@@ -172,12 +172,12 @@ fn what_holds(found: &Namespace) -> String {
     let remaining = |condition: &&Condition| {
         condition.kind.starts_with("Namespace") && condition.status == Status::True
     };
-    let said = found
+    let detail = found
         .conditions()
         .iter()
         .filter(remaining)
         .map(|condition| condition.message.clone());
-    let all: Vec<String> = finalizers.chain(said).collect();
+    let all: Vec<String> = finalizers.chain(detail).collect();
     if all.is_empty() {
         String::new()
     } else {

@@ -68,7 +68,7 @@ fn allowed(
 }
 
 /// `NODE_IPS` from the pod template.
-fn told(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
+fn configured_addresses(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
     AddressVariable::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
         let message = format!(
             "the members of ovn-central can't be read from its Deployment: {why}; check it, then \

@@ -153,7 +153,7 @@ fn clients(
     template: &PodTemplate,
     on_delete: bool,
 ) -> Result<Vec<OvnClient>, ActivityError> {
-    let mut told = Vec::new();
+    let mut variables = Vec::new();
     for container in template
         .spec
         .containers
@@ -164,7 +164,7 @@ fn clients(
             .map_err(|why| unreadable(name, &why))?;
         let name = name.to_owned();
         let container = container.name.clone();
-        told.push(OvnClient {
+        variables.push(OvnClient {
             kind,
             name,
             container,
@@ -174,8 +174,8 @@ fn clients(
             per_member: false,
         });
     }
-    told.retain(|client| !client.addresses.is_empty());
-    Ok(told)
+    variables.retain(|client| !client.addresses.is_empty());
+    Ok(variables)
 }
 
 /// With more replicas than labelled nodes, such a controller's rollout never completes.

@@ -61,7 +61,7 @@ pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
         pod: pod(member),
         address: Some(address(member)),
         runs: true,
-        said: if *is == MemberFixture::Silent {
+        report: if *is == MemberFixture::Silent {
             PodReport::Nothing("no answer within 10 s".to_owned())
         } else {
             PodReport::Status(Box::new(status(member, members)), "status: ok\n".to_owned())
@@ -72,7 +72,7 @@ pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
 
 /// Modifies a member's response.
 pub(crate) fn edit(answers: &mut [StatusResponse], member: u8, edit: impl FnOnce(&mut RaftStatus)) {
-    let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].said else {
+    let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].report else {
         panic!("member {member} says nothing")
     };
     edit(status);

@@ -113,52 +113,52 @@ impl Activity for KickServer {
                 CommandEffect::Write,
             ))
             .await;
-        let said = match ended {
+        let reply = match ended {
             // The pod was replaced since the check; nothing was sent.
             Err(error) if error.is_not_found() => {
                 return Err(ActivityError::transient("pod-gone", error.to_string()));
             }
             ended => reply::read(&ended?),
         };
-        let said = match said {
-            KickReply::Under(said) => said,
-            KickReply::NotDone(said) => {
+        let reply = match reply {
+            KickReply::Under(reply) => reply,
+            KickReply::NotDone(reply) => {
                 return Err(ActivityError::transient(
                     "kick-not-done",
-                    order.answered(&said),
+                    order.answered(&reply),
                 ));
             }
-            KickReply::Refused(said) => {
+            KickReply::Refused(reply) => {
                 return Err(ActivityError::permanent(
                     "kick-refused",
-                    order.answered(&said),
+                    order.answered(&reply),
                 ));
             }
-            KickReply::Unclear(said) => {
+            KickReply::Unclear(reply) => {
                 return Err(ActivityError::unknown(
                     "kick-unclear",
-                    order.answered(&said),
+                    order.answered(&reply),
                 ));
             }
         };
         match self.settle(&cx).await {
             Ok(KickOutcome::Gone(seen)) => Ok(ServerKicked {
-                evidence: format!("{}; {seen}", order.answered(&said)),
+                evidence: format!("{}; {seen}", order.answered(&reply)),
             }),
             Ok(KickOutcome::Still(seen)) => {
                 let lost = format!(
                     "{}, and the removal was lost: {seen}",
-                    order.answered(&said)
+                    order.answered(&reply)
                 );
                 Err(ActivityError::transient("removal-lost", lost))
             }
             Ok(KickOutcome::NotYet(seen)) => Err(ActivityError::unknown(
                 "kick-unsettled",
-                format!("{}; {seen}", order.answered(&said)),
+                format!("{}; {seen}", order.answered(&reply)),
             )),
             Err(error) => Err(ActivityError::unknown(
                 "kick-unseen",
-                format!("{}; {error}", order.answered(&said)),
+                format!("{}; {error}", order.answered(&reply)),
             )),
         }
     }
@@ -212,9 +212,9 @@ struct KickRequest {
 }
 
 impl KickRequest {
-    fn answered(&self, said: &str) -> String {
+    fn answered(&self, reply: &str) -> String {
         format!(
-            "told to remove {}, pod {} said {said:?}",
+            "told to remove {}, pod {} said {reply:?}",
             self.server, self.pod
         )
     }

@@ -275,8 +275,8 @@ async fn ask(
     pods: &[CentralPod],
 ) -> Result<Vec<StatusResponse>, CallError> {
     let each = pods.iter().map(|pod| async move {
-        let said = if pod.runs {
-            said(cluster, namespace, database, &pod.name).await?
+        let report = if pod.runs {
+            pod_report(cluster, namespace, database, &pod.name).await?
         } else {
             PodReport::Nothing("the pod is not running".to_owned())
         };
@@ -284,13 +284,13 @@ async fn ask(
             pod: pod.name.clone(),
             address: pod.address,
             runs: pod.runs,
-            said,
+            report,
         })
     });
     join_all(each).await.into_iter().collect()
 }
 
-async fn said(
+async fn pod_report(
     cluster: &Cluster,
     namespace: &OvnNamespace,
     database: Database,

@@ -21,7 +21,7 @@ pub(crate) struct StatusResponse {
     pub(crate) address: Option<IpAddr>,
     /// Whether its containers are running.
     pub(crate) runs: bool,
-    pub(crate) said: PodReport,
+    pub(crate) report: PodReport,
 }
 
 /// A pod's response about a database.
@@ -99,7 +99,7 @@ impl<'a> RaftViews<'a> {
         let mut views = Vec::new();
         let mut mute = Vec::new();
         for answer in answers {
-            match &answer.said {
+            match &answer.report {
                 PodReport::Nothing(why) => mute.push((answer, why.clone())),
                 PodReport::NotServed => mute.push((answer, NOT_SERVED.to_owned())),
                 PodReport::Status(status, _) if status.database != database.schema() => {
@@ -328,7 +328,7 @@ pub(super) fn address_of(raft: &str) -> Option<IpAddr> {
 
 /// The most frequently reported cluster ID; `None` on a tie, since either could hold the data.
 fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
-    let told: BTreeSet<Uuid> = views
+    let member_ids: BTreeSet<Uuid> = views
         .iter()
         .filter_map(|view| view.status.cluster)
         .collect();
@@ -338,8 +338,8 @@ fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
             .filter(|view| view.status.cluster == Some(id))
             .count()
     };
-    let most = told.iter().map(|id| count(*id)).max()?;
-    let mut first = told.into_iter().filter(|id| count(*id) == most);
+    let most = member_ids.iter().map(|id| count(*id)).max()?;
+    let mut first = member_ids.into_iter().filter(|id| count(*id) == most);
     first.next().filter(|_| first.next().is_none())
 }
 

@@ -130,12 +130,14 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
         .map(|_| "ended"))?;
     let more = match (ended, waiting) {
         (Some(ended), _) => {
-            let said = [ended.message.trim(), ended.reason.as_str()]
+            let detail = [ended.message.trim(), ended.reason.as_str()]
                 .into_iter()
                 .find(|text| !text.is_empty());
-            let said = said.map(|said| format!(": {said}")).unwrap_or_default();
+            let detail = detail
+                .map(|detail| format!(": {detail}"))
+                .unwrap_or_default();
             format!(
-                ", {} starts, ended with {}{said}",
+                ", {} starts, ended with {}{detail}",
                 container.restart_count + 1,
                 ended.exit_code
             )

@@ -190,10 +190,13 @@ impl RaftStatus {
             return Err(StatusError::TooLong { bytes: text.len() });
         }
         let mut draft = PartialStatus::default();
-        for (line, said) in (1..).zip(text.lines()) {
-            let said = said.trim();
-            if !said.is_empty() {
-                draft.take(&RaftStatusLine { number: line, said })?;
+        for (line, content) in (1..).zip(text.lines()) {
+            let content = content.trim();
+            if !content.is_empty() {
+                draft.take(&RaftStatusLine {
+                    number: line,
+                    content,
+                })?;
             }
         }
         draft.finish()
@@ -255,14 +258,14 @@ impl PartialStatus {
         if !self.nickname {
             // The first line is the server's short ID, which is redundant.
             self.nickname = true;
-            return if line.said.contains([':', ' ']) {
+            return if line.content.contains([':', ' ']) {
                 Err(line.unknown())
             } else {
                 Ok(())
             };
         }
         for (prefix, adding) in [("Adding server ", true), ("Removing server ", false)] {
-            if let Some(rest) = line.said.strip_prefix(prefix) {
+            if let Some(rest) = line.content.strip_prefix(prefix) {
                 self.changes.push(line.change(rest, adding)?);
                 return Ok(());
             }
@@ -270,7 +273,7 @@ impl PartialStatus {
         let found = KEYS
             .iter()
             .chain(&MORE_KEYS)
-            .find_map(|key| Some((*key, line.said.strip_prefix(*key)?.trim())));
+            .find_map(|key| Some((*key, line.content.strip_prefix(*key)?.trim())));
         let Some((key, value)) = found else {
             return Err(line.unknown());
         };

@@ -95,7 +95,7 @@ mod tests {
     fn addresses_are_read_from_the_container_that_is_named() {
         let check = |env: Value, expect: Result<&str, &str>| {
             let read = AddressVariable::read(&spec(&env), "main", "IPS")
-                .map(|told| super::super::list(&told.addresses));
+                .map(|it| super::super::list(&it.addresses));
             assert_eq!(
                 read,
                 expect.map(str::to_owned).map_err(str::to_owned),

@@ -133,11 +133,11 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
 
 impl CheckFindings {
     fn judge_risks(&mut self, update: &ConditionalUpdate, plan: &Preflight) {
-        let said = update
+        let detail = update
             .conditions
             .iter()
             .find(|condition| condition.kind == "Recommended");
-        let state = match said.map(|condition| condition.status) {
+        let state = match detail.map(|condition| condition.status) {
             Some(Status::False) => "applies",
             Some(Status::True) => "does not apply",
             Some(Status::Unknown) | None => "could not be evaluated",

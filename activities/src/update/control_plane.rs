@@ -377,10 +377,10 @@ impl Activity for AwaitControlPlane {
             .version()
             .and_then(|version| version.status.history.first());
         // The cluster now knows the version of an image requested by digest only.
-        let told = entry
+        let requested = entry
             .and_then(|entry| entry.version.parse().ok())
             .filter(|_| !self.release.is_named());
-        let version = told.unwrap_or(self.release.version);
+        let version = requested.unwrap_or(self.release.version);
         Ok(ControlPlaneUpdated {
             started_at: entry
                 .and_then(|entry| entry.started_time)

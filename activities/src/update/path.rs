@@ -259,13 +259,13 @@ pub(crate) fn list_unread(version: &ClusterVersion, channel: &Channel, why: &str
              updates, or {save}"
         );
     }
-    let said = version
+    let retrieval = version
         .condition("RetrievedUpdates")
         .filter(|retrieved| retrieved.status == Status::False);
-    let said = said.map_or("no updates were retrieved yet", |retrieved| {
+    let retrieval = retrieval.map_or("no updates were retrieved yet", |retrieved| {
         retrieved.explanation()
     });
-    format!("{why}, and the cluster has no list of updates either ({said}); {save}")
+    format!("{why}, and the cluster has no list of updates either ({retrieval}); {save}")
 }
 
 fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {

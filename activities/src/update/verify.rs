@@ -343,9 +343,9 @@ mod tests {
             dns.status.conditions.retain(|it| it.kind != "Upgradeable");
             dns.status.conditions.push(objection);
         });
-        let said = healthy(&snapshot, true).to_string();
+        let shown = healthy(&snapshot, true).to_string();
         let expect = "!! operator dns blocks a new minor release (): not now";
-        assert!(said.starts_with(expect), "{said}");
+        assert!(shown.starts_with(expect), "{shown}");
         assert!(healthy(&snapshot, false).is_met());
     }
 

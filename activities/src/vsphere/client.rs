@@ -197,8 +197,8 @@ impl<'a> Session<'a> {
         let mut error = match Element::in_envelope(&response.body) {
             Some(fault) if fault.name == "Fault" => {
                 let detail = fault.get("detail").first();
-                let said = fault.get("faultstring");
-                self.fault(method, detail, &said.text)
+                let fault_text = fault.get("faultstring");
+                self.fault(method, detail, &fault_text.text)
             }
             Some(answer) if status.is_success() => return Ok(answer),
             Some(_) | None => {
@@ -219,7 +219,7 @@ impl<'a> Session<'a> {
     }
 
     /// The error's code is the fault's type.
-    pub(super) fn fault(&self, what: &str, fault: &Element, said: &str) -> ActivityError {
+    pub(super) fn fault(&self, what: &str, fault: &Element, fault_text: &str) -> ActivityError {
         let kind = match fault.kind.as_str() {
             "" => fault.name.trim_end_matches("Fault"),
             kind => kind,
@@ -230,8 +230,8 @@ impl<'a> Session<'a> {
             _ => String::new(),
         };
         let name = self.name;
-        let said = self.login.hide_in(said);
-        let message = format!("vCenter {name} failed {what} with {kind}: {said}{advice}");
+        let fault_text = self.login.hide_in(fault_text);
+        let message = format!("vCenter {name} failed {what} with {kind}: {fault_text}{advice}");
         if PASSING.contains(&kind) {
             ActivityError::transient(kind, message)
         } else if UNSETTLED.contains(&kind) {
@@ -290,8 +290,8 @@ impl<'a> Session<'a> {
 
     /// The error of a task or of a property.
     pub(super) fn localized(&self, what: &str, error: &Element) -> ActivityError {
-        let said = &error.get("localizedMessage").text;
-        self.fault(what, error.get("fault"), said)
+        let fault_text = &error.get("localizedMessage").text;
+        self.fault(what, error.get("fault"), fault_text)
     }
 
     /// One object, as [`Self::retrieve`] gives it.

@@ -20,7 +20,7 @@ use crate::update::estimate::span;
 /// Reports progress on change, and periodically as the attempt's heartbeat.
 pub(crate) struct Reporter<'a> {
     cx: &'a ActivityContext<Cluster>,
-    said: String,
+    last_text: String,
     report: WaitReport,
     diagnostics: Diagnostics,
     drains: DrainTracker,
@@ -45,7 +45,7 @@ impl<'a> Reporter<'a> {
     pub(crate) fn new(cx: &'a ActivityContext<Cluster>) -> Self {
         Self {
             cx,
-            said: String::new(),
+            last_text: String::new(),
             report: WaitReport::default(),
             diagnostics: Diagnostics::default(),
             drains: DrainTracker::default(),
@@ -114,20 +114,20 @@ impl<'a> Reporter<'a> {
 
     fn send(&mut self, text: String, report: WaitReport) {
         self.remember(&report);
-        if self.said != text || self.report != report {
-            (self.said, self.report) = (text, report);
+        if self.last_text != text || self.report != report {
+            (self.last_text, self.report) = (text, report);
             self.beat();
         }
     }
 
     /// Stays silent until something changes, while another reporter is active.
     pub(super) fn clear_report(&mut self) {
-        self.said.clear();
+        self.last_text.clear();
     }
 
     pub(crate) fn beat(&self) {
-        if !self.said.is_empty() {
-            self.cx.progress_with(self.said.clone(), &self.report);
+        if !self.last_text.is_empty() {
+            self.cx.progress_with(self.last_text.clone(), &self.report);
         }
     }
 

@@ -32,7 +32,7 @@ async fn check(
     let server = FakeApiServer::healthy();
     degrade(&server, "True");
     let cluster = server.cluster().await;
-    let (cx, said) = attempt(&cluster);
+    let (cx, progress) = attempt(&cluster);
     let began = tokio::time::Instant::now();
     let (outcome, ()) = tokio::join!(wait_for(&cx, wait, operators_healthy), async {
         // The watches are up and the condition was evaluated once.
@@ -46,13 +46,14 @@ async fn check(
             .map_err(ToString::to_string),
         expect.map_err(str::to_owned)
     );
-    assert_eq!(texts(&said), expect_said);
+    assert_eq!(texts(&progress), expect_said);
     began.elapsed()
 }
 
-fn texts(said: &ProgressLog) -> Vec<String> {
+fn texts(progress: &ProgressLog) -> Vec<String> {
     // List timing varies; with a fast server they finish before the first evaluation.
-    said.lock()
+    progress
+        .lock()
         .unwrap()
         .iter()
         .filter(|text| *text != READING)
@@ -104,8 +105,8 @@ async fn several_samples_must_be_good_in_a_row() {
     let good = |sample: u32| {
         format!("4 operators available, not progressing, not degraded; sample {sample} of 3")
     };
-    let said = [DEGRADED, &good(1), &good(2), DEGRADED, &good(1), &good(2)];
-    let took = check(wait, script, HEALTHY, &said).await;
+    let progress = [DEGRADED, &good(1), &good(2), DEGRADED, &good(1), &good(2)];
+    let took = check(wait, script, HEALTHY, &progress).await;
     assert!(
         (Duration::from_secs(111)..Duration::from_secs(112)).contains(&took),
         "{took:?}"
@@ -315,20 +316,20 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
         }
     });
     let cluster = server.cluster().await;
-    let (cx, said) = attempt(&cluster);
+    let (cx, progress) = attempt(&cluster);
     let wait = wait_for(&cx, WaitOptions::default(), |snapshot| {
         crate::condition::pool_rolled_out(snapshot, &"worker".into(), None)
     });
     let script = async {
         tokio::time::sleep(Duration::from_secs(20)).await;
         assert_eq!(
-            texts(&said).pop().unwrap(),
+            texts(&progress).pop().unwrap(),
             "node worker-0 is being drained"
         );
         tokio::time::sleep(Duration::from_secs(40)).await;
         let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
              shop/cart-1 (1 healthy, 1 required) (since 2026-03-01 12:00:00Z)";
-        assert_eq!(texts(&said).pop().unwrap(), expect);
+        assert_eq!(texts(&progress).pop().unwrap(), expect);
         tokio::time::sleep(Duration::from_secs(60 * 60)).await;
     };
     tokio::select! {
@@ -392,9 +393,9 @@ async fn a_view_that_nothing_has_confirmed_for_minutes_is_read_again() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     recover_unseen(&server);
     tokio::time::sleep(Duration::from_secs(60 * 60)).await;
-    let (cx, said) = attempt(&cluster);
+    let (cx, progress) = attempt(&cluster);
     let waiting = wait_for(&cx, WaitOptions::default(), operators_healthy);
     let seen = tokio::time::timeout(Duration::from_secs(10), waiting).await;
     assert_eq!(Ok(seen.unwrap().unwrap().evidence.as_str()), HEALTHY);
-    assert_eq!(texts(&said), [""; 0]);
+    assert_eq!(texts(&progress), [""; 0]);
 }

@@ -327,27 +327,27 @@ impl Printer {
             return Ok(());
         }
         // Skipped records are still needed to label later ones.
-        let said = match &mut self.form {
+        let rendered = match &mut self.form {
             Form::Logbook(logbook) => logbook.entry(&record).map(RenderedRecord::LogEntry),
             Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(&record))),
         };
-        said.map_or(Ok(()), |said| self.offer(ui, said, Some(record.at)))
+        rendered.map_or(Ok(()), |rendered| self.offer(ui, rendered, Some(record.at)))
     }
 
     /// Writes or buffers a line, unless what it tells of ended too early.
     fn offer(
         &mut self,
         ui: &Ui,
-        said: RenderedRecord,
+        rendered: RenderedRecord,
         until: Option<Timestamp>,
     ) -> Result<(), Failure> {
         if until.is_some_and(|until| Some(until) < self.since) {
             return Ok(());
         }
         let Some((lines, kept)) = &mut self.kept else {
-            return self.write(ui, said);
+            return self.write(ui, rendered);
         };
-        kept.push_back(said);
+        kept.push_back(rendered);
         if kept.len() > *lines {
             kept.pop_front();
         }
@@ -371,11 +371,12 @@ impl Printer {
             }
         }
         let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
-        kept.into_iter().try_for_each(|said| self.write(ui, said))
+        kept.into_iter()
+            .try_for_each(|rendered| self.write(ui, rendered))
     }
 
-    fn write(&mut self, ui: &Ui, said: RenderedRecord) -> Result<(), Failure> {
-        match (said, &mut self.form) {
+    fn write(&mut self, ui: &Ui, rendered: RenderedRecord) -> Result<(), Failure> {
+        match (rendered, &mut self.form) {
             (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => {
                 ui.styled(&logbook.dated(entry))
             }

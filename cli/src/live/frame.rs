@@ -81,7 +81,7 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
         &canvas.head,
     )];
     let status = board.view.status();
-    let said = match status {
+    let detail = match status {
         RunStatus::Running => board.status.clone(),
         RunStatus::Waiting if board.view.open_gates().next().is_some() => {
             Some("waiting for approval".to_owned())
@@ -103,9 +103,9 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
         TimeRemaining::Left(left) => format!("about {} left", rough(left)),
         TimeRemaining::Overdue(late) => format!("overdue by {}", rough(late)),
     };
-    if said.is_some() || !time_remaining.is_empty() {
+    if detail.is_some() || !time_remaining.is_empty() {
         lines.push(canvas.row(
-            &format!("{cancelling}{}", said.unwrap_or_default()),
+            &format!("{cancelling}{}", detail.unwrap_or_default()),
             &time_remaining,
             &canvas.dim,
         ));

@@ -23,7 +23,7 @@ impl Printed {
         let is_grave = findings
             .first()
             .is_some_and(|finding| finding.severity <= Severity::Slow);
-        let told = findings
+        let texts = findings
             .iter()
             .take_while(|finding| finding.severity <= Severity::Slow)
             .count()
@@ -33,7 +33,7 @@ impl Printed {
             at,
             lines: findings
                 .iter()
-                .take(told)
+                .take(texts)
                 .map(|finding| line(cause::marked(finding)))
                 .collect(),
             is_grave,

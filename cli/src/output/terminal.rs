@@ -17,10 +17,10 @@ fn print_or<T: Write>(
     terminal: impl FnOnce() -> io::Result<T>,
 ) {
     let line = format!("{line}\n");
-    let said = stream
+    let written = stream
         .write_all(line.as_bytes())
         .and_then(|()| stream.flush());
-    if said.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+    if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
         // Without a terminal there is no reader left.
         let _ = terminal().and_then(|mut terminal| terminal.write_all(line.as_bytes()));
     }

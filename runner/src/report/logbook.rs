@@ -170,23 +170,23 @@ impl Logbook {
 
     /// Renders a record, to be printed now or later.
     pub fn entry(&mut self, record: &Record) -> Option<LogEntry> {
-        let (tone, said) = self.advise(record)?;
-        Some(self.lay_out(record.at, tone, &said))
+        let (tone, body) = self.advise(record)?;
+        Some(self.lay_out(record.at, tone, &body))
     }
 
     /// What a record says, with complete commands where it advises any.
     pub(super) fn advise(&mut self, record: &Record) -> Option<(Tone, String)> {
         self.began.get_or_insert(record.at);
-        let (tone, mut said) = self.describe(record)?;
+        let (tone, mut body) = self.describe(record)?;
         if may_advise(&record.event) {
-            said = self.hints.complete(&said);
+            body = self.hints.complete(&body);
         }
-        Some((tone, said))
+        Some((tone, body))
     }
 
     /// Renders a text behind its time.
-    pub fn lay_out(&self, at: Timestamp, tone: Tone, said: &str) -> LogEntry {
-        let said = wrap(&local_time::local_times(said), self.room, 2);
+    pub fn lay_out(&self, at: Timestamp, tone: Tone, body: &str) -> LogEntry {
+        let body = wrap(&local_time::local_times(body), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -194,8 +194,8 @@ impl Logbook {
             Tone::Bad => &self.styles.bad,
             Tone::Person => &self.styles.person,
         };
-        let mut said = said.iter().map(String::as_str);
-        let first = said.next().unwrap_or_default();
+        let mut body = body.iter().map(String::as_str);
+        let first = body.next().unwrap_or_default();
         let elapsed = format::elapsed(at.since(self.began.unwrap_or(at)));
         let margin = format!("{}  {elapsed:>10}", local_time::clock(at));
         let mut text = Printable::default()
@@ -203,7 +203,7 @@ impl Logbook {
             .plain("  ")
             .styled(first, style)
             .plain("\n");
-        for more in said {
+        for more in body {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
         LogEntry {

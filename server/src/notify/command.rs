@@ -54,18 +54,18 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
         // A command that uses the variables need not read stdin.
         let _ = stdin.write_all(text).await;
     }
-    let mut said = Vec::new();
+    let mut printed = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
         // Keep only enough for the message; drain the rest so the command can exit.
         let _ = (&mut stderr)
             .take(LONGEST_COMPLAINT)
-            .read_to_end(&mut said)
+            .read_to_end(&mut printed)
             .await;
         let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;
-    let said = String::from_utf8_lossy(&said);
-    let last = said
+    let printed = String::from_utf8_lossy(&printed);
+    let last = printed
         .lines()
         .rfind(|line| !line.trim().is_empty())
         .map(|line| format!(": {}", scrub(line)))

@@ -152,11 +152,11 @@ async fn only_the_event_tells_an_outage_from_a_missing_signature() {
         assert!(seconds_since(&sim, at) < 5 && !is_observed(&sim));
         messages.push(condition(&version(&sim), "ReleaseAccepted").2);
         let events = sim.store().list(&EVENTS);
-        let told = events.iter().any(|event| {
+        let has_event = events.iter().any(|event| {
             event["reason"] == "RetrievePayloadFailed"
                 && event["message"].to_string().contains(cause)
         });
-        assert!(told, "{events:?}");
+        assert!(has_event, "{events:?}");
     }
     assert_eq!(messages[0], messages[1]);
     assert!(messages[0].ends_with("verifier-public-key-redhat"));

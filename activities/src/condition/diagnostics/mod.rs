@@ -50,26 +50,27 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
         reason.subject.starts_with("node ")
             && (reasons.iter().any(graver) || diagnostics.iter().any(better))
     };
-    let mut told: Vec<Reason> = reasons
+    let mut merged_reasons: Vec<Reason> = reasons
         .iter()
         .filter(|reason| !outdone(reason))
         .cloned()
         .collect();
     for aside in diagnostics {
         let is_cordon = |it: &Reason| it.subject == aside.subject && it.what.starts_with(CORDONED);
-        let is_known = is_cordon(&aside) && told.iter().any(is_cordon);
-        if !is_known && !told.contains(&aside) {
-            told.push(aside);
+        let is_known = is_cordon(&aside) && merged_reasons.iter().any(is_cordon);
+        if !is_known && !merged_reasons.contains(&aside) {
+            merged_reasons.push(aside);
         }
     }
-    if told
+    if merged_reasons
         .iter()
         .any(|reason| matches!(reason.concern, Concern::BlockedDrain(_)))
     {
-        told.retain(|reason| reason.subject.starts_with("node ") || !repeats_drains(reason));
+        merged_reasons
+            .retain(|reason| reason.subject.starts_with("node ") || !repeats_drains(reason));
     }
-    told.sort_by(|a, b| a.concern.cmp(&b.concern));
-    told
+    merged_reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
+    merged_reasons
 }
 
 /// Whether the reason only repeats the daemon's list of failed drains, which gives no cause.

@@ -63,7 +63,7 @@ impl NodeDiagnostics {
             .values()
             .filter(|node| !node.is_at_rest() || self.often.contains(node.name()));
         let mut found: Vec<Reason> = restless
-            .flat_map(|node| self.told(node, snapshot.now, limit))
+            .flat_map(|node| self.problems(node, snapshot.now, limit))
             .collect();
         let gone = self
             .known
@@ -124,7 +124,7 @@ impl NodeDiagnostics {
             .map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
     }
 
-    fn told(&self, node: &Node, now: Timestamp, limit: Duration) -> Vec<Reason> {
+    fn problems(&self, node: &Node, now: Timestamp, limit: Duration) -> Vec<Reason> {
         let Some(memory) = self.known.get(node.name()) else {
             return Vec::new();
         };
@@ -248,7 +248,7 @@ mod tests {
     type Picture<'a> = (i64, &'a dyn Fn(&mut Snapshot));
 
     /// Feeds in the snapshots in order; returns the findings for the last.
-    fn told(snapshots: &[Picture<'_>]) -> Vec<String> {
+    fn problems(snapshots: &[Picture<'_>]) -> Vec<String> {
         let mut nodes = NodeDiagnostics::default();
         let mut last = Vec::new();
         let mut snapshot = healthy();
@@ -269,8 +269,8 @@ mod tests {
         let away = on("worker-0", ready(0, Status::Unknown));
         let lost = "!! node worker-0 has not come back (20 min is long for a boot); check its \
              console, then restart or replace it by hand (since 2026-03-01 12:00:00Z)";
-        assert_eq!(told(&[(0, &away), (19, &|_| {})]), [""; 0]);
-        assert_eq!(told(&[(0, &away), (20, &|_| {})]), [lost]);
+        assert_eq!(problems(&[(0, &away), (19, &|_| {})]), [""; 0]);
+        assert_eq!(problems(&[(0, &away), (20, &|_| {})]), [lost]);
         // Another node boots in five minutes, so the timeout is three times that.
         let begins = on("worker-1", ready(0, Status::False));
         let back = on("worker-1", |node| {
@@ -281,16 +281,16 @@ mod tests {
         let measured = "!! node worker-0 has not come back (others were back within 5 min); check \
              its console, then restart or replace it by hand (since 2026-03-01 12:10:00Z)";
         assert_eq!(
-            told(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]),
+            problems(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]),
             [""; 0]
         );
         assert_eq!(
-            told(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]),
+            problems(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]),
             [measured]
         );
         let returns = on("worker-0", ready(26, Status::True));
         assert_eq!(
-            told(&[
+            problems(&[
                 (0, &begins),
                 (5, &back),
                 (10, &away),
@@ -310,9 +310,9 @@ mod tests {
         };
         let first = boot("b1");
         let second = boot("b2");
-        assert_eq!(told(&[(0, &|_| {}), (1, &first)]), [""; 0]);
+        assert_eq!(problems(&[(0, &|_| {}), (1, &first)]), [""; 0]);
         assert_eq!(
-            told(&[(0, &|_| {}), (1, &first), (2, &second)]),
+            problems(&[(0, &|_| {}), (1, &first), (2, &second)]),
             ["note: node master-0 was rebooted 2 times instead of once"]
         );
     }
@@ -327,7 +327,7 @@ mod tests {
                 annotate(node, "desiredDrain", wished);
                 annotate(node, "lastAppliedDrain", applied);
             });
-            assert_eq!(told(&[(0, &edit)]), expect);
+            assert_eq!(problems(&[(0, &edit)]), expect);
         };
         check("uncordon-r0", "uncordon-r0", &[cordoned]);
         check("drain-r1", "uncordon-r0", &[]);
@@ -347,14 +347,17 @@ mod tests {
         let free = draining(false);
         let note = "note: node worker-0 was uncordoned during its drain; pods may come back until \
              the operator cordons it again";
-        assert_eq!(told(&[(0, &free)]), [""; 0]);
-        assert_eq!(told(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
-        assert_eq!(told(&[(0, &cordoned), (1, &free), (2, &cordoned)]), [note]);
+        assert_eq!(problems(&[(0, &free)]), [""; 0]);
+        assert_eq!(problems(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
+        assert_eq!(
+            problems(&[(0, &cordoned), (1, &free), (2, &cordoned)]),
+            [note]
+        );
         let done = on("worker-0", |node| {
             annotate(node, "lastAppliedDrain", "drain-r1");
         });
         assert_eq!(
-            told(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]),
+            problems(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]),
             [""; 0]
         );
     }
@@ -366,26 +369,32 @@ mod tests {
         };
         let gone = "!! node worker-1 has left the cluster: its Node object is gone; find out who \
              deleted its machine (since 2026-03-01 12:01:00Z)";
-        assert_eq!(told(&[(0, &|_| {}), (1, &leaves)]), [gone]);
-        assert_eq!(told(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]), [gone]);
-        assert_eq!(told(&[(0, &|_| {}), (1, &leaves), (31, &|_| {})]), [""; 0]);
-        assert_eq!(told(&[(0, &leaves)]), [""; 0]);
+        assert_eq!(problems(&[(0, &|_| {}), (1, &leaves)]), [gone]);
+        assert_eq!(
+            problems(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]),
+            [gone]
+        );
+        assert_eq!(
+            problems(&[(0, &|_| {}), (1, &leaves), (31, &|_| {})]),
+            [""; 0]
+        );
+        assert_eq!(problems(&[(0, &leaves)]), [""; 0]);
         let failing = on("worker-0", |node| {
             annotate(node, "state", "Degraded");
             annotate(node, "reason", "unexpected on-disk state");
         });
         assert_eq!(
-            told(&[(0, &failing)]),
+            problems(&[(0, &failing)]),
             ["!! node worker-0 cannot apply its configuration: unexpected on-disk state"]
         );
         let deleted = on("worker-0", |node| {
             node.metadata.deletion_timestamp =
                 Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
         });
-        let told = told(&[(0, &deleted)]);
+        let problems = problems(&[(0, &deleted)]);
         assert!(
-            told[0].starts_with("!! node worker-0 is being deleted;"),
-            "{told:?}"
+            problems[0].starts_with("!! node worker-0 is being deleted;"),
+            "{problems:?}"
         );
     }
 }

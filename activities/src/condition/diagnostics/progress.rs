@@ -20,10 +20,10 @@ pub(super) struct UpdateProgress {
 
 impl UpdateProgress {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Option<Reason> {
-        let told = snapshot
+        let progressing = snapshot
             .version()
             .and_then(|version| version.holds("Progressing"));
-        let (Some(told), Some(version)) = (told, snapshot.version()) else {
+        let (Some(progressing), Some(version)) = (progressing, snapshot.version()) else {
             self.last = None;
             return None;
         };
@@ -37,7 +37,7 @@ impl UpdateProgress {
         let what = format!(
             "has made no progress for {} min: {}",
             STANDSTILL.as_secs() / 60,
-            told.explanation()
+            progressing.explanation()
         );
         still.then(|| {
             Reason::waiting("the update", what)
@@ -49,11 +49,11 @@ impl UpdateProgress {
 
 /// The message alone can stay the same for an hour while control-plane nodes reboot in turn.
 fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
-    let told = version
+    let progressing = version
         .condition("Progressing")
         .map(|condition| condition.message.as_str())
         .unwrap_or_default();
-    let mut parts = vec![version.status.desired.image.clone(), told.to_owned()];
+    let mut parts = vec![version.status.desired.image.clone(), progressing.to_owned()];
     parts.extend(
         snapshot
             .operators

@@ -380,8 +380,8 @@ mod tests {
         ] {
             let mut limited = machine(&[volumes(5)]);
             limited.spec.node_volume_detach_timeout = Some(timeout.to_owned());
-            let said = text(causes.besides_drain(&limited, None).unwrap());
-            assert!(said.starts_with(start), "{said}");
+            let message = text(causes.besides_drain(&limited, None).unwrap());
+            assert!(message.starts_with(start), "{message}");
         }
     }
 

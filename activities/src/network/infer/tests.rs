@@ -171,13 +171,13 @@ fn assert_refused(
 ) {
     edit(&mut picture);
     let found = decide(&picture);
-    let said = found.refusals.join("\n");
+    let refusals = found.refusals.join("\n");
     assert!(
         found.step.is_none() && found.left.all().next().is_none(),
         "{found:?}"
     );
     for part in parts {
-        assert!(said.contains(part), "{said}");
+        assert!(refusals.contains(part), "{refusals}");
     }
 }
 

@@ -83,20 +83,22 @@ impl<'a> SshHost<'a> {
 
 /// Interprets a host boot ID that differs from the node's recorded one.
 fn judge(
-    said: &str,
+    stdout: &str,
     boot: &Boot,
     place: &str,
     nodes: &[Node],
 ) -> Result<BootComparison, ActivityError> {
     let owner = nodes
         .iter()
-        .find(|node| node.status.node_info.boot_id == said)
+        .find(|node| node.status.node_info.boot_id == stdout)
         .map(Node::name);
     match owner {
-        Some(name) if name == boot.node.as_str() => Ok(BootComparison::OtherBoot(said.to_owned())),
+        Some(name) if name == boot.node.as_str() => {
+            Ok(BootComparison::OtherBoot(stdout.to_owned()))
+        }
         Some(other) => {
             let message = format!(
-                "{place} is not {}: its boot ID is {said}, and that is {other}; nothing was \
+                "{place} is not {}: its boot ID is {stdout}, and that is {other}; nothing was \
                  changed; fix the address or the ssh configuration, then retry",
                 boot.node
             );
@@ -105,7 +107,7 @@ fn judge(
         // Right after a reboot, the kubelet has not reported the new boot ID yet.
         None => {
             let message = format!(
-                "{place} has boot ID {said}, but {} had {}; no node of this cluster has that boot \
+                "{place} has boot ID {stdout}, but {} had {}; no node of this cluster has that boot \
                  ID, so it is another host, or has just rebooted; nothing was changed; check \
                  `ssh {place} hostname`, then retry",
                 boot.node, boot.boot_id
@@ -137,10 +139,10 @@ mod tests {
             server: None,
         };
         let nodes = [node("a", "2"), node("b", "3")];
-        let check = |said: &str| judge(said, &boot, "core@10.0.0.5", &nodes);
+        let check = |stdout: &str| judge(stdout, &boot, "core@10.0.0.5", &nodes);
         assert!(matches!(check("2"), Ok(BootComparison::OtherBoot(boot)) if boot == "2"));
-        let code = |said: &str| {
-            check(said)
+        let code = |stdout: &str| {
+            check(stdout)
                 .err()
                 .map(|error| error.code.as_str().to_owned())
         };

@@ -189,11 +189,11 @@ impl OlmNamespace {
         let veto = |csv: &String| {
             let installed = &self.subscriber(csv)?.status.installed_csv;
             let object = self.conditions.iter().find(|it| it.name() == installed)?;
-            let said = object.spec.overrides.iter();
-            let mut said = said
+            let stated = object.spec.overrides.iter();
+            let mut stated = stated
                 .chain(&object.spec.conditions)
                 .chain(&object.status.conditions);
-            let condition = said.find(|it| it.kind == "Upgradeable")?;
+            let condition = stated.find(|it| it.kind == "Upgradeable")?;
             (condition.status == Status::False).then(|| {
                 let what = format!("refuses the update: {}", condition.explanation());
                 self.about("operatorcondition", installed, what)

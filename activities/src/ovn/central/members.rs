@@ -6,7 +6,7 @@ use windlass_cluster::views::{Deployment, View as _};
 use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
+use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, configured_addresses, permitted};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::ovn::label::NodeLabel;
 use crate::ovn::placement::{self, planned_switch, switch_patch};
@@ -92,7 +92,7 @@ impl Activity for SetCentralMembers {
             .world()
             .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
             .await?;
-        let configured = configured(&deployment)?;
+        let configured = configured_addresses(&deployment)?;
         let Some(operations) = self.decide(&deployment, &configured).map_err(permanent)? else {
             return Ok(CentralSet {
                 generation: deployment.generation(),
@@ -135,7 +135,7 @@ impl SetCentralMembers {
     fn decide(
         &self,
         deployment: &Deployment,
-        told: &AddressVariable,
+        configured: &AddressVariable,
     ) -> Result<Option<Vec<Value>>, String> {
         let was = count(&self.was);
         let goal = count(&self.node_ips);
@@ -145,11 +145,11 @@ impl SetCentralMembers {
             .as_ref()
             .map(|label| switch_patch(&deployment.spec.template.spec, label))
             .unwrap_or_default();
-        if told.addresses == self.node_ips && replicas == goal && switch.is_empty() {
+        if configured.addresses == self.node_ips && replicas == goal && switch.is_empty() {
             return Ok(None);
         }
-        if told.addresses != self.was && told.addresses != self.node_ips {
-            return Err(changed(&told.addresses, &self.was, &self.node_ips));
+        if configured.addresses != self.was && configured.addresses != self.node_ips {
+            return Err(changed(&configured.addresses, &self.was, &self.node_ips));
         }
         if replicas != was && replicas != goal {
             return Err(format!(
@@ -161,7 +161,7 @@ impl SetCentralMembers {
             json!({"op": "test", "path": "/spec/replicas", "value": replicas}),
             json!({"op": "replace", "path": "/spec/replicas", "value": goal}),
         ];
-        operations.extend(told.change(&self.node_ips));
+        operations.extend(configured.change(&self.node_ips));
         operations.extend(switch);
         Ok(Some(operations))
     }
@@ -269,7 +269,7 @@ mod tests {
                 switch_to: None,
             };
             let deployment = deployment(replicas, &list(&ips(found)));
-            let decided = set.decide(&deployment, &told(&deployment).unwrap());
+            let decided = set.decide(&deployment, &configured_addresses(&deployment).unwrap());
             let decided = decided.map(|operations| operations.unwrap_or_default().len());
             match expect {
                 Ok(operations) => assert_eq!(decided, Ok(operations)),
@@ -324,7 +324,7 @@ mod tests {
         };
         let deployment = deployment(2, "10.0.0.1,10.0.0.2");
         let operations = set
-            .decide(&deployment, &told(&deployment).unwrap())
+            .decide(&deployment, &configured_addresses(&deployment).unwrap())
             .unwrap()
             .unwrap();
         let variable = "/spec/template/spec/containers/0/env/1";

@@ -6,7 +6,7 @@ use windlass_cluster::views::{Deployment, Pod, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
+use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, configured_addresses};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
@@ -63,7 +63,7 @@ impl Activity for AwaitCentralRollout {
                 .world()
                 .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
                 .await?;
-            let found = told(&deployment)?.addresses;
+            let found = configured_addresses(&deployment)?.addresses;
             if found != self.node_ips {
                 let message = changed(&found, &self.node_ips, &self.node_ips);
                 return Err(ActivityError::permanent("changed-by-other", message));
@@ -149,7 +149,7 @@ impl AwaitCentralRollout {
 
     fn has_them(&self, pod: &Pod) -> bool {
         AddressVariable::read(&pod.spec, CONTAINER, NODE_IPS)
-            .is_ok_and(|told| told.addresses == self.node_ips)
+            .is_ok_and(|it| it.addresses == self.node_ips)
     }
 
     fn evidence<'a>(&self, pods: impl Iterator<Item = &'a Pod>) -> String {

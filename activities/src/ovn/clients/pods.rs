@@ -173,8 +173,9 @@ impl Activity for RestartOvsPod {
                     if self.delete(&cx).await? {
                         (already, until) = (false, cx.now().plus(LIMIT));
                     }
-                    let said = format!("pod {} on {} is to end", self.pod.name, self.pod.node);
-                    self.wait(&cx, until, said).await?;
+                    let waiting_for =
+                        format!("pod {} on {} is to end", self.pod.name, self.pod.node);
+                    self.wait(&cx, until, waiting_for).await?;
                 }
                 RestartAction::Wait(why) => self.wait(&cx, until, why).await?,
             }

@@ -153,9 +153,10 @@ impl ClientObservation<'_> {
         match found {
             ClientWorkload::Deployment(deployment) => self.deployment(deployment),
             ClientWorkload::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" => {
-                let told = "it is updated; its pods pick that up once they are deleted".to_owned();
+                let evidence =
+                    "it is updated; its pods pick that up once they are deleted".to_owned();
                 if is_observed(set) {
-                    Ok(told)
+                    Ok(evidence)
                 } else {
                     Err("its change is not observed yet".to_owned())
                 }
@@ -256,9 +257,9 @@ impl ClientObservation<'_> {
 
     /// Whether a pod has old addresses and is not terminating.
     pub(super) fn is_stale(&self, pod: &Pod) -> bool {
-        let told = AddressVariable::read(&pod.spec, self.container, OVN_DB_IPS);
+        let setting = AddressVariable::read(&pod.spec, self.container, OVN_DB_IPS);
         pod.metadata.deletion_timestamp.is_none()
-            && !told.is_ok_and(|told| told.addresses == self.addresses)
+            && !setting.is_ok_and(|setting| setting.addresses == self.addresses)
     }
 
     /// Whether an unready node keeps a pod from starting: it is on that node, or unschedulable.

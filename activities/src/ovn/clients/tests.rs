@@ -18,10 +18,10 @@ pub(in crate::ovn::clients) fn ips(text: &str) -> Vec<IpAddr> {
 }
 
 /// A workload whose container `main` has the addresses.
-pub(in crate::ovn::clients) fn workload(name: &str, told: &str) -> Value {
+pub(in crate::ovn::clients) fn workload(name: &str, db_ips: &str) -> Value {
     let env = json!([
         {"name": "A", "value": "a"},
-        {"name": OVN_DB_IPS, "value": super::super::list(&ips(told))},
+        {"name": OVN_DB_IPS, "value": super::super::list(&ips(db_ips))},
     ]);
     let template = json!({
         "metadata": {"labels": {"app": name}},
@@ -40,12 +40,12 @@ pub(in crate::ovn::clients) fn put(server: &FakeApiServer, kind: ClientKind, obj
     }
 }
 
-pub(in crate::ovn::clients) fn client(kind: ClientKind, name: &str, told: &str) -> OvnClient {
+pub(in crate::ovn::clients) fn client(kind: ClientKind, name: &str, db_ips: &str) -> OvnClient {
     OvnClient {
         kind,
         name: name.to_owned(),
         container: "main".to_owned(),
-        addresses: ips(told),
+        addresses: ips(db_ips),
         on_delete: false,
         namespace: OvnNamespace::default(),
         per_member: false,

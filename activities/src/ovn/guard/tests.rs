@@ -188,7 +188,7 @@ fn removed_server_blocks_nothing_and_may_be_cleaned_up() {
     // A removed server's pod keeps running without serving; that does not affect the members.
     let mut answers = answers(&[L, F]);
     answers.push(StatusResponse {
-        said: PodReport::NotServed,
+        report: PodReport::NotServed,
         pod: "rest".to_owned(),
         address: Some(address(9)),
         runs: true,

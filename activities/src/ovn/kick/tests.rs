@@ -38,7 +38,7 @@ fn after(member: u8) -> Vec<StatusResponse> {
                 .retain(|link| link.server != short(member));
         });
     }
-    answers[usize::from(member) - 1].said = PodReport::NotServed;
+    answers[usize::from(member) - 1].report = PodReport::NotServed;
     answers
 }
 
@@ -264,7 +264,7 @@ fn kick_outcome_considers_every_server() {
     );
     let late = |all: &mut Vec<StatusResponse>| {
         let listed = answers(&HEALTHY).remove(0);
-        let PodReport::Status(listed, _) = listed.said else {
+        let PodReport::Status(listed, _) = listed.report else {
             panic!("it says nothing")
         };
         edit(all, 2, |status| {

@@ -78,7 +78,7 @@ fn reports_why_members_do_not_agree() {
         known.troubles
     );
     // A removed server's pod keeps running for a while.
-    two[2].said = PodReport::NotServed;
+    two[2].report = PodReport::NotServed;
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
     assert!(
         !known.troubles.is_empty() && matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)),

@@ -13,7 +13,7 @@ const HEALTHY: [MemberFixture; 3] = [
 ];
 
 /// Modifies a healthy three-member cluster and returns its problems, one per line.
-fn told(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
+fn diagnose(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
     let mut answers = answers(&HEALTHY);
     change(&mut answers);
     let raft = Raft::of(Database::Northbound, &answers);
@@ -22,12 +22,13 @@ fn told(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
 }
 
 fn silent(answers: &mut [StatusResponse], member: u8) {
-    answers[usize::from(member) - 1].said = PodReport::Nothing("no answer within 10 s".to_owned());
+    answers[usize::from(member) - 1].report =
+        PodReport::Nothing("no answer within 10 s".to_owned());
 }
 
 #[test]
 fn healthy_raft_has_no_problems() {
-    let (raft, troubles) = told(|_| {});
+    let (raft, troubles) = diagnose(|_| {});
     assert_eq!(troubles, [""; 0]);
     assert!(raft.is_healthy());
     assert_eq!(
@@ -50,7 +51,7 @@ fn healthy_raft_has_no_problems() {
 #[test]
 fn reports_every_kind_of_raft_problem() {
     let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
-        let (raft, troubles) = told(|answers| change(answers));
+        let (raft, troubles) = diagnose(|answers| change(answers));
         assert_eq!(troubles, expect);
         assert!(!raft.is_healthy());
     };
@@ -66,7 +67,7 @@ fn reports_every_kind_of_raft_problem() {
         &["172.18.0.5 (3333) does not answer: no pod of ovn-central is at tcp:[172.18.0.5]:6643"],
     );
     check(
-        &|answers| answers[2].said = PodReport::NotServed,
+        &|answers| answers[2].report = PodReport::NotServed,
         &[
             "172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the \
              database: it was removed, or can't read its file",
@@ -107,7 +108,7 @@ fn reports_every_kind_of_raft_problem() {
 }
 
 fn assert_problems(change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]) {
-    assert_eq!(told(|answers| change(answers)).1, expect);
+    assert_eq!(diagnose(|answers| change(answers)).1, expect);
 }
 
 #[test]
@@ -169,7 +170,7 @@ fn reports_contact_and_replication_problems() {
 fn reports_inconsistent_storage_and_copied_directories() {
     assert_problems(
         &|answers| {
-            let PodReport::Status(_, storage) = &mut answers[2].said else {
+            let PodReport::Status(_, storage) = &mut answers[2].report else {
                 panic!("it says nothing")
             };
             "status: inconsistent".clone_into(storage);
@@ -192,7 +193,7 @@ fn joining_or_leaving_server_is_a_pending_change() {
         address: raft_address(4),
         phase: ChangePhase::CatchUp,
     };
-    let (raft, troubles) = told(|answers| {
+    let (raft, troubles) = diagnose(|answers| {
         edit(answers, 1, |status| status.changes.push(adding));
         let mut joiner = super::super::fixtures::answers(&[
             MemberFixture::Silent,
@@ -201,7 +202,7 @@ fn joining_or_leaving_server_is_a_pending_change() {
             MemberFixture::Following,
         ])
         .remove(3);
-        if let PodReport::Status(status, _) = &mut joiner.said {
+        if let PodReport::Status(status, _) = &mut joiner.report {
             status.membership = Membership::Joining {
                 remotes: vec![raft_address(1)],
             };
@@ -324,7 +325,7 @@ fn leader_needs_a_majority() {
 #[test]
 fn reports_server_with_a_different_member_list() {
     let (raft, troubles) =
-        told(|answers| edit(answers, 3, |status| drop(status.servers.remove(1))));
+        diagnose(|answers| edit(answers, 3, |status| drop(status.servers.remove(1))));
     let all = "1111 at tcp:[172.18.0.3]:6643, 2222 at tcp:[172.18.0.4]:6643, 3333 at \
          tcp:[172.18.0.5]:6643";
     let two = "1111 at tcp:[172.18.0.3]:6643, 3333 at tcp:[172.18.0.5]:6643";
@@ -342,7 +343,7 @@ fn reports_server_with_a_different_member_list() {
 /// Catches: members are matched by address alone.
 #[test]
 fn a_server_is_known_by_address_and_id() {
-    let (raft, troubles) = told(|answers| edit(answers, 3, |status| status.server = id(9)));
+    let (raft, troubles) = diagnose(|answers| edit(answers, 3, |status| status.server = id(9)));
     let listed = raft
         .voters()
         .find(|server| server.address == address(3))
@@ -367,10 +368,10 @@ fn merges_captures_from_real_servers() {
             pod: pod.to_owned(),
             address,
             runs: true,
-            said: PodReport::Status(Box::new(status), "status: ok\n".to_owned()),
+            report: PodReport::Status(Box::new(status), "status: ok\n".to_owned()),
         }
     };
-    let told = |texts: &[&str]| {
+    let diagnose = |texts: &[&str]| {
         let answers: Vec<StatusResponse> = texts
             .iter()
             .enumerate()
@@ -381,7 +382,7 @@ fn merges_captures_from_real_servers() {
         (raft.describe(), troubles)
     };
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464";
-    let (words, troubles) = told(&[
+    let (words, troubles) = diagnose(&[
         include_str!("../captures/leader.txt"),
         include_str!("../captures/follower.txt"),
     ]);
@@ -393,7 +394,7 @@ fn merges_captures_from_real_servers() {
         format!("{id}, term 1: 127.0.0.11 (e222) leads, 127.0.0.12 (aa4b) follows, {silent}")
     );
     assert_eq!(troubles, [third]);
-    let (words, troubles) = told(&[include_str!("../captures/leader-lost-quorum.txt")]);
+    let (words, troubles) = diagnose(&[include_str!("../captures/leader-lost-quorum.txt")]);
     let lost = "127.0.0.11 (e222) reports that it has lost its connection to the cluster";
     let other =
         "127.0.0.12 (aa4b) does not answer: no pod of ovn-central is at tcp:127.0.0.12:6643";

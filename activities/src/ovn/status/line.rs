@@ -12,7 +12,7 @@ use super::{
 /// A line with its number.
 pub(super) struct RaftStatusLine<'a> {
     pub(super) number: usize,
-    pub(super) said: &'a str,
+    pub(super) content: &'a str,
 }
 
 type Parsed<T> = Result<T, StatusError>;
@@ -21,7 +21,7 @@ impl RaftStatusLine<'_> {
     pub(super) fn unknown(&self) -> StatusError {
         StatusError::UnknownLine {
             line: self.number,
-            text: short(self.said),
+            text: short(self.content),
         }
     }
 
@@ -193,7 +193,7 @@ impl RaftStatusLine<'_> {
     }
 
     pub(super) fn server(&self) -> Parsed<RaftPeer> {
-        let (id, address, mut rest) = self.named(self.said)?;
+        let (id, address, mut rest) = self.named(self.content)?;
         let mut server = RaftPeer {
             id: id.to_owned(),
             address: address.to_owned(),

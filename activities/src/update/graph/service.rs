@@ -283,9 +283,13 @@ async fn exchange(
 
 /// The service gives the reason in the `value` field.
 fn refusal(answer: &HttpResponse) -> String {
-    let said = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
-    let said = said.and_then(|said| said["value"].as_str().map(|text| format!(": {text}")));
-    format!("it answered {}{}", answer.status, said.unwrap_or_default())
+    let detail = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
+    let detail = detail.and_then(|detail| detail["value"].as_str().map(|text| format!(": {text}")));
+    format!(
+        "it answered {}{}",
+        answer.status,
+        detail.unwrap_or_default()
+    )
 }
 
 #[cfg(test)]

@@ -410,11 +410,11 @@ mod tests {
     #[test]
     fn each_obstacle_is_named() {
         let check = |output: &str, expect: &str| {
-            let said = match HostSurvey::parse(output).host_of(&"w-1".into(), "c", false) {
+            let outcome = match HostSurvey::parse(output).host_of(&"w-1".into(), "c", false) {
                 Ok(host) => format!("{:?}", host.unprepared(Minor::new(4, 18))),
                 Err(why) => why,
             };
-            assert!(said.contains(expect), "{said}");
+            assert!(outcome.contains(expect), "{outcome}");
         };
         check(FIT, "[]");
         check("", "calls itself w-1");

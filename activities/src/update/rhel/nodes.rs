@@ -422,8 +422,8 @@ mod tests {
     fn the_playbook_starts_only_at_the_right_moment() {
         let check = |edit: &dyn Fn(&mut Snapshot), expect: &str| {
             let objection = surroundings(edit).objection("windlass/us");
-            let said = objection.map_or("none".to_owned(), |it| it.message);
-            assert!(said.contains(expect), "{said}");
+            let outcome = objection.map_or("none".to_owned(), |it| it.message);
+            assert!(outcome.contains(expect), "{outcome}");
         };
         let pause = |it: &mut Snapshot| pool(it, "worker", |pool| pool.spec.paused = true);
         let cordon = |it: &mut Snapshot, owner: &str| {

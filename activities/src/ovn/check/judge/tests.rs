@@ -16,7 +16,7 @@ fn observation(states: &[MemberFixture]) -> CentralObservation {
     let raft = |database: Database| {
         let mut answers = answers(states);
         for answer in &mut answers {
-            if let super::super::super::raft::PodReport::Status(status, _) = &mut answer.said {
+            if let super::super::super::raft::PodReport::Status(status, _) = &mut answer.report {
                 database.schema().clone_into(&mut status.database);
             }
         }

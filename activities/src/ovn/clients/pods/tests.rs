@@ -12,8 +12,8 @@ use crate::ovn::clients::AwaitClient;
 
 const PODS: &str = "/api/v1/namespaces/kube-system/pods";
 
-fn pod(node: &str, uid: &str, told: &str, ready: bool) -> Pod {
-    let template = workload("ovs-ovn", told)["spec"]["template"].clone();
+fn pod(node: &str, uid: &str, db_ips: &str, ready: bool) -> Pod {
+    let template = workload("ovs-ovn", db_ips)["spec"]["template"].clone();
     let ready = if ready { "True" } else { "False" };
     let mut spec = template["spec"].clone();
     spec["nodeName"] = json!(node);
@@ -177,13 +177,13 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         let server = server("OnDelete");
         meddle(&server);
         let cluster = server.cluster().await;
-        let (cx, said) = attempt(&cluster);
+        let (cx, progress) = attempt(&cluster);
         let error = restart("worker-0").run(cx).await.unwrap_err();
         assert_eq!(
             (error.kind, error.code.as_str()),
             (FailureKind::Transient, "restart-limit")
         );
-        assert_eq!(said.lock().unwrap().as_slice(), [expect]);
+        assert_eq!(progress.lock().unwrap().as_slice(), [expect]);
         assert!(server.writes().is_empty());
     };
     let alone = "pod ovs-worker-0-old on worker-0 is left alone while";
@@ -248,7 +248,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
         client: set(),
         addresses: ips("1,2,3"),
     };
-    let (cx, said) = attempt(&cluster);
+    let (cx, progress) = attempt(&cluster);
     let rolled = async {
         for (updated, node) in (1..).zip(["master-0", "master-1", "worker-0"]) {
             tokio::time::sleep(Duration::from_secs(10)).await;
@@ -264,7 +264,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
         "ovs-ovn: 3 pods with the new addresses are ready"
     );
     assert_eq!(
-        *said.lock().unwrap(),
+        *progress.lock().unwrap(),
         [
             "ovs-ovn: 0 of 3 pods are updated",
             "ovs-ovn: 1 of 3 pods are updated",

@@ -10,7 +10,7 @@ use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_grantin
 use windlass_cluster::{HostedName, lease};
 use windlass_runner::report::wrap::wrap;
 use windlass_runner::{Failure, IN_CLUSTER};
-use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS};
+use windlass_snapshot::{CaptureScope, CapturedKind, KINDS};
 use windlass_workflows::EUS_UPDATE;
 use windlass_workflows::roles::{self, Purpose};
 

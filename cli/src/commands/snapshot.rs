@@ -9,7 +9,7 @@ use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
 use windlass_runner::{Failure, FailureClass};
-use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS, SnapshotFile};
+use windlass_snapshot::{Capture, CaptureScope, CapturedKind, KINDS, check_essentials};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -36,7 +36,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
     let cluster = app.runner.connect(&access).await?;
     let clock = access.settings.clock;
-    let mut snapshot = SnapshotFile::new(env!("CARGO_PKG_VERSION"), cluster.time().to_datetime());
+    let mut snapshot = Capture::new(cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();
         match read_with_retries(&cluster, &clock, kept).await {
@@ -58,7 +58,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     }
     // The cluster's time is only known after a response.
     snapshot.taken = cluster.time().to_datetime();
-    snapshot.check().map_err(|what| {
+    check_essentials(&snapshot.objects).map_err(|what| {
         Failure::new(
             FailureClass::Failed,
             format!("the snapshot is unusable: {what}"),
@@ -76,7 +76,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-fn write(app: &App, snapshot: &SnapshotFile) -> Result<(), Failure> {
+fn write(app: &App, snapshot: &Capture) -> Result<(), Failure> {
     if app.ui.format == Format::Json {
         return app.ui.value(snapshot);
     }
@@ -92,7 +92,7 @@ fn write(app: &App, snapshot: &SnapshotFile) -> Result<(), Failure> {
 }
 
 /// Attempts per read. A restarting API server is back within 30 s.
-const LOOKS: u32 = 7;
+const ATTEMPTS: u32 = 7;
 
 /// Why a kind of object was not read.
 enum SnapshotReadError {
@@ -116,12 +116,12 @@ async fn read_with_retries(
     clock: &Arc<dyn Clock>,
     kept: &CapturedKind,
 ) -> Result<Vec<Value>, SnapshotReadError> {
-    for look in 1..LOOKS {
+    for attempt in 1..ATTEMPTS {
         match read(cluster, kept).await.map_err(SnapshotReadError::from) {
             Err(SnapshotReadError::Failed(error)) if error.kind == FailureKind::Transient => {
                 let pause = Duration::from_secs(error.retry_after_seconds.unwrap_or(1))
                     .min(Duration::from_secs(10))
-                    * look;
+                    * attempt;
                 clock.sleep_until(clock.now().plus(pause)).await;
             }
             outcome => return outcome,

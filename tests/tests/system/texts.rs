@@ -38,6 +38,7 @@ const SOURCES: [&str; 10] = [
     "runner/src",
     "server/src",
     "sim/src",
+    "snapshot/src",
     "workflows/src",
 ];
 

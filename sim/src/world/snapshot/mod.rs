@@ -1,12 +1,11 @@
 //! A real cluster's shape in a file: the data a rehearsal needs, and no secrets.
 
 mod build;
-mod keep;
 mod notes;
 mod settle;
 mod to_shape;
 
-pub use keep::{CaptureScope, CapturedKind, KINDS};
+pub use windlass_snapshot::{CaptureScope, CapturedKind, KINDS};
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,6 +16,7 @@ use serde_json::Value;
 use thiserror::Error;
 use windlass_input::InputError;
 use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS};
+use windlass_snapshot::{FORMAT, MARK, check_essentials};
 
 use super::graph::UpdateGraph;
 use super::json::{name, namespace, selects, text};
@@ -41,11 +41,6 @@ pub struct SnapshotFile {
     pub graph: Option<UpdateGraph>,
     pub objects: Vec<Value>,
 }
-
-/// The value of [`SnapshotFile::windlass`].
-pub const MARK: &str = "cluster-snapshot";
-/// The format of this build.
-pub const FORMAT: u32 = 1;
 
 /// Size in bytes from which parsing YAML is worth two threads.
 const LARGE: usize = 1 << 20;
@@ -171,23 +166,13 @@ impl SnapshotFile {
                 "its objects have {replicas} replicas, over the limit of {SNAPSHOT_OBJECTS}"
             ));
         }
-        let version = self
-            .one("ClusterVersion")
-            .ok_or("it has no ClusterVersion")?;
+        let version = check_essentials(&self.objects)?;
         let at = text(version, "/status/desired/version");
         super::graph::release(at).ok_or_else(|| {
             format!(
                 "status.desired.version of its ClusterVersion is {at:?}, which is not a release"
             )
         })?;
-        for pool in ["master", "worker"] {
-            if !self
-                .of("MachineConfigPool")
-                .any(|object| name(object) == pool)
-            {
-                return Err(format!("it has no MachineConfigPool {pool}"));
-            }
-        }
         let masters = self
             .nodes_by_pool()
             .into_iter()

@@ -2,8 +2,6 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::world::json::{name, text};
-
 /// A kind in a snapshot: its API location and retained fields.
 #[derive(Clone, Copy, Debug)]
 pub struct CapturedKind {
@@ -316,11 +314,11 @@ pub const KINDS: [CapturedKind; 24] = [
 impl CapturedKind {
     /// The kind of an object.
     pub fn of(object: &Value) -> Option<&'static Self> {
-        let version = text(object, "/apiVersion");
-        let kind = text(object, "/kind");
+        let version = &object["apiVersion"];
+        let kind = &object["kind"];
         KINDS
             .iter()
-            .find(|kept| kept.api_version == version && kept.kind == kind)
+            .find(|kept| *version == kept.api_version && *kind == kept.kind)
     }
 
     /// Trims an object to the kept fields; `None` if it can be omitted entirely.
@@ -331,7 +329,7 @@ impl CapturedKind {
         let mut trimmed = json!({
             "apiVersion": self.api_version,
             "kind": self.kind,
-            "metadata": { "name": name(object) },
+            "metadata": { "name": text(&object["metadata"]["name"]) },
         });
         let metadata = &object["metadata"];
         if let Some(namespace) = metadata["namespace"].as_str() {
@@ -376,16 +374,20 @@ impl CapturedKind {
     /// are not.
     fn matters(&self, object: &Value) -> bool {
         match self.kind {
-            "Pod" => !matches!(text(object, "/status/phase"), "Succeeded" | "Failed"),
+            "Pod" => !matches!(text(&object["status"]["phase"]), "Succeeded" | "Failed"),
             "ReplicaSet" => object["spec"]["replicas"].as_u64() != Some(0),
             "APIRequestCount" => {
-                !text(object, "/status/removedInRelease").is_empty()
+                !text(&object["status"]["removedInRelease"]).is_empty()
                     && object["status"]["requestCount"].as_u64() > Some(0)
             }
             "ClusterServiceVersion" => object["metadata"]["labels"]["olm.copiedFrom"].is_null(),
             _ => true,
         }
     }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
 }
 
 /// All labels are kept, because selectors use them.

@@ -79,11 +79,6 @@ impl App {
 }
 
 /// A runner that prints its events.
-pub(crate) fn new_runner(ui: &Ui, journal_dir: Option<PathBuf>) -> Runner {
-    runner_at(ui, journal_dir.map(JournalLocation::Folder))
-}
-
-/// Like [`new_runner`], for a journal of either kind.
 pub(crate) fn runner_at(ui: &Ui, location: Option<JournalLocation>) -> Runner {
     let ui = ui.clone();
     Runner::at(location, move |event| render::event::print(&ui, event))

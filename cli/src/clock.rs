@@ -12,8 +12,8 @@ use serde::Deserialize;
 use windlass_cluster::{Connection, Settings};
 use windlass_engine::{Clock, SystemClock, Timestamp};
 
-/// The name of the kubeconfig's extension.
-const EXTENSION: &str = windlass_sim::serve::CLOCK_EXTENSION;
+/// The kubeconfig extension that `windlass sim` writes. A build without the simulator reads it too.
+const EXTENSION: &str = "windlass.sim/clock";
 
 /// With this variable at 1, a simulated cluster's runs use real registries, vCenters and programs.
 const REAL_OUTSIDE: &str = "WINDLASS_SIM_REAL_OUTSIDE";

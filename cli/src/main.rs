@@ -14,7 +14,8 @@ mod live;
 mod output;
 mod procedure;
 mod render;
-mod simulation;
+#[cfg_attr(not(feature = "sim"), path = "sim/absent.rs")]
+mod sim;
 mod steer;
 
 use std::process::ExitCode;

@@ -24,7 +24,6 @@ mod plan;
 mod preflight;
 mod rbac;
 mod recover;
-mod rehearse;
 mod reject;
 mod repair;
 mod replay;
@@ -32,7 +31,6 @@ mod resume;
 mod retry;
 mod serve;
 mod set_timeout;
-mod sim;
 mod skip;
 mod snapshot;
 mod start;
@@ -46,6 +44,7 @@ use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::exit::Outcome;
+use crate::sim::{self, rehearse};
 
 /// The commands. `help.rs` groups them.
 #[derive(Subcommand)]
@@ -101,9 +100,11 @@ pub(crate) enum CliCommand {
     /// Set the timeout of a step
     SetTimeout(set_timeout::Args),
     /// Rehearse a workflow on a simulated cluster, in seconds
+    #[command(hide = !sim::IS_BUILT)]
     Rehearse(rehearse::Args),
     /// Serve a simulated cluster for practice with kubectl
-    Sim(sim::Args),
+    #[command(hide = !sim::IS_BUILT)]
+    Sim(sim::serve::Args),
     /// Export the cluster's layout (no secrets) for rehearsals
     Snapshot(snapshot::Args),
     /// Check that this version can continue every open run
@@ -185,7 +186,7 @@ impl CliCommand {
             Self::Replay(args) => replay::run(app, &args),
             Self::Import(args) => import::run(app, &args),
             Self::Journal(args) => journal::run(app, &args),
-            Self::Sim(args) => sim::run(app, &args).await,
+            Self::Sim(args) => sim::serve::run(app, &args).await,
             Self::Snapshot(args) => snapshot::run(app, &args).await,
             Self::Rbac(args) => rbac::run(app, &args),
             Self::Config(args) => config::run(app, &args),

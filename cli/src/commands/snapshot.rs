@@ -14,6 +14,7 @@ use windlass_snapshot::{Capture, CaptureScope, CapturedKind, KINDS, check_essent
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
+use crate::sim;
 
 /// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then windlass
 /// rehearse --from cluster.yaml eus-update --to 4.18
@@ -71,8 +72,11 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         snapshot.objects.len(),
         cluster.id()
     ));
-    app.ui
-        .info("next: windlass rehearse --from FILE eus-update");
+    app.ui.info(if sim::IS_BUILT {
+        "next: windlass rehearse --from FILE eus-update"
+    } else {
+        "next: take the file to a windlass that has the simulator"
+    });
     Ok(Exit::Done)
 }
 

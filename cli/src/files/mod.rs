@@ -2,7 +2,6 @@
 
 pub(crate) mod archive_file;
 pub(crate) mod damaged_keys;
-pub(crate) mod kubeconfig;
 pub(crate) mod plan_file;
 pub(crate) mod retention;
 pub(crate) mod text_file;

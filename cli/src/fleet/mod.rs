@@ -1,11 +1,10 @@
-//! Describing, planning and rehearsing a fleet.
+//! Describing and planning a fleet.
 
 mod example;
-mod file;
+pub(crate) mod file;
 mod keys;
 mod options;
 mod plan;
-mod rehearsal;
 pub(crate) mod render;
 mod schema;
 mod start;
@@ -17,7 +16,6 @@ mod yaml;
 pub(crate) use example::example;
 pub(crate) use file::FleetFile;
 pub(crate) use plan::FleetPlan;
-pub(crate) use rehearsal::{FleetRehearsalArgs, rehearse};
 pub(crate) use schema::schema;
 pub(crate) use subject::{CommandTarget, FleetArgs};
 pub(crate) use survey::discover;

@@ -167,6 +167,7 @@ impl<'a> LiveView<'a> {
 
     /// Virtual time: nothing to redraw between updates, and months of log would scroll by in
     /// seconds.
+    #[cfg(feature = "sim")]
     #[must_use]
     pub(crate) fn virtual_time(mut self) -> Self {
         self.ticks = false;

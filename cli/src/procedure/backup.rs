@@ -23,7 +23,7 @@ pub(crate) struct BackupArgs {
     etcd_backup_ssh: Option<String>,
     /// In a rehearsal, backups stay beside its journal and nothing is uploaded.
     #[arg(skip)]
-    pub(super) simulated: bool,
+    pub(crate) simulated: bool,
 }
 
 impl BackupArgs {

@@ -12,25 +12,23 @@ use super::accept::AcceptArgs;
 use super::extras::ExtrasArgs;
 use crate::args::calendar::CalendarArgs;
 
-/// What the change of one member is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralArgs {
     /// The node's name; for a member whose node is gone, its address
     #[arg(long, value_name = "NODE")]
-    pub(super) node: Option<String>,
+    pub(crate) node: Option<String>,
     #[command(flatten)]
     settings: CentralSettingsArgs,
 }
 
-/// What the exchange of a member is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralReplaceArgs {
     /// The node that leaves; for a member whose node is gone, its address
     #[arg(long, value_name = "NODE")]
-    pub(super) node: Option<String>,
+    pub(crate) node: Option<String>,
     /// The node that joins; it may be the one that leaves, which then starts with empty databases
     #[arg(long, value_name = "NODE")]
-    pub(super) with: Option<String>,
+    pub(crate) with: Option<String>,
     /// Add the new member before removing the old one: never fewer than three members, but not the
     /// vendor's order
     #[arg(long)]
@@ -39,7 +37,6 @@ pub(crate) struct CentralReplaceArgs {
     settings: CentralSettingsArgs,
 }
 
-/// What is settled besides.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralSettingsArgs {
     /// How to reach the disks of nodes: `pod` for a short-lived pod, or ssh:USER

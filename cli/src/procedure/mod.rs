@@ -18,10 +18,7 @@ mod words;
 
 use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
-use hosted::HostedProcedure;
 use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
-use plain::PlainProcedure;
-use settings::UpdateSettingsArgs;
 use windlass_activities::parse;
 use windlass_activities::registry::Image;
 use windlass_activities::update::target::Wanted;
@@ -30,10 +27,6 @@ use windlass_runner::{
     ClusterAccess, ClusterStanding, EarlierFleet, Failure, MemberStanding, Planner, PreparedRun,
     Runner, WorkflowInput,
 };
-use windlass_sim::ClusterShape;
-use windlass_sim::graph::Release;
-use windlass_sim::registry::{eus_path, newest_patch};
-use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::plan::Outline;
@@ -43,6 +36,9 @@ use windlass_workflows::{
 };
 
 pub(crate) use hooks::read_hooks;
+pub(crate) use hosted::HostedProcedure;
+pub(crate) use plain::PlainProcedure;
+pub(crate) use settings::UpdateSettingsArgs;
 pub(crate) use words::typed;
 
 /// The workflows.
@@ -92,16 +88,15 @@ impl ManualProcedure {
     }
 }
 
-/// What an EUS-to-EUS update is told.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct EusUpdateArgs {
     /// Target minor release, the next EUS release after the current one, e.g. 4.18
     #[arg(long, value_name = "MINOR")]
-    to: Option<String>,
+    pub(crate) to: Option<String>,
     /// The release of a hop by digest, for clusters without an update service:
     /// registry/repository@sha256:…; once for each hop
     #[arg(long, value_name = "IMAGE", conflicts_with = "channel")]
-    to_image: Vec<String>,
+    pub(crate) to_image: Vec<String>,
     /// The update channel [default: eus-MINOR]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -109,19 +104,18 @@ pub(crate) struct EusUpdateArgs {
     #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
-    settings: UpdateSettingsArgs,
+    pub(crate) settings: UpdateSettingsArgs,
 }
 
-/// What a cluster update is told.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClusterUpdateArgs {
     /// Target release: a version, or `latest` for the newest that the channel recommends
     #[arg(long, value_name = "VERSION", conflicts_with = "to_image")]
-    to: Option<String>,
+    pub(crate) to: Option<String>,
     /// Target release by digest, for clusters without an update service:
     /// registry/repository@sha256:…
     #[arg(long, value_name = "IMAGE")]
-    to_image: Option<String>,
+    pub(crate) to_image: Option<String>,
     /// The update channel [default: the cluster's current one]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -129,7 +123,7 @@ pub(crate) struct ClusterUpdateArgs {
     #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
-    settings: UpdateSettingsArgs,
+    pub(crate) settings: UpdateSettingsArgs,
 }
 
 impl Procedure {
@@ -146,45 +140,6 @@ impl Procedure {
             Self::KuryrToOvn(_) => KURYR_TO_OVN,
             Self::Plain(plain) => plain.args().name(),
             Self::Hosted(hosted) => hosted.args().name(),
-        }
-    }
-
-    /// Fills in rehearsal defaults and prevents requests outside the simulated cluster.
-    pub(crate) fn for_cluster_at(&mut self, shape: &ClusterShape) {
-        let version = &shape.version;
-        let by_digest = (shape.add_ons.mirror.as_ref()).is_some_and(|it| !it.update_service);
-        match self {
-            Self::EusUpdate(args) => {
-                args.settings.simulated = true;
-                args.settings.backup.simulated = true;
-                if let (None, Ok(here)) = (&args.to, parse::minor(version)) {
-                    args.to = Some(here.next_eus().to_string());
-                }
-                if by_digest && args.to_image.is_empty() {
-                    args.to_image = eus_path(shape).iter().map(Release::image).collect();
-                }
-            }
-            Self::ClusterUpdate(args) => {
-                args.settings.simulated = true;
-                args.settings.backup.simulated = true;
-                if by_digest && args.to.is_none() && args.to_image.is_none() {
-                    args.to_image = newest_patch(shape).as_ref().map(Release::image);
-                }
-                if args.to_image.is_none() {
-                    args.to.get_or_insert_with(|| LATEST.to_owned());
-                }
-            }
-            Self::OvnCentralRemove(args) => _ = args.node.get_or_insert_with(|| LEAVES.to_owned()),
-            Self::OvnCentralAdd(args) => _ = args.node.get_or_insert_with(|| JOINS.to_owned()),
-            Self::OvnCentralReplace(args) => {
-                args.node.get_or_insert_with(|| LEAVES.to_owned());
-                args.with.get_or_insert_with(|| JOINS.to_owned());
-            }
-            Self::Plain(plain) => plain.args_mut().rehearsal_defaults(version),
-            Self::Hosted(hosted) => hosted.args_mut().rehearsal_defaults(),
-            Self::SdnToOvn(to_ovn) => to_ovn.args.common.backup.simulated = true,
-            Self::OvnToSdn(to_sdn) => to_sdn.args.common.backup.simulated = true,
-            Self::KuryrToOvn(args) => args.to_ovn.common.backup.simulated = true,
         }
     }
 
@@ -226,41 +181,6 @@ impl Procedure {
         }
     }
 
-    /// Adapts a simulated cluster to this workflow.
-    pub(crate) fn adapt(&self, shape: &mut ClusterShape) {
-        match self {
-            Self::OvnCentralRemove(_) | Self::OvnCentralAdd(_) | Self::OvnCentralReplace(_) => {
-                shape.kube_ovn.get_or_insert_default();
-            }
-            Self::SdnToOvn(args) => {
-                shape.network = NetworkPlugin::Sdn;
-                adapt_network(shape, args.args.needs_openstack());
-            }
-            Self::OvnToSdn(args) => adapt_network(shape, args.args.needs_openstack()),
-            Self::KuryrToOvn(_) => {
-                shape.network = NetworkPlugin::Kuryr;
-                shape.use_kuryr();
-            }
-            Self::Plain(plain) => plain.args().adapt(shape),
-            Self::Hosted(hosted) => {
-                shape.hosted.get_or_insert_default();
-                hosted.args().adapt(shape);
-            }
-            Self::EusUpdate(args) => args.settings.ride.adapt(shape),
-            Self::ClusterUpdate(args) => args.settings.ride.adapt(shape),
-        }
-    }
-}
-
-/// Rehearsals include egress on networks that support it.
-fn adapt_network(shape: &mut ClusterShape, needs_openstack: bool) {
-    shape.egress = true;
-    if needs_openstack {
-        shape.platform = Platform::OpenStack;
-    }
-}
-
-impl Procedure {
     /// The plan of what is left to do, unless the cluster is at the target.
     pub(crate) async fn standing(&self, planner: &Planner) -> Result<ClusterStanding, Failure> {
         let standing = planner
@@ -292,17 +212,6 @@ impl Procedure {
             self.refuse_other_release(&prepared.outline)?;
         }
         Ok(standing)
-    }
-
-    /// Its hooks take their time, and do nothing.
-    pub(crate) async fn prepare_rehearsal(
-        &self,
-        planner: &Planner,
-    ) -> Result<PreparedRun, Failure> {
-        let mut input = self.input()?;
-        let hooks = &mut input.extras_mut().hooks;
-        hooks.is_rehearsal = !hooks.is_empty();
-        self.prepare_input(planner, input).await
     }
 
     pub(crate) async fn prepare_input(
@@ -341,12 +250,6 @@ impl Procedure {
     }
 }
 
-/// The member that leaves in a rehearsal.
-const LEAVES: &str = "control-plane-2";
-
-/// The node that joins in a rehearsal.
-const JOINS: &str = "worker-0";
-
 /// Parses a number of days: `60`, `60d`, `8 weeks`.
 fn days(text: &str) -> Result<u32, String> {
     let days = text
@@ -359,17 +262,17 @@ fn days(text: &str) -> Result<u32, String> {
 }
 
 /// Keyword for the newest release.
-const LATEST: &str = "latest";
+pub(crate) const LATEST: &str = "latest";
 
 impl EusUpdateArgs {
     fn input(&self) -> Result<EusUpdate, Failure> {
-        let asked = self.to.as_ref().ok_or_else(|| {
+        let typed = self.to.as_ref().ok_or_else(|| {
             Failure::usage(
                 "eus-update needs the target minor release",
                 "add --to, for instance: --to 4.18",
             )
         })?;
-        let target = parse::minor(asked)
+        let target = parse::minor(typed)
             .map_err(|error| Failure::usage(error, "write it as in: --to 4.18"))?;
         let channel = self
             .channel

@@ -34,7 +34,7 @@ pub(crate) struct OrLive<A: clap::Args> {
     #[arg(long, conflicts_with_all = ["cluster_network", "reboot_by", "reboot_interval"])]
     live: bool,
     #[command(flatten)]
-    pub(super) args: A,
+    pub(crate) args: A,
 }
 
 impl<A: clap::Args> OrLive<A> {
@@ -56,7 +56,6 @@ impl<A: clap::Args> OrLive<A> {
     }
 }
 
-/// What a migration to OVN-Kubernetes is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToOvnArgs {
     /// MTU of the pods in bytes, 100 less than the smallest MTU of the nodes [default: chosen by
@@ -76,10 +75,9 @@ pub(crate) struct ToOvnArgs {
     #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
     leave_behind: Vec<String>,
     #[command(flatten)]
-    pub(super) common: CommonArgs,
+    pub(crate) common: CommonArgs,
 }
 
-/// What a migration back to OpenShift SDN is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToSdnArgs {
     /// MTU of the pods in bytes, 50 less than the smallest MTU of the nodes [default: chosen by the
@@ -93,21 +91,19 @@ pub(crate) struct ToSdnArgs {
     #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
     leave_behind: Vec<String>,
     #[command(flatten)]
-    pub(super) common: CommonArgs,
+    pub(crate) common: CommonArgs,
 }
 
-/// What a migration from Kuryr is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct FromKuryrArgs {
     #[command(flatten)]
     os_cloud: CloudArg,
     #[command(flatten)]
-    pub(super) to_ovn: ToOvnArgs,
+    pub(crate) to_ovn: ToOvnArgs,
 }
 
-/// What both are told.
 #[derive(clap::Args, Clone, Debug)]
-pub(super) struct CommonArgs {
+pub(crate) struct CommonArgs {
     /// New address ranges for the pods, each with the prefix length per node, e.g. 10.132.0.0/14:23
     #[arg(long, value_name = "CIDR:PREFIX,…", value_delimiter = ',')]
     cluster_network: Vec<String>,
@@ -132,7 +128,7 @@ pub(super) struct CommonArgs {
     #[command(flatten)]
     accept: AcceptArgs,
     #[command(flatten)]
-    pub(super) backup: BackupArgs,
+    pub(crate) backup: BackupArgs,
     #[command(flatten)]
     extras: ExtrasArgs,
     /// Whether it was started by hand.
@@ -148,7 +144,7 @@ pub(super) struct CommonArgs {
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ManualArgs {
     #[command(flatten)]
-    pub(super) common: CommonArgs,
+    pub(crate) common: CommonArgs,
 }
 
 /// The arguments of a migration from Kuryr that was started by hand.
@@ -207,11 +203,6 @@ impl ManualArgs {
 }
 
 impl ToOvnArgs {
-    /// Whether it is for clusters on OpenStack only.
-    pub(super) fn needs_openstack(&self) -> bool {
-        self.common.needs_openstack()
-    }
-
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
         let settings = OvnSettings {
             vxlan_port: None,
@@ -257,11 +248,6 @@ impl FromKuryrArgs {
 }
 
 impl ToSdnArgs {
-    /// Whether it is for clusters on OpenStack only.
-    pub(super) fn needs_openstack(&self) -> bool {
-        self.common.needs_openstack()
-    }
-
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
         let settings = OvnSettings {
             mtu: self.mtu,
@@ -350,10 +336,10 @@ impl CommonArgs {
 
     fn reboot_by(&self) -> Result<RebootMethod, Failure> {
         let text = self.reboot_by.as_str();
-        let (way, whose) = text
+        let (method, argument) = text
             .split_once(':')
-            .map_or((text, None), |(way, whose)| (way, Some(whose)));
-        match (way, whose) {
+            .map_or((text, None), |(method, argument)| (method, Some(argument)));
+        match (method, argument) {
             ("daemon", None) => Ok(RebootMethod::Daemon),
             ("ssh", None) => Ok(RebootMethod::Ssh {
                 user: RebootMethod::USER.to_owned(),
@@ -378,7 +364,7 @@ impl CommonArgs {
         }
     }
 
-    fn needs_openstack(&self) -> bool {
+    pub(crate) fn needs_openstack(&self) -> bool {
         matches!(self.reboot_by(), Ok(RebootMethod::OpenStack { .. }))
     }
 

@@ -11,22 +11,16 @@ pub(crate) struct RhelArgs {
     /// Run the vendor's playbook on the RHEL nodes, with this Ansible inventory [default: a gate
     /// asks you to run it]
     #[arg(long, value_name = "FILE")]
-    rhel_inventory: Option<PathBuf>,
+    pub(crate) rhel_inventory: Option<PathBuf>,
     /// Directory of openshift-ansible [default: /usr/share/ansible/openshift-ansible]
     #[arg(long, value_name = "DIR")]
     rhel_playbooks: Option<PathBuf>,
 }
 
 impl RhelArgs {
-    /// A rehearsal has no person to run the playbook, and the simulator takes any inventory.
-    pub(super) fn settings(&self, is_rehearsal: bool) -> Option<RhelSettings> {
-        let simulated = || is_rehearsal.then(|| "/simulated/hosts".to_owned());
+    pub(super) fn settings(&self) -> Option<RhelSettings> {
         let settings = RhelSettings {
-            inventory: self
-                .rhel_inventory
-                .as_deref()
-                .map(absolute)
-                .or_else(simulated),
+            inventory: self.rhel_inventory.as_deref().map(absolute),
             playbooks: self.rhel_playbooks.as_deref().map(absolute),
         };
         (settings != RhelSettings::default()).then_some(settings)

@@ -21,83 +21,81 @@ use super::extras::ExtrasArgs;
 use super::operators::OperatorArgs;
 use super::registry::RegistryArgs;
 use super::rhel::RhelArgs;
-use super::vsphere::RideArgs;
+use super::vsphere::UpdateHardwareArgs;
 use super::words::{absolute, listed};
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
-
-const TERMS: &str = "When and how";
 
 /// The settings of an update.
 #[derive(clap::Args, Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct UpdateSettingsArgs {
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     calendar: CalendarArgs,
     /// Longest expected control-plane update, instead of the estimate from history, e.g. 4h
-    #[arg(long, value_name = "DURATION", help_heading = TERMS)]
+    #[arg(long, value_name = "DURATION")]
     expect_hop: Option<String>,
     /// Longest expected time for a node to drain, reboot and return, e.g. 12m
-    #[arg(long, value_name = "DURATION", help_heading = TERMS)]
+    #[arg(long, value_name = "DURATION")]
     expect_node: Option<String>,
     /// Nodes of a pool that may be down at once, for this run only: worker=3, worker=10%; may be
     /// repeated
-    #[arg(long, value_name = "POOL=N", help_heading = TERMS)]
+    #[arg(long, value_name = "POOL=N")]
     max_unavailable: Vec<String>,
     /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
-    #[arg(long, value_name = "WAVES|FILE", help_heading = TERMS)]
+    #[arg(long, value_name = "WAVES|FILE")]
     canary: Option<String>,
     /// Health probes that must pass before each disruptive step: a YAML file of alerts, URLs and
     /// commands
-    #[arg(long, value_name = "FILE", help_heading = TERMS)]
+    #[arg(long, value_name = "FILE")]
     probes: Option<PathBuf>,
     /// Keep others from unpausing the pools, with an admission policy; takes effect from 4.17
-    #[arg(long, help_heading = TERMS)]
+    #[arg(long)]
     enforce_pause: bool,
     /// Accept a risk of a conditional update, by its name; may be repeated
-    #[arg(long, value_name = "RISK", help_heading = TERMS)]
+    #[arg(long, value_name = "RISK")]
     accept_risk: Vec<String>,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     accept: AcceptArgs,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     extras: ExtrasArgs,
     /// Use this update service instead of the cluster's own
-    #[arg(long, value_name = "URL", help_heading = TERMS)]
+    #[arg(long, value_name = "URL")]
     upstream: Option<String>,
     /// Read the update graph from this file instead of asking the update service; may be repeated,
     /// for several channels
-    #[arg(long, value_name = "FILE", help_heading = TERMS)]
+    #[arg(long, value_name = "FILE")]
     graph: Vec<PathBuf>,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     registry: RegistryArgs,
     /// Directory with the manifests of manually managed cloud credentials
-    #[arg(long, value_name = "DIR", help_heading = TERMS)]
+    #[arg(long, value_name = "DIR")]
     credentials_manifests: Option<PathBuf>,
     /// Let `oc` and `ccoctl` prepare cloud credentials, if they are installed
-    #[arg(long, help_heading = TERMS)]
+    #[arg(long)]
     credentials_commands: bool,
     /// Arguments for `ccoctl`, without the directory options: "aws create-iam-roles --name=prod"
-    #[arg(long, value_name = "ARGUMENTS", requires = "credentials_commands", help_heading = TERMS)]
+    #[arg(long, value_name = "ARGUMENTS", requires = "credentials_commands")]
     ccoctl: Option<String>,
     /// Stop after each hop so that this product can be updated; may be repeated; `none` for no stop
     /// [default: all installed ones]
-    #[arg(long, value_name = "PRODUCT", help_heading = TERMS)]
+    #[arg(long, value_name = "PRODUCT")]
     pause_for: Vec<String>,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     operators: OperatorArgs,
-    #[command(flatten, next_help_heading = TERMS)]
-    pub(super) backup: BackupArgs,
+    #[command(flatten)]
+    pub(crate) backup: BackupArgs,
     /// Pull the images of each release onto the nodes ahead of its window, where the cluster has
     /// PinnedImageSets
-    #[arg(long, help_heading = TERMS)]
+    #[arg(long)]
     prepull: bool,
-    #[command(flatten, next_help_heading = TERMS)]
-    rhel: RhelArgs,
-    #[command(flatten, next_help_heading = TERMS)]
-    pub(super) ride: RideArgs,
-    /// Whether the cluster is simulated: nothing outside of it is asked then.
+    #[command(flatten)]
+    pub(crate) rhel: RhelArgs,
+    #[command(flatten)]
+    pub(crate) hardware: UpdateHardwareArgs,
+    /// In a rehearsal, no probe leaves the simulated cluster.
     #[arg(skip)]
-    pub(super) simulated: bool,
+    pub(crate) simulated: bool,
 }
 
 impl UpdateSettingsArgs {
@@ -108,7 +106,7 @@ impl UpdateSettingsArgs {
 
     /// The settings given on the command line.
     pub(crate) fn settings(&self) -> Result<UpdateSettings, Failure> {
-        let probes = self.asked(
+        let probes = self.effective(
             self.probes
                 .as_deref()
                 .map(read_probes)
@@ -132,7 +130,7 @@ impl UpdateSettingsArgs {
             .collect();
         let canary = self.canary.as_deref().map(read_canary).transpose()?;
         let canary = canary.map(|spec| CanarySpec {
-            probes: self.asked(spec.probes.clone()),
+            probes: self.effective(spec.probes.clone()),
             ..spec
         });
         canary
@@ -167,13 +165,13 @@ impl UpdateSettingsArgs {
             operators: self.operators.settings()?,
             etcd_backup: self.backup.settings()?,
             prepull: self.prepull,
-            rhel: self.rhel.settings(self.simulated),
-            vsphere_hardware: self.ride.goal(self.simulated)?,
+            rhel: self.rhel.settings(),
+            vsphere_hardware: self.hardware.goal()?,
             max_unavailable: pool_sizes(&self.max_unavailable)?,
         })
     }
 
-    fn asked(&self, probes: HealthProbes) -> HealthProbes {
+    fn effective(&self, probes: HealthProbes) -> HealthProbes {
         if self.simulated {
             rehearsal_probes(probes)
         } else {

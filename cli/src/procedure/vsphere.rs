@@ -2,7 +2,6 @@
 
 use windlass_activities::vsphere::{HardwareGoal, VcenterName};
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 
 use super::words::listed;
 
@@ -14,15 +13,10 @@ pub(crate) struct VcenterArgs {
     /// The vCenter of the nodes, which gets the login in GOVC_USERNAME and GOVC_PASSWORD; may be
     /// repeated [default: the one in GOVC_URL]
     #[arg(long, value_name = "HOST")]
-    vcenter: Vec<String>,
+    pub(crate) vcenter: Vec<String>,
 }
 
 impl VcenterArgs {
-    /// A rehearsal has one vCenter, whichever the user has.
-    pub(super) fn rehearse(&mut self) {
-        self.vcenter = vec![windlass_sim::vsphere::SERVER.to_owned()];
-    }
-
     pub(super) fn goal(&self, version: &str) -> Result<HardwareGoal, Failure> {
         let number = version.trim();
         let number = number.strip_prefix("vmx-").unwrap_or(number).parse().ok();
@@ -52,33 +46,23 @@ impl VcenterArgs {
 
 /// The same for an update.
 #[derive(clap::Args, Clone, Debug, Default)]
-pub(crate) struct RideArgs {
+pub(crate) struct UpdateHardwareArgs {
     /// On vSphere, have the update's reboots upgrade the nodes' VMs to this hardware version
     #[arg(long, value_name = "VERSION")]
-    vsphere_hardware: Option<String>,
+    pub(crate) vsphere_hardware: Option<String>,
     #[command(flatten)]
-    vcenters: VcenterArgs,
+    pub(crate) vcenters: VcenterArgs,
 }
 
-impl RideArgs {
-    pub(super) fn goal(&self, is_rehearsal: bool) -> Result<Option<HardwareGoal>, Failure> {
-        let mut vcenters = self.vcenters.clone();
+impl UpdateHardwareArgs {
+    pub(super) fn goal(&self) -> Result<Option<HardwareGoal>, Failure> {
         let Some(version) = &self.vsphere_hardware else {
-            if vcenters.vcenter.is_empty() {
+            if self.vcenters.vcenter.is_empty() {
                 return Ok(None);
             }
             let message = "--vcenter has no use without a hardware version";
             return Err(Failure::usage(message, "add --vsphere-hardware 19"));
         };
-        if is_rehearsal {
-            vcenters.rehearse();
-        }
-        vcenters.goal(version).map(Some)
-    }
-
-    pub(super) fn adapt(&self, shape: &mut ClusterShape) {
-        if self.vsphere_hardware.is_some() {
-            shape.use_vsphere();
-        }
+        self.vcenters.goal(version).map(Some)
     }
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use windlass_runner::Failure;
 use windlass_runner::report::format::parse_duration;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::backup::HostedBackup;
 
@@ -19,7 +18,7 @@ pub(crate) struct HostedBackupArgs {
     #[arg(long, conflicts_with = "keep")]
     etcd_only: bool,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedBackupArgs {
@@ -37,13 +36,5 @@ impl HostedArgs for HostedBackupArgs {
             keep_seconds: self.keep.as_secs(),
             etcd_only: self.etcd_only,
         })
-    }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        shape.hosted.get_or_insert_default();
     }
 }

@@ -1,32 +1,21 @@
 //! Arguments of `hosted-config`.
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::config::HostedConfig;
 
 use super::rollout::RolloutArgs;
 use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
-/// What a rehearsal changes unless it is told.
-const EXAMPLE: &str = "\
-apiVersion: machineconfiguration.openshift.io/v1
-kind: KubeletConfig
-metadata: {name: max-pods}
-spec: {kubeletConfig: {maxPods: 500}}
----
-kind: HostedCluster
-spec:
-  configuration:
-    image: {registrySources: {blockedRegistries: [untrusted.example.com]}}
-";
-
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedConfigArgs {
     #[command(flatten)]
-    rollout: RolloutArgs,
+    pub(crate) rollout: RolloutArgs,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
+    /// The manifests of a rehearsal that names no change.
+    #[arg(skip)]
+    pub(crate) default_changes: Option<&'static str>,
 }
 
 impl HostedArgs for HostedConfigArgs {
@@ -42,10 +31,10 @@ impl HostedArgs for HostedConfigArgs {
         let rollout = &self.rollout;
         let mut changes = rollout.changes()?;
         let next = "add --changes FILE with the manifests, or --remove-config NAME";
-        if changes.is_empty() && rollout.simulated {
-            (changes.read(EXAMPLE)).map_err(|why| Failure::usage(why, next))?;
-        } else if changes.is_empty() {
-            return Err(Failure::usage("hosted-config needs a change", next));
+        if changes.is_empty() {
+            let missing = || Failure::usage("hosted-config needs a change", next);
+            let yaml = self.default_changes.ok_or_else(missing)?;
+            (changes.read(yaml)).map_err(|why| Failure::usage(why, next))?;
         }
         HostedOptions::of(&HostedConfig {
             settings,
@@ -56,11 +45,4 @@ impl HostedArgs for HostedConfigArgs {
             node_time: rollout.node_time(),
         })
     }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-        self.rollout.simulated = true;
-    }
-
-    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -1,23 +1,18 @@
 //! Arguments of `hosted-etcd-replace`.
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
-use windlass_sim::hosted::etcd::{EtcdRecovery, EtcdState};
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::etcd_replace::HostedEtcdReplace;
 
 use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 
-/// The member that the simulator breaks.
-const SIMULATED_BROKEN: &str = "etcd-2";
-
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedEtcdReplaceArgs {
     /// The member to replace, named as its pod
     #[arg(long, value_name = "etcd-N", value_parser = ["etcd-0", "etcd-1", "etcd-2"])]
-    member: Option<String>,
+    pub(crate) member: Option<String>,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedEtcdReplaceArgs {
@@ -37,19 +32,5 @@ impl HostedArgs for HostedEtcdReplaceArgs {
             )
         })?;
         HostedOptions::of(&HostedEtcdReplace { settings, member })
-    }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-        self.member
-            .get_or_insert_with(|| SIMULATED_BROKEN.to_owned());
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        let etcd = &mut self.settings.rehearsed(shape).etcd;
-        if etcd.state == EtcdState::Healthy && self.member.as_deref() == Some(SIMULATED_BROKEN) {
-            etcd.state = EtcdState::MemberBroken;
-            etcd.recovery = EtcdRecovery::Failing;
-        }
     }
 }

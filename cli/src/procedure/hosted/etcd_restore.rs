@@ -3,8 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
-use windlass_sim::hosted::etcd::EtcdState;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::etcd_restore::HostedEtcdRestore;
 
@@ -16,7 +14,7 @@ pub(crate) struct HostedEtcdRestoreArgs {
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedEtcdRestoreArgs {
@@ -31,17 +29,6 @@ impl HostedArgs for HostedEtcdRestoreArgs {
     fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         let from = self.from.as_deref().map(absolute).transpose()?;
         HostedOptions::of(&HostedEtcdRestore { settings, from })
-    }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        let cluster = self.settings.rehearsed(shape);
-        if cluster.etcd.state == EtcdState::Healthy && !cluster.single_replica {
-            cluster.etcd.state = EtcdState::QuorumLost;
-        }
     }
 }
 

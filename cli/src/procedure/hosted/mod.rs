@@ -42,21 +42,7 @@ pub(crate) enum HostedProcedure {
 }
 
 impl HostedProcedure {
-    pub(super) fn args(&self) -> &dyn HostedArgs {
-        match self {
-            Self::HostedUpdate(args) => args,
-            Self::HostedConfig(args) => args,
-            Self::HostedRestart(args) => args,
-            Self::HostedPoolReplace(args) => args,
-            Self::HostedEtcdReplace(args) => args,
-            Self::HostedEtcdRestore(args) => args,
-            Self::HostedBackup(args) => args,
-            Self::HostedRestore(args) => args,
-            Self::HostedMove(args) => args,
-        }
-    }
-
-    pub(super) fn args_mut(&mut self) -> &mut dyn HostedArgs {
+    pub(crate) fn args(&self) -> &dyn HostedArgs {
         match self {
             Self::HostedUpdate(args) => args,
             Self::HostedConfig(args) => args,

@@ -5,7 +5,6 @@ use std::num::NonZeroUsize;
 use serde_json::Value;
 use windlass_activities::hosted::replace::{PoolChanges, successor_name};
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::pool_replace::HostedPoolReplace;
 
@@ -15,13 +14,13 @@ use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 pub(crate) struct HostedPoolReplaceArgs {
     /// The node pool to replace
     #[arg(long, value_name = "POOL", value_parser = pool_name)]
-    pool: Option<String>,
+    pub(crate) pool: Option<String>,
     /// The new pool's name [default: POOL-2, or the next number]
     #[arg(long, value_name = "NAME", value_parser = pool_name)]
     name: Option<String>,
     /// How the new pool's nodes are updated
     #[arg(long, value_name = "TYPE", value_parser = ["Replace", "InPlace"])]
-    upgrade_type: Option<String>,
+    pub(crate) upgrade_type: Option<String>,
     /// The new pool's processor architecture
     #[arg(long, value_name = "ARCH", value_parser = ["amd64", "arm64", "ppc64le", "s390x"])]
     arch: Option<String>,
@@ -36,7 +35,7 @@ pub(crate) struct HostedPoolReplaceArgs {
     #[arg(long, value_name = "NODES", default_value = "1")]
     wave_size: NonZeroUsize,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 /// The name goes into request paths and suggested commands.
@@ -63,7 +62,7 @@ fn change(text: &str) -> Result<(String, Value), String> {
 }
 
 impl HostedPoolReplaceArgs {
-    fn changes(&self) -> PoolChanges {
+    pub(crate) fn changes(&self) -> PoolChanges {
         let named = [
             ("management.upgradeType", &self.upgrade_type),
             ("arch", &self.arch),
@@ -108,14 +107,4 @@ impl HostedArgs for HostedPoolReplaceArgs {
             wave_size: self.wave_size,
         })
     }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("web");
-        self.pool.get_or_insert_with(|| "web-a".to_owned());
-        if self.changes().0.is_empty() {
-            self.upgrade_type = Some("InPlace".to_owned());
-        }
-    }
-
-    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -1,7 +1,6 @@
 //! Arguments of `hosted-move`.
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::relocate::HostedMove;
 
@@ -11,9 +10,9 @@ use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 pub(crate) struct HostedMoveArgs {
     /// The kubeconfig context of the management cluster to move to
     #[arg(long, value_name = "CONTEXT")]
-    to_context: Option<String>,
+    pub(crate) to_context: Option<String>,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedMoveArgs {
@@ -36,14 +35,5 @@ impl HostedArgs for HostedMoveArgs {
             settings,
             to_context,
         })
-    }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-        self.to_context.get_or_insert_with(|| "target".to_owned());
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        shape.hosted.get_or_insert_default().second_management = true;
     }
 }

@@ -1,7 +1,6 @@
 //! Arguments of `hosted-restart`.
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::restart::HostedRestart;
 
@@ -10,7 +9,7 @@ use super::settings::{HostedArgs, HostedOptions, HostedSettingsArgs};
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedRestartArgs {
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedRestartArgs {
@@ -25,10 +24,4 @@ impl HostedArgs for HostedRestartArgs {
     fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure> {
         HostedOptions::of(&HostedRestart { settings })
     }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-    }
-
-    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use windlass_runner::Failure;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::restore::HostedRestore;
 
@@ -14,9 +13,9 @@ pub(crate) struct HostedRestoreArgs {
     /// The backup, as `oc -n openshift-adp get backups.velero.io` lists it
     #[arg(long, value_name = "BACKUP")]
     // `rehearse` has a global `--from FILE`, and clap needs both to have one type.
-    from: Option<PathBuf>,
+    pub(crate) from: Option<PathBuf>,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedRestoreArgs {
@@ -37,20 +36,5 @@ impl HostedArgs for HostedRestoreArgs {
         })?;
         let from = from.display().to_string();
         HostedOptions::of(&HostedRestore { settings, from })
-    }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-        self.from.get_or_insert_with(|| "nightly".into());
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        let hosted = shape.hosted.get_or_insert_default();
-        hosted.backup.nightly = true;
-        // The simulated backup is of shop, or else of the first hosted cluster.
-        if let Some(named) = self.settings.cluster_name().filter(|name| *name != "shop") {
-            hosted.clusters.retain(|cluster| cluster.name != "shop");
-            hosted.clusters.sort_by_key(|cluster| cluster.name != named);
-        }
     }
 }

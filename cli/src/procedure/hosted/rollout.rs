@@ -15,7 +15,7 @@ use crate::procedure::settings::{half_of, read_probes, rehearsal_probes};
 use crate::procedure::words::listed;
 
 #[derive(clap::Args, Clone, Debug)]
-pub(super) struct RolloutArgs {
+pub(crate) struct RolloutArgs {
     /// The node pools to roll: all (smallest first), none, or names in this order [default: all]
     #[arg(long, value_name = "all|none|POOL,…")]
     pools: Option<String>,
@@ -36,9 +36,9 @@ pub(super) struct RolloutArgs {
     /// Longest expected time for one node to be updated or replaced [default: by platform]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     expect_node: Option<Duration>,
-    /// Whether the cluster is simulated: nothing outside of it is asked then.
+    /// In a rehearsal, no probe leaves the simulated cluster.
     #[arg(skip)]
-    pub(super) simulated: bool,
+    pub(crate) simulated: bool,
 }
 
 impl RolloutArgs {

@@ -5,15 +5,11 @@ use windlass_activities::hosted::checks::HostedCheck;
 use windlass_cluster::HostedName;
 use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
-use windlass_sim::ClusterShape;
-use windlass_sim::hosted::HostedClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 
 use crate::args::calendar::CalendarArgs;
 use crate::procedure::accept::AcceptArgs;
 use crate::procedure::extras::ExtrasArgs;
-
-const TERMS: &str = "When and how";
 
 /// The arguments of one workflow on a hosted cluster.
 pub(crate) trait HostedArgs {
@@ -24,12 +20,6 @@ pub(crate) trait HostedArgs {
 
     /// The workflow's input.
     fn input(&self, settings: HostedSettings) -> Result<HostedOptions, Failure>;
-
-    /// Fills in what a rehearsal needs and the user left out.
-    fn rehearsal_defaults(&mut self);
-
-    /// Adapts a simulated management cluster to the workflow.
-    fn adapt(&self, shape: &mut ClusterShape);
 
     fn workflow_input(&self) -> Result<WorkflowInput, Failure> {
         let HostedOptions(input) = self.input(self.settings().settings()?)?;
@@ -56,32 +46,16 @@ impl HostedOptions {
 pub(crate) struct HostedSettingsArgs {
     /// The hosted cluster, as `oc get hostedclusters -A` lists it [default: the only one]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| HostedName::try_from(text.trim().to_owned()))]
-    cluster: Option<HostedName>,
-    #[command(flatten, next_help_heading = TERMS)]
+    pub(crate) cluster: Option<HostedName>,
+    #[command(flatten)]
     calendar: CalendarArgs,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     accept: AcceptArgs,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     extras: ExtrasArgs,
 }
 
 impl HostedSettingsArgs {
-    /// Chooses a simulated hosted cluster, unless the user named one.
-    pub(super) fn rehearse_on(&mut self, name: &str) {
-        self.cluster
-            .get_or_insert_with(|| HostedName::new("clusters", name));
-    }
-
-    /// The simulated hosted cluster of a rehearsal.
-    pub(super) fn rehearsed<'a>(&self, shape: &'a mut ClusterShape) -> &'a mut HostedClusterShape {
-        let name = self.cluster.as_ref().map_or("", |cluster| &cluster.name);
-        windlass_sim::hosted::shape::target(shape, name)
-    }
-
-    pub(super) fn cluster_name(&self) -> Option<&str> {
-        self.cluster.as_ref().map(|cluster| cluster.name.as_str())
-    }
-
     fn settings(&self) -> Result<HostedSettings, Failure> {
         Ok(HostedSettings {
             cluster: self.cluster.clone().unwrap_or_default(),

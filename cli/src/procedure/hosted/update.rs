@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use windlass_activities::hosted::update::{HostedPathQuery, HostedTarget};
 use windlass_activities::operators::MULTICLUSTER_ENGINE;
-use windlass_activities::update::release::Minor;
 use windlass_cluster::Channel;
 use windlass_runner::Failure;
 use windlass_runner::report::format::parse_duration;
-use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedSettings;
 use windlass_workflows::hosted::update::HostedUpdate;
 
@@ -24,7 +22,7 @@ use crate::procedure::words::{absolute, listed};
 pub(crate) struct HostedUpdateArgs {
     /// Target release: 4.18 for the newest that is recommended, or 4.18.9
     #[arg(long, value_name = "RELEASE", value_parser = |text: &str| HostedTarget::try_from(text.to_owned()))]
-    to: Option<HostedTarget>,
+    pub(crate) to: Option<HostedTarget>,
     /// The update channel [default: the cluster's, or its counterpart for the target]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
@@ -43,11 +41,11 @@ pub(crate) struct HostedUpdateArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     expect_hop: Option<Duration>,
     #[command(flatten)]
-    rollout: RolloutArgs,
+    pub(crate) rollout: RolloutArgs,
     #[command(flatten)]
     operators: OperatorArgs,
     #[command(flatten)]
-    settings: HostedSettingsArgs,
+    pub(crate) settings: HostedSettingsArgs,
 }
 
 impl HostedArgs for HostedUpdateArgs {
@@ -89,13 +87,4 @@ impl HostedArgs for HostedUpdateArgs {
             operators,
         })
     }
-
-    fn rehearsal_defaults(&mut self) {
-        self.settings.rehearse_on("shop");
-        self.to
-            .get_or_insert(HostedTarget::Newest(Minor::new(4, 18)));
-        self.rollout.simulated = true;
-    }
-
-    fn adapt(&self, _: &mut ClusterShape) {}
 }

@@ -22,11 +22,4 @@ impl PlainProcedure {
             Self::VsphereHardware(args) => args,
         }
     }
-
-    pub(super) fn args_mut(&mut self) -> &mut dyn PlainArgs {
-        match self {
-            Self::ReleaseMirror(args) => args,
-            Self::VsphereHardware(args) => args,
-        }
-    }
 }

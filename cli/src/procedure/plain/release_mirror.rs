@@ -10,7 +10,6 @@ use windlass_activities::registry::Image;
 use windlass_activities::update::target::check_address;
 use windlass_cluster::Channel;
 use windlass_runner::{Failure, WorkflowInput};
-use windlass_sim::ClusterShape;
 use windlass_workflows::RELEASE_MIRROR;
 use windlass_workflows::release_mirror::ReleaseMirror;
 
@@ -25,13 +24,13 @@ const PATH_OPTIONS: [&str; 6] = ["to", "arch", "channel", "upstream", "graph", "
 pub(crate) struct ReleaseMirrorArgs {
     /// Copy the current release and the path to this one: 4.18, 4.18.5 or latest
     #[arg(long, value_name = "RELEASE")]
-    to: Option<MirrorTarget>,
+    pub(crate) to: Option<MirrorTarget>,
     /// Copy exactly this release: registry/repository@sha256:…; may be repeated
     #[arg(long, value_name = "IMAGE", conflicts_with_all = PATH_OPTIONS)]
     to_image: Vec<String>,
     /// The mirror registry to fill, which the cluster then uses
     #[arg(long, value_name = "HOST/PATH")]
-    registry: Option<String>,
+    pub(crate) registry: Option<String>,
     /// Copy into this directory instead, for an air gap; needs no cluster
     #[arg(long, value_name = "DIR", conflicts_with_all = ["registry", "from_disk", "graph_image"])]
     to_disk: Option<PathBuf>,
@@ -65,7 +64,7 @@ pub(crate) struct ReleaseMirrorArgs {
     #[command(flatten)]
     settings: RunSettingsArgs,
     #[arg(skip)]
-    simulated: bool,
+    pub(crate) simulated: bool,
 }
 
 fn image(text: &str) -> Result<Image, Failure> {
@@ -157,19 +156,5 @@ impl PlainArgs for ReleaseMirrorArgs {
             graph_image: self.graph_image.as_deref().map(image).transpose()?,
         };
         workflow_input(RELEASE_MIRROR, &input)
-    }
-
-    fn rehearsal_defaults(&mut self, version: &str) {
-        self.simulated = true;
-        let mirror = windlass_sim::registry::MIRROR;
-        self.registry.get_or_insert_with(|| mirror.to_owned());
-        if let (None, Ok(here)) = (&self.to, parse::minor(version)) {
-            self.to = Some(MirrorTarget::Minor(here.next_eus()));
-        }
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        shape.disconnected = true;
-        shape.add_ons.mirror.get_or_insert_default().stale = true;
     }
 }

@@ -4,14 +4,11 @@ use serde::Serialize;
 use windlass_activities::preflight::NotAcceptable;
 use windlass_engine::Json;
 use windlass_runner::{Failure, FailureClass, WorkflowInput};
-use windlass_sim::ClusterShape;
 use windlass_workflows::plain::RunSettings;
 
 use crate::args::calendar::CalendarArgs;
 use crate::procedure::accept::AcceptArgs;
 use crate::procedure::extras::ExtrasArgs;
-
-const TERMS: &str = "When and how";
 
 /// The arguments of one workflow.
 pub(crate) trait PlainArgs {
@@ -20,12 +17,6 @@ pub(crate) trait PlainArgs {
 
     /// Ends with a call of [`workflow_input`].
     fn input(&self) -> Result<WorkflowInput, Failure>;
-
-    /// Fills in what a rehearsal on a cluster at this version needs, and the user left out.
-    fn rehearsal_defaults(&mut self, version: &str);
-
-    /// Adapts a simulated cluster to the workflow.
-    fn adapt(&self, shape: &mut ClusterShape);
 }
 
 /// `input` is the workflow's own type, whose field `settings` is a [`RunSettings`].
@@ -39,11 +30,11 @@ pub(super) fn workflow_input(name: &str, input: &impl Serialize) -> Result<Workf
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct RunSettingsArgs {
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     calendar: CalendarArgs,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     accept: AcceptArgs,
-    #[command(flatten, next_help_heading = TERMS)]
+    #[command(flatten)]
     extras: ExtrasArgs,
 }
 

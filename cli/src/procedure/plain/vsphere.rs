@@ -2,7 +2,6 @@
 
 use windlass_activities::vsphere::VSPHERE_CHECKS;
 use windlass_runner::{Failure, WorkflowInput};
-use windlass_sim::ClusterShape;
 use windlass_workflows::VSPHERE_HARDWARE;
 use windlass_workflows::vsphere::VsphereHardware;
 
@@ -13,9 +12,9 @@ use crate::procedure::vsphere::VcenterArgs;
 pub(crate) struct VsphereHardwareArgs {
     /// The hardware version, which every host must run: 19 needs ESXi 7.0 U2, 21 needs 8.0 U2
     #[arg(long, value_name = "VERSION")]
-    to: Option<String>,
+    pub(crate) to: Option<String>,
     #[command(flatten)]
-    vcenters: VcenterArgs,
+    pub(crate) vcenters: VcenterArgs,
     #[command(flatten)]
     settings: RunSettingsArgs,
 }
@@ -37,14 +36,5 @@ impl PlainArgs for VsphereHardwareArgs {
                 .settings(|name| VSPHERE_CHECKS.acceptable(name))?,
         };
         workflow_input(VSPHERE_HARDWARE, &input)
-    }
-
-    fn rehearsal_defaults(&mut self, _: &str) {
-        self.to.get_or_insert_with(|| "19".to_owned());
-        self.vcenters.rehearse();
-    }
-
-    fn adapt(&self, shape: &mut ClusterShape) {
-        shape.use_vsphere();
     }
 }

@@ -20,7 +20,7 @@ use crate::args::config::Config;
 use crate::exit::{Exit, Outcome};
 use crate::fleet::file::{FleetFile, cluster_count};
 use crate::output::ui::Format;
-use crate::simulation::{ShapeArgs, SimulatedTime};
+use crate::sim::cluster::{ShapeArgs, SimulatedTime};
 
 const CLUSTERS: usize = 20;
 
@@ -153,7 +153,7 @@ fn invented(app: &App, file: &FleetFile, count: usize) -> FleetInput {
     let candidates: Vec<_> = names.iter().map(candidate).collect();
     let mut rules = Vec::new();
     for (_, rule) in &file.waves {
-        let mut stand_in = WaveRule {
+        let mut invented = WaveRule {
             selection: ClusterSelection::default(),
             ..rule.clone()
         };
@@ -161,15 +161,15 @@ fn invented(app: &App, file: &FleetFile, count: usize) -> FleetInput {
         if selector.is_some() || names.iter().any(|name| name.0.contains('*')) {
             let waves = u32::try_from(file.waves.len()).unwrap_or(u32::MAX);
             let equal = if rule.canary { 1 } else { (100 / waves).max(1) };
-            let share = *stand_in.percentage.get_or_insert(equal);
+            let share = *invented.percentage.get_or_insert(equal);
             let name = &rule.name;
             app.ui.info(&format!(
                 "note: wave {name} gets {share}% of the clusters here"
             ));
         } else if !names.is_empty() {
-            stand_in.at_most.get_or_insert(names.len());
+            invented.at_most.get_or_insert(names.len());
         }
-        rules.push(stand_in);
+        rules.push(invented);
     }
     let member = |index: usize| FleetMember {
         name: names[index].clone(),

@@ -22,8 +22,8 @@ use windlass_workflows::{
     KURYR_TO_OVN, OVN_TO_SDN, Plan, RELEASE_MIRROR, SDN_TO_OVN, VSPHERE_HARDWARE,
 };
 
-use crate::render::comparison::Comparison;
-use crate::render::hosted_rehearsal::{self, HostedRehearsal};
+use crate::sim::comparison::Comparison;
+use crate::sim::hosted_report::{self, HostedRehearsal};
 
 /// How many nodes are named in a line.
 const NAMED: usize = 12;
@@ -99,7 +99,7 @@ impl RehearsalKind {
                  twice, every client updated\n"
             }
             Self::Mirror => "Verified: the mirror has each release, and the cluster is at rest\n",
-            Self::Hosted => hosted_rehearsal::VERIFIED,
+            Self::Hosted => hosted_report::VERIFIED,
             Self::Hardware => {
                 "Verified: no node restarted twice, no PDB violated, every VM on, templates \
                  restored, everything unpaused\n"

@@ -15,8 +15,8 @@ use windlass_runner::{Failure, FailureClass, GatePolicy, JournalView, Runner, St
 use windlass_sim::SimClock;
 
 use crate::procedure::Procedure;
-use crate::render::rehearsal::{Rehearsal, RehearsalBaseline};
-use crate::simulation::{ShapeArgs, SimulatedTime, cloud_access};
+use crate::sim::cluster::{ShapeArgs, SimulatedTime, cloud_access};
+use crate::sim::report::{Rehearsal, RehearsalBaseline};
 
 /// A simulated run that takes longer is stuck.
 const RUN_LIMIT: Duration = Duration::from_secs(7 * 86_400);
@@ -78,7 +78,7 @@ impl SampleSetup {
         planned.shape.seed = seed;
         let [procedure, windowed] = [&self.procedure, &self.windowed].map(|procedure| {
             let mut procedure = procedure.clone();
-            procedure.for_cluster_at(&planned.shape);
+            procedure.fill_in(&planned.shape);
             procedure
         });
         let clock = SimClock::new(planned.epoch, 1.0);

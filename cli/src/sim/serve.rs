@@ -13,8 +13,8 @@ use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::files::kubeconfig::MergedKubeconfig;
-use crate::simulation::{self, ShapeArgs};
+use crate::sim::cluster::{self, ShapeArgs};
+use crate::sim::kubeconfig::MergedKubeconfig;
 
 /// Serve a simulated cluster on loopback until it is interrupted.
 ///
@@ -32,7 +32,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     port: u16,
     /// Speed-up factor: simulated seconds per real second
-    #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", default_value_t = 1.0)]
+    #[arg(long, value_parser = cluster::speed, value_name = "FACTOR", default_value_t = 1.0)]
     speed: f64,
     /// What runs OVN's databases: a model, or the real servers of this machine's Open vSwitch, in
     /// real time
@@ -66,7 +66,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let Some(help) = args.shape.faults_help() {
         return app.ui.data(&help).map(|()| Exit::Done);
     }
-    let speed = simulation::checked_speed(args.speed)?;
+    let speed = cluster::checked_speed(args.speed)?;
     if args.clusters > 1 {
         return serve_several(app, args, speed).await;
     }
@@ -196,21 +196,21 @@ fn claim(dir: &Path) -> Result<File, Failure> {
 
 /// Serves objects that only clients modify.
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
-    let cluster = args
+    let frozen = args
         .shape
         .from
         .as_deref()
         .map(load)
         .transpose()?
         .unwrap_or_default();
-    for (kind, count) in cluster.left_out() {
+    for (kind, count) in frozen.left_out() {
         app.ui.info(&format!(
             "note: {kind} left out ({count}): the simulated API server has no such type"
         ));
     }
     let _claim = claim(&args.dir)?;
-    let count = cluster.len();
-    let service = cluster.serve(clock);
+    let count = frozen.len();
+    let service = frozen.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
     let server = SimServer::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;

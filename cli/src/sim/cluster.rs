@@ -23,14 +23,14 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::output::ui::Ui;
 
-/// The heading of the options that shape a simulated cluster.
+/// The heading of all but the everyday options.
 const CLUSTER: &str = "Simulated cluster";
 
 /// The shape of a simulated cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ShapeArgs {
     /// Number of control-plane nodes and workers, for instance 3+6
-    #[arg(long, value_name = "CONTROL+WORKERS", global = true, help_heading = CLUSTER)]
+    #[arg(long, value_name = "CONTROL+WORKERS", global = true)]
     nodes: Option<String>,
     /// Worker pools and their nodes, for instance worker=4,infra=2
     #[arg(long, value_name = "NAME=COUNT,…", global = true, help_heading = CLUSTER)]
@@ -51,14 +51,14 @@ pub(crate) struct ShapeArgs {
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true, help_heading = CLUSTER)]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true)]
     pub(crate) from: Option<PathBuf>,
     /// Random seed [default: 1; `windlass sim` also gives each cluster a new id]
     #[arg(long, value_name = "NUMBER", global = true, help_heading = CLUSTER)]
     seed: Option<u64>,
     /// Faults to inject, separated by commas: numbers (F1,F7), built-in scenarios (harsh) and
     /// scenario files; `help` lists them
-    #[arg(long, value_name = "NAME|FILE,…", global = true, help_heading = CLUSTER)]
+    #[arg(long, value_name = "NAME|FILE,…", global = true)]
     faults: Option<String>,
 }
 
@@ -108,17 +108,17 @@ impl ShapeArgs {
         Ok(planned)
     }
 
-    /// The requested cluster, with its initial and later faults. `adapt` adapts it to a workflow,
+    /// The requested cluster, with its initial and later faults. `adapt` fits it to a workflow,
     /// overriding the options.
     pub(crate) fn plan(&self, adapt: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
         let faults = Faults::read(self.faults.as_deref().unwrap_or_default())
-            .map_err(|e| instructed(&e.to_string()))?;
+            .map_err(|e| usage_failure(&e.to_string()))?;
         let copied = self
             .from
             .as_deref()
             .map(SnapshotFile::load)
             .transpose()
-            .map_err(|e| instructed(&e.to_string()))?;
+            .map_err(|e| usage_failure(&e.to_string()))?;
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
         let notes = copied.as_ref().map(SnapshotFile::notes).unwrap_or_default();
         let mut shape = match copied {
@@ -129,13 +129,13 @@ impl ShapeArgs {
         faults.apply(&mut shape);
         let scenario = faults
             .scenario(&shape)
-            .map_err(|e| instructed(&e.to_string()))?;
+            .map_err(|e| usage_failure(&e.to_string()))?;
         Ok(PlannedSim {
             shape,
             scenario,
             epoch,
             notes,
-            is_troubled: !faults.is_empty(),
+            has_faults: !faults.is_empty(),
         })
     }
 
@@ -166,13 +166,13 @@ impl ShapeArgs {
         if let Some(pools) = &self.pools {
             shape = shape
                 .with_pools(pools)
-                .map_err(|e| instructed(&e.to_string()))?;
+                .map_err(|e| usage_failure(&e.to_string()))?;
         }
         if let Some(nodes) = &self.nodes {
             let pools = shape.pools.clone();
             shape = shape
                 .with_nodes(nodes)
-                .map_err(|e| instructed(&e.to_string()))?;
+                .map_err(|e| usage_failure(&e.to_string()))?;
             if let Some(named) = &self.pools {
                 refuse_other_sizes(nodes, named, &pools, &shape.pools)?;
             }
@@ -180,7 +180,7 @@ impl ShapeArgs {
         if let Some(names) = &self.with {
             shape = shape
                 .with_add_ons(names)
-                .map_err(|e| instructed(&e.to_string()))?;
+                .map_err(|e| usage_failure(&e.to_string()))?;
         }
         Ok(shape)
     }
@@ -215,7 +215,7 @@ fn faults_help() -> String {
     }
     text.push('\n');
     text.line(
-        "Join several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of \
+        "Join several with commas: --faults F1,F7,harsh. docs/simulator.md has the format of \
          scenario files.",
     );
     text
@@ -254,7 +254,7 @@ pub(crate) struct PlannedSim {
     pub(crate) epoch: DateTime<Utc>,
     scenario: Scenario,
     notes: Vec<String>,
-    is_troubled: bool,
+    has_faults: bool,
 }
 
 /// The age of initial faults when first observed. Operators report within minutes.
@@ -302,9 +302,9 @@ impl PlannedSim {
 
     /// Like `start`, but waits until the initial faults are visible.
     pub(crate) async fn start_settled(self, clock: SimClock) -> Result<Sim, Failure> {
-        let is_troubled = self.is_troubled;
+        let has_faults = self.has_faults;
         let sim = self.start(clock)?;
-        if is_troubled {
+        if has_faults {
             sim.clock().sleep(SETTLING).await;
         }
         Ok(sim)
@@ -343,7 +343,7 @@ fn network(text: &str) -> Result<NetworkPlugin, String> {
 }
 
 /// Simulator errors have the form `problem: advice`.
-fn instructed(text: &str) -> Failure {
+fn usage_failure(text: &str) -> Failure {
     match text.rsplit_once("; ").or_else(|| text.split_once(": ")) {
         Some((what, advice)) => Failure::usage(format!("can't {what}"), advice),
         None => Failure::usage(text, "see `windlass sim --help`"),

@@ -8,21 +8,22 @@ use std::sync::Arc;
 use windlass_cluster::Settings;
 use windlass_engine::{Clock, Record, RunId};
 use windlass_judge::watch_and_judge;
-use windlass_runner::{Failure, GatePolicy, JournalView, Session, StartOptions};
+use windlass_runner::{Failure, GatePolicy, JournalLocation, JournalView, Session, StartOptions};
 use windlass_sim::{Sim, SimClock};
 use windlass_workflows::{HOSTED_CONFIG, HOSTED_ETCD_RESTORE, HOSTED_RESTORE, HOSTED_UPDATE, Plan};
 
-use crate::app::{App, new_runner};
+use crate::app::{App, runner_at};
 use crate::args::config::Config;
 use crate::exit::{Exit, Outcome};
-use crate::fleet::{self, CommandTarget, FleetFile, FleetRehearsalArgs};
+use crate::fleet::{CommandTarget, FleetFile};
 use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render::plan::{self, Layout};
-use crate::render::rehearsal::{Rehearsal, RehearsalBaseline};
-use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
+use crate::sim::cluster::{self, ShapeArgs, SimulatedTime, cloud_access};
+use crate::sim::fleet::{self, FleetRehearsalArgs};
+use crate::sim::report::{Rehearsal, RehearsalBaseline};
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
 #[derive(clap::Args)]
@@ -41,7 +42,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     shape: ShapeArgs,
     /// Speed-up factor: simulated seconds per real second [default: as fast as possible]
-    #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", global = true)]
+    #[arg(long, value_parser = cluster::speed, value_name = "FACTOR", global = true)]
     speed: Option<f64>,
     /// Prompt at gates [default: approve them all]
     #[arg(long, global = true)]
@@ -96,17 +97,17 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     if args.speed.is_none() {
         tokio::time::pause();
     }
-    let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
+    let speed = cluster::checked_speed(args.speed.unwrap_or(1.0))?;
     let planned = args.shape.plan(|shape| workflow.adapt(shape))?;
     planned.print_notes(&app.ui);
-    workflow.for_cluster_at(&planned.shape);
+    workflow.fill_in(&planned.shape);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
     let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
     let client = kube::Client::new(sim.service(), "default");
     let settings = Settings::simulated(clock.clone()).with_cloud(cloud_access(&sim));
     let dir = journal_dir(app)?;
-    let starter = new_runner(&app.ui, Some(dir.clone()))
+    let starter = runner_at(&app.ui, Some(JournalLocation::Folder(dir.clone())))
         .rehearsal_starter(client, settings, args.shape.seed())
         .await?;
     let baseline = RehearsalBaseline::of(&sim);
@@ -134,7 +135,8 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         // The day after the run passes at once.
         tokio::time::pause();
     }
-    report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await
+    let rehearsal = judge(&sim, &baseline, &prepared.plan, run, dir).await?;
+    report(app, &rehearsal, exit)
 }
 
 async fn rehearse(
@@ -178,24 +180,26 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     Ok(scratch.keep())
 }
 
-async fn report(
-    app: &App,
+async fn judge(
+    sim: &Sim,
+    baseline: &RehearsalBaseline,
     plan: &Plan,
-    (sim, baseline): (&Sim, &RehearsalBaseline),
     run: RunId,
     dir: PathBuf,
-    exit: Exit,
-) -> Outcome {
+) -> Result<Rehearsal, Failure> {
     let journal = JournalView::open(&dir)?;
     let view = journal.run(run)?.view;
     let history: Vec<Record> = journal.records_of(run).collect::<Result<_, _>>()?;
     let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
-    let rehearsal = rehearsal.judged(watch_and_judge(sim, &history).await);
+    Ok(rehearsal.judged(watch_and_judge(sim, &history).await))
+}
+
+fn report(app: &App, rehearsal: &Rehearsal, exit: Exit) -> Outcome {
     match app.ui.format {
         Format::Table => app
             .ui
             .data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX)))?,
-        Format::Json | Format::Yaml => app.ui.value(&rehearsal)?,
+        Format::Json | Format::Yaml => app.ui.value(rehearsal)?,
     }
     Ok(if exit == Exit::Done && !rehearsal.is_sound() {
         Exit::RunFailed

@@ -1,0 +1,19 @@
+//! Everything that needs the simulator: `windlass sim`, `windlass rehearse` and their reports.
+//!
+//! A build without the feature `sim` has `absent.rs` in place of this module.
+
+#[cfg(test)]
+#[expect(dead_code, unused_imports, reason = "it is here for its tests")]
+mod absent;
+mod cluster;
+mod comparison;
+mod fleet;
+mod hosted_report;
+mod kubeconfig;
+pub(crate) mod rehearse;
+mod report;
+pub(crate) mod serve;
+mod workflows;
+
+/// Whether this build has the simulator.
+pub(crate) const IS_BUILT: bool = true;

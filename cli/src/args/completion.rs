@@ -19,7 +19,7 @@ use windlass_runner::{
 };
 
 use crate::args::global::journal_location;
-use crate::args::help;
+use crate::args::root;
 
 /// Set by the shell script to request completions.
 const VARIABLE: &str = "WINDLASS_COMPLETE";
@@ -63,7 +63,7 @@ pub(crate) fn script(shell: &str) -> Option<String> {
 }
 
 fn command() -> Command {
-    help::command()
+    root::command()
         .mut_args(with_values)
         .mut_subcommands(|command| {
             let any = ABOUT_ANY_RUN.contains(&command.get_name());

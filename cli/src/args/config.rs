@@ -14,8 +14,8 @@ use windlass_input::limits::HAND_WRITTEN;
 use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, local_time};
 
-use crate::args::help;
 use crate::args::notify_targets::{self, ConfiguredTarget};
+use crate::args::root;
 use crate::files::text_file;
 use crate::live::notify;
 use crate::output::ui::Format;
@@ -302,7 +302,7 @@ impl Config {
         if self.entries.is_empty() {
             return Vec::new();
         }
-        let mut root = help::command();
+        let mut root = root::command();
         root.build();
         let mut command = &root;
         let mut options = matches;

@@ -1,37 +1,41 @@
-//! Help pages: commands grouped by task, each with an example, and options under headings.
+//! Help pages. `-h` shows the everyday commands and options; `--help` shows those first, then all
+//! the others.
 
 use clap::builder::styling::Style;
-use clap::{Arg, Command, CommandFactory as _};
+use clap::{Arg, Command};
 
-use crate::args::root::Cli;
+use crate::args::headings;
+use crate::args::root::{self, DRIVING};
 
-/// The top-level page, in the order a maintenance uses the commands.
-const GROUPS: [(&str, &[&str]); 8] = [
-    ("Prepare", &["preflight", "plan", "rbac"]),
+/// The top-level page. The first group is in the order in which a maintenance uses its commands.
+const GROUPS: [(&str, &[&str]); 7] = [
     (
-        "Start and resume",
+        "Everyday commands",
         &[
-            "apply",
+            "rehearse",
+            "preflight",
+            "plan",
             "start",
-            "resume",
+            "apply",
             "serve",
-            "adopt",
-            "adopt-procedure",
+            "list",
+            "status",
+            "explain",
+            "approve",
+            "resume",
+            "cancel",
         ],
     ),
     (
-        "Inspect",
-        &["list", "status", "explain", "history", "leftovers"],
-    ),
-    (
-        "Control",
-        &["approve", "reject", "pause", "unpause", "cancel", "note"],
+        "Inspect and control a run",
+        &["history", "leftovers", "reject", "pause", "unpause", "note"],
     ),
     (
         "Fix a stuck step",
         &["retry", "skip", "mark-done", "set-timeout"],
     ),
-    ("Try it out", &["rehearse", "sim", "snapshot"]),
+    ("Prepare and practise", &["rbac", "snapshot", "sim"]),
+    ("Take over", &["adopt", "adopt-procedure"]),
     (
         "Journal",
         &[
@@ -43,6 +47,22 @@ const GROUPS: [(&str, &[&str]); 8] = [
         &["config", "completion", "man", "version", HELP],
     ),
 ];
+
+/// The workflows that lead each list of them.
+const EVERYDAY_WORKFLOWS: [&str; 5] = [
+    "eus-update",
+    "cluster-update",
+    "hosted-update",
+    "sdn-to-ovn",
+    "ovn-to-sdn",
+];
+
+/// The global options that `-h` shows.
+const EVERYDAY_GLOBALS: [&str; 4] = ["journal", "context", "output", "verbose"];
+
+const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 \
+     usage; 3 a person must decide, or interrupted and resumable; 4 not found; 5 another worker \
+     holds the journal or the cluster; 6 the journal is damaged.";
 
 /// Heading for ungrouped commands.
 const OTHERS: &str = "More";
@@ -194,101 +214,44 @@ const NEEDED: [(&str, &str); 16] = [
     ),
 ];
 
-/// The headings of the options that several commands share.
-const HEADINGS: [(&str, &[&str]); 9] = [
-    (
-        "When",
-        &[
-            "window",
-            "windows",
-            "blackout",
-            "expect-hop",
-            "expect-node",
-            "max-unavailable",
-            "pause-days",
-            "prepull",
-        ],
-    ),
-    (
-        "Safety",
-        &[
-            "canary",
-            "probes",
-            "hooks",
-            "pause-for",
-            "enforce-pause",
-            "etcd-backup",
-            "etcd-backup-upload",
-            "etcd-backup-ssh",
-            "accept-check",
-            "accept-risk",
-        ],
-    ),
-    (
-        "Alerts",
-        &[
-            "alerts",
-            "accept-alert",
-            "block-alert",
-            "silence",
-            "silence-alert",
-        ],
-    ),
-    ("Operators", &["operators", "catalog", "operator-rules"]),
-    ("Update service", &["channel", "upstream", "graph"]),
-    (
-        "Cloud credentials",
-        &["credentials-manifests", "credentials-commands", "ccoctl"],
-    ),
-    ("RHEL nodes", &["rhel-inventory", "rhel-playbooks"]),
-    ("Plan file", &["out", "valid", "plan", "signer"]),
-    (
-        "Approval and records",
-        &[
-            "digest",
-            "yes",
-            "approve",
-            "reason",
-            "mirror",
-            "mirror-required",
-            "notify",
-        ],
-    ),
-];
-
-/// The commands that drive runs, and so send notifications.
-const DRIVING: [&str; 6] = [
-    "apply",
-    "start",
-    "resume",
-    "serve",
-    "adopt",
-    "adopt-procedure",
-];
-
-/// The whole command line, with its pages.
-pub(crate) fn command() -> Command {
-    let command = Cli::command().mut_subcommands(page);
-    let first = first_page(&command);
-    command.help_template(first)
+/// How much a page shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Everyday,
+    All,
 }
 
-fn first_page(command: &Command) -> String {
+/// The command line with its pages. It parses as [`root::command`] does, but takes longer to build.
+///
+/// clap's own split into `-h` and `--help` would give each option of `--help` three lines or more.
+pub(crate) fn pages(extent: Extent) -> Command {
+    let command = root::command()
+        .mut_args(|arg| {
+            let is_everyday = EVERYDAY_GLOBALS.contains(&arg.get_id().as_str());
+            arg.hide(extent == Extent::Everyday && !is_everyday)
+        })
+        .mut_subcommands(|command| page(command, extent));
+    first_page(command, extent)
+}
+
+fn first_page(command: Command, extent: Extent) -> Command {
     let heading = command.get_styles().get_header();
-    let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    let about = |name: &str| match command.find_subcommand(name) {
+        Some(found) if found.is_hide_set() => None,
+        Some(found) => found.get_about().map(ToString::to_string),
+        None => (name == HELP).then(|| HELP_ABOUT.to_owned()),
+    };
     let grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.contains(&name));
-    let visible = command
-        .get_subcommands()
-        .filter(|command| !command.is_hide_set())
-        .map(Command::get_name);
-    let others: Vec<&str> = visible.filter(|name| !grouped(name)).collect();
-    for (group, names) in GROUPS.into_iter().chain([(OTHERS, others.as_slice())]) {
-        let about = |name: &str| {
-            let about = command.find_subcommand(name).and_then(Command::get_about);
-            about
-                .map(ToString::to_string)
-                .or_else(|| (name == HELP).then(|| HELP_ABOUT.to_owned()))
-        };
+    let all = command.get_subcommands().map(Command::get_name);
+    let others: Vec<&str> = all.filter(|name| !grouped(name)).collect();
+    let groups = GROUPS.into_iter().chain([(OTHERS, others.as_slice())]);
+    let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
+    let mut left_out = Vec::new();
+    for (index, (group, names)) in groups.enumerate() {
+        if index > 0 && extent == Extent::Everyday {
+            left_out.extend(names.iter().copied().filter(|name| about(name).is_some()));
+            continue;
+        }
         let lines: String = names
             .iter()
             .filter_map(|name| about(name).map(|about| format!("  {name:<15}  {about}\n")))
@@ -297,7 +260,19 @@ fn first_page(command: &Command) -> String {
             page.extend(["\n", &headed(heading, group), &lines]);
         }
     }
-    page + "\n" + &headed(heading, "Global options") + "{options}{after-help}"
+    page.extend([
+        "\n",
+        &headed(heading, "Global options"),
+        "{options}{after-help}",
+    ]);
+    let end = match extent {
+        Extent::Everyday => format!(
+            "Other commands: {}\n\nAll commands and options: windlass --help",
+            left_out.join(", ")
+        ),
+        Extent::All => EXIT_CODES.to_owned(),
+    };
+    command.help_template(page).after_help(end)
 }
 
 fn headed(style: &Style, text: &str) -> String {
@@ -305,55 +280,77 @@ fn headed(style: &Style, text: &str) -> String {
 }
 
 /// The page of one command, and those of its workflows.
-fn page(command: Command) -> Command {
+fn page(mut command: Command, extent: Extent) -> Command {
     let name = command.get_name().to_owned();
-    let heading = *command.get_styles().get_header();
-    let examples = |lines: &str| {
-        let lines: String = lines.lines().flat_map(|line| ["  ", line, "\n"]).collect();
-        headed(
-            &heading,
-            if lines.lines().count() == 1 {
-                "Example"
-            } else {
-                "Examples"
-            },
-        ) + lines.trim_end()
-    };
-    let command = if DRIVING.contains(&name.as_str()) {
-        command.arg(notify())
-    } else {
-        command
-    };
-    // Plan file and export options are central to these commands, so they get no heading.
-    let command = if ["verify", "import", "approve"].contains(&name.as_str()) {
-        command
-    } else {
-        command.mut_args(under_heading)
-    };
-    let mut command = command.mut_subcommands(|workflow| {
-        if name == "journal" {
-            return workflow;
-        }
-        let line = example_of(&name, workflow.get_name());
-        workflow.mut_args(under_heading).after_help(examples(&line))
-    });
-    let mut end = EXAMPLES
-        .iter()
-        .find(|(command, _)| *command == name)
-        .map(|(_, lines)| examples(lines))
-        .unwrap_or_default();
+    let mut more = None;
     if takes_workflow(&command) {
-        end = format!(
-            "Each workflow has options of its own: windlass {name} eus-update --help\n\n{end}"
-        );
-        if name == "adopt-procedure" {
-            end = format!("Each has options of its own: windlass {name} sdn-to-ovn --help");
+        let globals = command.get_arguments().filter(|arg| arg.is_global_set());
+        let globals: Vec<Arg> = globals.cloned().collect();
+        command =
+            command.mut_subcommands(|workflow| workflow_page(&name, workflow, &globals, extent));
+        let is_there = |workflow: &&str| command.find_subcommand(workflow).is_some();
+        more = EVERYDAY_WORKFLOWS.into_iter().find(is_there).map(|first| {
+            let flag = match extent {
+                Extent::Everyday => "-h",
+                Extent::All => "--help",
+            };
+            format!("Each workflow has options of its own: windlass {name} {first} {flag}")
+        });
+    }
+    // In other commands the same names are central, or mean something else.
+    if more.is_some() || DRIVING.contains(&name.as_str()) {
+        command = headings::arrange(command, "");
+    }
+    let examples = EXAMPLES.iter().find(|(command, _)| *command == name);
+    let examples = examples.map(|(_, lines)| examples_text(&command, lines));
+    finish(command, &name, examples.into_iter().chain(more), extent)
+}
+
+/// `globals` are the options that the command above passes down. clap would add them last.
+fn workflow_page(above: &str, mut workflow: Command, globals: &[Arg], extent: Extent) -> Command {
+    let name = workflow.get_name().to_owned();
+    for global in globals {
+        if (workflow.get_arguments()).all(|own| own.get_id() != global.get_id()) {
+            workflow = workflow.arg(global);
         }
     }
-    if !end.is_empty() {
-        command = command.after_help(end);
+    let order = EVERYDAY_WORKFLOWS.iter().position(|one| *one == name);
+    let order = order.unwrap_or(EVERYDAY_WORKFLOWS.len() + workflow.get_display_order());
+    let example = example_of(above, &name);
+    let workflow = headings::arrange(workflow, &example).display_order(order);
+    let example = examples_text(&workflow, &example);
+    finish(workflow, &format!("{above} {name}"), [example], extent)
+}
+
+/// Ends a page with these paragraphs. For `-h`, hides the options that have a heading.
+fn finish(
+    mut command: Command,
+    path: &str,
+    paragraphs: impl IntoIterator<Item = String>,
+    extent: Extent,
+) -> Command {
+    let mut paragraphs = Vec::from_iter(paragraphs);
+    if extent == Extent::Everyday {
+        paragraphs.push(format!("All options: windlass {path} --help"));
+        command = command.mut_args(|arg| {
+            let is_hidden = arg.is_hide_set() || arg.get_help_heading().is_some();
+            arg.hide(is_hidden)
+        });
     }
-    command
+    if paragraphs.is_empty() {
+        return command;
+    }
+    command.after_help(paragraphs.join("\n\n"))
+}
+
+fn examples_text(command: &Command, lines: &str) -> String {
+    let title = if lines.contains('\n') {
+        "Examples"
+    } else {
+        "Example"
+    };
+    let lines: String = lines.lines().flat_map(|line| ["  ", line, "\n"]).collect();
+    headed(command.get_styles().get_header(), title) + lines.trim_end()
 }
 
 /// Whether the command takes a workflow subcommand.
@@ -380,26 +377,6 @@ fn example_of(command: &str, workflow: &str) -> String {
     format!("windlass {command} {workflow}{needed}")
 }
 
-fn under_heading(arg: Arg) -> Arg {
-    let long = arg.get_long().unwrap_or_default();
-    match HEADINGS.iter().find(|(_, options)| options.contains(&long)) {
-        Some((heading, _)) => arg.help_heading(*heading),
-        None => arg,
-    }
-}
-
-/// The option that sets the notification command.
-fn notify() -> Arg {
-    Arg::new(crate::live::notify::OPTION)
-        .long(crate::live::notify::OPTION)
-        .value_name("COMMAND")
-        .global(true)
-        .help(
-            "Run this command when a person is needed, and when the run ends; docs/config.md has \
-             examples",
-        )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -416,7 +393,7 @@ mod tests {
                 .split(" > ")
                 .next()
                 .unwrap();
-            let parsed = command().try_get_matches_from(shlex::split(typed).unwrap());
+            let parsed = root::command().try_get_matches_from(shlex::split(typed).unwrap());
             assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
         }
     }
@@ -474,9 +451,45 @@ mod tests {
         }
     }
 
+    fn each_page(command: &Command, path: &str, visit: &mut impl FnMut(&str, &Command)) {
+        visit(path, command);
+        for below in command
+            .get_subcommands()
+            .filter(|one| one.get_name() != HELP)
+        {
+            each_page(below, &format!("{path} {}", below.get_name()), visit);
+        }
+    }
+
+    /// Catches: a new option has no heading, and `-h` grows again.
+    #[test]
+    fn each_short_page_fits_two_screens() {
+        let mut root = pages(Extent::Everyday).term_width(100);
+        root.build();
+        each_page(&root, "windlass", &mut |path, command| {
+            let page = command.clone().render_help().to_string();
+            assert!(page.lines().count() <= 56, "{path}:\n{page}");
+        });
+    }
+
+    /// Catches: the layout of a page loses an option, or adds one that the command does not take.
+    #[test]
+    fn the_long_pages_show_every_option() {
+        let options = |mut root: Command| {
+            root.build();
+            let mut found = std::collections::BTreeSet::new();
+            each_page(&root, "windlass", &mut |path, command| {
+                let shown = command.get_arguments().filter(|arg| !arg.is_hide_set());
+                found.extend(shown.map(|arg| format!("{path} {arg}")));
+            });
+            found
+        };
+        assert_eq!(options(pages(Extent::All)), options(root::command()));
+    }
+
     #[test]
     fn the_first_page_fits_a_narrow_terminal() {
-        let mut command = command().term_width(80);
+        let mut command = pages(Extent::All).term_width(80);
         let page = command.render_help().to_string();
         assert!(
             page.lines().all(|line| line.chars().count() <= 80),

@@ -4,6 +4,7 @@ pub(crate) mod calendar;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod global;
+mod headings;
 pub(crate) mod help;
 pub(crate) mod inherit;
 pub(crate) mod local_consent;

@@ -1,14 +1,20 @@
 //! The top-level command.
 
-use clap::Parser;
+use clap::{Arg, Command, CommandFactory as _, Parser};
 
 use crate::args::global::Global;
 use crate::commands::CliCommand;
+use crate::live::notify;
 
 /// Runs cluster maintenance that takes hours or weeks. You can stop it at any moment:
 /// `windlass resume` continues at the same step.
 #[derive(Parser)]
-#[command(name = "windlass", version, max_term_width = 110, after_help = EXIT_CODES, subcommand_required = true)]
+#[command(
+    name = "windlass",
+    version,
+    max_term_width = 110,
+    subcommand_required = true
+)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -16,6 +22,31 @@ pub(crate) struct Cli {
     pub(crate) command: CliCommand,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 \
-     usage; 3 a person must decide, or interrupted and resumable; 4 not found; 5 another worker \
-     holds the journal or the cluster; 6 the journal is damaged.";
+/// The commands that drive runs, and so send notifications.
+pub(super) const DRIVING: [&str; 6] = [
+    "apply",
+    "start",
+    "resume",
+    "serve",
+    "adopt",
+    "adopt-procedure",
+];
+
+/// The command line, for parsing. `help.rs` lays out its pages.
+pub(crate) fn command() -> Command {
+    let notify = Arg::new(notify::OPTION)
+        .long(notify::OPTION)
+        .value_name("COMMAND")
+        .global(true)
+        .help(
+            "Run this command when a person is needed, and when the run ends; docs/config.md has \
+             examples",
+        );
+    Cli::command().mut_subcommands(|command| {
+        if DRIVING.contains(&command.get_name()) {
+            command.arg(&notify)
+        } else {
+            command
+        }
+    })
+}

@@ -9,7 +9,8 @@ use clap::{Arg, ArgMatches, Command};
 use windlass_cluster::shell;
 use windlass_runner::Failure;
 
-use crate::args::help;
+use crate::args::help::{self, Extent};
+use crate::args::root;
 
 /// Read-only commands, which are safe to suggest directly.
 const READING: [&str; 17] = [
@@ -69,8 +70,9 @@ const VENDOR_COMMANDS: [(&str, &str); 4] = [
 
 /// Parses a command line, moving workflow options after their workflow.
 pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    let error = match help::command().try_get_matches_from(words) {
+    let error = match root::command().try_get_matches_from(words) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
+        Err(error) => return Err(with_page(error, words)),
         outcome => return outcome,
     };
     let texts: Vec<String> = words
@@ -79,13 +81,28 @@ pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
         .collect();
     let moved = reordered(&texts).map(|order| order.into_iter().map(|place| words[place].clone()));
     moved
-        .and_then(|words| help::command().try_get_matches_from(words).ok())
+        .and_then(|words| root::command().try_get_matches_from(words).ok())
         .ok_or(error)
+}
+
+/// If the answer is a help page, lays it out. Other command lines don't pay for that.
+fn with_page(error: clap::Error, words: &[OsString]) -> clap::Error {
+    let is_help = error.kind() == ErrorKind::DisplayHelp;
+    if !is_help && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        return error;
+    }
+    let extent = if is_help && words.iter().all(|word| word != "-h") {
+        Extent::All
+    } else {
+        Extent::Everyday
+    };
+    let page = help::pages(extent).try_get_matches_from(words);
+    page.err().unwrap_or(error)
 }
 
 /// Word indices, reordered so that each workflow precedes its own options.
 fn reordered(words: &[String]) -> Option<Vec<usize>> {
-    let mut root = help::command();
+    let mut root = root::command();
     root.build();
     let mut here = &root;
     let mut order: Vec<usize> = (0..words.len()).collect();
@@ -146,7 +163,7 @@ fn takes_next(option: &Arg, word: &str) -> bool {
 
 /// The error for an invalid command line.
 pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
-    let mut root = help::command();
+    let mut root = root::command();
     root.build();
     let typed = PartialCommand {
         path: path(&root, words),
@@ -375,7 +392,7 @@ fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
 /// The words quoted for a shell, if they form a valid command line.
 fn typeable<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
     let words: Vec<&str> = std::iter::once("windlass").chain(words.skip(1)).collect();
-    help::command().try_get_matches_from(&words).ok()?;
+    root::command().try_get_matches_from(&words).ok()?;
     Some(shell::join(words))
 }
 
@@ -459,7 +476,7 @@ mod tests {
     /// Catches: a suggestion that changes a cluster or a run when it is pasted.
     #[test]
     fn no_suggestion_changes_anything() {
-        let root = help::command();
+        let root = root::command();
         for name in root.get_subcommands().map(Command::get_name) {
             let slips = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
             for slip in

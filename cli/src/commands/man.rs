@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::args::help;
+use crate::args::help::{self, Extent};
 use crate::exit::{Exit, Outcome};
 
 /// Write one man page for each command and workflow.
@@ -18,7 +18,7 @@ pub(crate) struct Args {
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     std::fs::create_dir_all(&args.dir)
         .map_err(|error| Failure::io("creating", &args.dir, &error))?;
-    clap_mangen::generate_to(help::command(), &args.dir)
+    clap_mangen::generate_to(help::pages(Extent::All), &args.dir)
         .map_err(|error| Failure::io("writing to", &args.dir, &error))?;
     app.ui.info(&format!(
         "the man pages are in {}; start with `man windlass`",

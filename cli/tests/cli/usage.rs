@@ -68,6 +68,26 @@ fn the_help_is_a_contract() {
 }
 
 #[test]
+fn the_short_help_shows_what_is_used_every_day() {
+    let cli = CliHarness::new();
+    let help = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        format!("$ windlass {line}\n{}", cli.windlass(&words).transcript())
+    };
+    let lines = [
+        "-h",
+        "start -h",
+        "start eus-update -h",
+        "plan hosted-update -h",
+        "preflight vsphere-hardware -h",
+        "rehearse sdn-to-ovn -h",
+    ];
+    insta::assert_snapshot!("help_short", lines.map(help).join("\n"));
+    let bare = cli.windlass(&[]);
+    assert_eq!((bare.code, bare.err), (2, cli.windlass(&["-h"]).out));
+}
+
+#[test]
 fn the_help_of_fleets_is_a_contract() {
     let cli = CliHarness::new();
     let help = |command| cli.windlass(&[command, "fleet", "--help"]).transcript();
@@ -81,11 +101,8 @@ fn every_version_form_prints_the_version() {
     for args in [["version"], ["--version"], ["-V"]] {
         assert_eq!(cli.windlass(&args).out, expect, "{args:?}");
     }
-    assert!(
-        cli.windlass(&["version", "-o", "JSON"])
-            .out
-            .contains("\"version\": ")
-    );
+    let json = cli.windlass(&["version", "-o", "JSON"]).out;
+    assert!(json.contains("\"version\": ") && json.contains("\"simulator\": true"));
 }
 
 /// Catches: a shell gets no runs and no gates, or a name that no command takes.

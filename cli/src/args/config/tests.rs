@@ -88,7 +88,7 @@ fn command_line_overrides_file_but_freezes_accumulate() {
     )
     .unwrap();
     let check = |line: &str, has_replica: bool, expect: &str| {
-        let matches = help::command()
+        let matches = root::command()
             .try_get_matches_from(shlex::split(line).unwrap())
             .unwrap();
         let entries = config.applicable(&matches, || has_replica);

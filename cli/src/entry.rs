@@ -13,7 +13,7 @@ use windlass_runner::{
 use crate::app::{App, locating, runner_at};
 use crate::args::config::{self, Config};
 use crate::args::global::journal_location;
-use crate::args::root::Cli;
+use crate::args::root::{self, Cli};
 use crate::args::{completion, usage};
 use crate::commands::CliCommand;
 use crate::exit::exit_code;
@@ -66,7 +66,7 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
         Err(failure) => return Err(fail(failure)),
     };
     let journal = journal_location(cli.global.journal.as_deref()).map_err(fail)?;
-    let added = config.applicable(&matches, || {
+    let added = config.applicable(root::command, &matches, || {
         journal.as_ref().is_some_and(ignores_default_mirror)
     });
     let is_typed = !added

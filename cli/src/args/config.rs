@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
-use clap::{ArgMatches, ValueEnum as _};
+use clap::{ArgMatches, Command, ValueEnum as _};
 use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
 use windlass_input::limits::HAND_WRITTEN;
@@ -15,7 +15,6 @@ use windlass_runner::report::format;
 use windlass_runner::{Failure, FailureClass, local_time};
 
 use crate::args::notify_targets::{self, ConfiguredTarget};
-use crate::args::root;
 use crate::files::text_file;
 use crate::live::notify;
 use crate::output::ui::Format;
@@ -292,17 +291,18 @@ impl Config {
             .is_none_or(|value| value == "true")
     }
 
-    /// The entries that apply to a command and are not on its command line. `has_mirror` returns
-    /// whether the journal already has a replica.
+    /// The entries that apply to a command and are not on its command line. `root` builds what
+    /// parsed `matches`, and `has_replica` returns whether the journal already has a replica.
     pub(crate) fn applicable(
         &self,
+        root: fn() -> Command,
         matches: &ArgMatches,
         has_replica: impl Fn() -> bool,
     ) -> Vec<&ConfigEntry> {
         if self.entries.is_empty() {
             return Vec::new();
         }
-        let mut root = root::command();
+        let mut root = root();
         root.build();
         let mut command = &root;
         let mut options = matches;

@@ -9,7 +9,7 @@ use windlass_runner::Failure;
 
 use super::yaml::{FilePlace, YamlNode, correction, suggestion};
 use crate::args::config::Config;
-use crate::args::usage;
+use crate::args::{root, usage};
 use crate::procedure::Procedure;
 
 /// One option, with a word for each of its values.
@@ -119,7 +119,8 @@ impl FileProcedure {
         let words: Vec<String> = start.into_iter().chain(words).collect();
         let refuse = |error: clap::Error| self.locate(options, &usage::failure(&error, &words));
         let mut line: Vec<OsString> = words.iter().map(OsString::from).collect();
-        let mut defaults = config.applicable(&usage::parse(&line).map_err(refuse)?, || true);
+        let typed = usage::parse(&line).map_err(refuse)?;
+        let mut defaults = config.applicable(root::command, &typed, || true);
         defaults.retain(|entry| entry.setting.is_about_the_run());
         line.extend(config.options(&defaults));
         let matches = usage::parse(&line).map_err(refuse)?;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::args::root;
 
 const PATH: &str = "/etc/windlass/config.yaml";
 
@@ -91,7 +92,7 @@ fn command_line_overrides_file_but_freezes_accumulate() {
         let matches = root::command()
             .try_get_matches_from(shlex::split(line).unwrap())
             .unwrap();
-        let entries = config.applicable(&matches, || has_replica);
+        let entries = config.applicable(root::command, &matches, || has_replica);
         let keys: Vec<&str> = entries.iter().map(|entry| entry.setting.key).collect();
         assert_eq!(keys.join(" "), expect, "{line}");
     };

@@ -33,28 +33,36 @@ impl PendingCommand {
         }
     }
 
+    /// Takes over the steps that were spared while a future was dropped.
+    pub(super) fn take_spared(shared: &Arc<SharedReplayState>) -> Vec<Self> {
+        let steps = shared.lock().spared.take().unwrap_or_default();
+        let adopt = |(id, site)| Self {
+            shared: shared.clone(),
+            site,
+            id: Some(id),
+            done: false,
+        };
+        steps.into_iter().map(adopt).collect()
+    }
+
     pub(super) fn poll(&mut self, command: impl FnOnce() -> CommandKind) -> Poll<CommandOutcome> {
-        if self.done {
-            return Poll::Pending;
-        }
-        let mut inner = self.shared.lock();
-        let id = match self.id {
-            Some(id) => id,
-            None => match inner.issue(command(), self.site) {
-                Ok(id) => *self.id.insert(id),
+        if self.id.is_none() && !self.done {
+            match self.shared.lock().issue(command(), self.site) {
+                Ok(id) => self.id = Some(id),
                 Err(outcome) => {
                     self.done = true;
                     return Poll::Ready(outcome);
                 }
-            },
-        };
-        match inner.take_answer(id) {
-            Some(outcome) => {
-                self.done = true;
-                Poll::Ready(outcome)
             }
-            None => Poll::Pending,
         }
+        self.poll_outcome()
+    }
+
+    /// Ready once, and only if the command was issued.
+    pub(super) fn poll_outcome(&mut self) -> Poll<CommandOutcome> {
+        let outcome = self.id.and_then(|id| self.shared.lock().take_answer(id));
+        self.done |= outcome.is_some();
+        outcome.map_or(Poll::Pending, Poll::Ready)
     }
 
     pub(super) fn kept_generation(&self, key: &str) -> Option<u64> {

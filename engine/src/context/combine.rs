@@ -2,7 +2,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use super::calls::PendingCommand;
+use crate::replay::SharedReplayState;
 
 /// Waits for all parts.
 #[must_use = "futures run only when they are awaited"]
@@ -61,37 +65,82 @@ pub enum Either<A, B> {
     Second(B),
 }
 
-/// Waits for the first of two futures and cancels the other by dropping it.
+/// Waits for the first of two futures and cancels the other; see
+/// [`WorkflowContext::race`](crate::WorkflowContext::race).
 #[must_use = "futures run only when they are awaited"]
-pub struct Race<A, B> {
-    parts: Option<RacePair<A, B>>,
+pub struct Race<A: Future, B: Future> {
+    first: Cancellable<A>,
+    second: Cancellable<B>,
+    winner: Option<Either<A::Output, B::Output>>,
 }
 
-type RacePair<A, B> = (Pin<Box<A>>, Pin<Box<B>>);
-
-impl<A, B> Race<A, B> {
-    pub(super) fn new(first: A, second: B) -> Self {
+impl<A: Future, B: Future> Race<A, B> {
+    pub(super) fn new(shared: &Arc<SharedReplayState>, first: A, second: B) -> Self {
         Self {
-            parts: Some((Box::pin(first), Box::pin(second))),
+            first: Cancellable::new(shared, first),
+            second: Cancellable::new(shared, second),
+            winner: None,
         }
     }
 }
+
+impl<A: Future, B: Future> Unpin for Race<A, B> {}
 
 impl<A: Future, B: Future> Future for Race<A, B> {
     type Output = Either<A::Output, B::Output>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Some((first, second)) = self.parts.as_mut() else {
-            return Poll::Pending;
-        };
-        let winner = match first.as_mut().poll(cx) {
-            Poll::Ready(output) => Either::First(output),
-            Poll::Pending => match second.as_mut().poll(cx) {
-                Poll::Ready(output) => Either::Second(output),
-                Poll::Pending => return Poll::Pending,
-            },
-        };
-        self.parts = None;
-        Poll::Ready(winner)
+        if self.winner.is_none() {
+            self.winner = Some(match self.first.poll(cx) {
+                Poll::Ready(output) => Either::First(output),
+                Poll::Pending => Either::Second(ready!(self.second.poll(cx))),
+            });
+        }
+        match (self.first.poll_cancel(), self.second.poll_cancel()) {
+            (Poll::Ready(()), Poll::Ready(())) => {
+                self.winner.take().map_or(Poll::Pending, Poll::Ready)
+            }
+            (Poll::Pending, _) | (_, Poll::Pending) => Poll::Pending,
+        }
+    }
+}
+
+/// A future that a combinator may cancel.
+pub(super) struct Cancellable<F> {
+    shared: Arc<SharedReplayState>,
+    future: Option<Pin<Box<F>>>,
+    /// The steps that outlive it until their outcome is known.
+    spared: Vec<PendingCommand>,
+}
+
+impl<F: Future> Cancellable<F> {
+    pub(super) fn new(shared: &Arc<SharedReplayState>, future: F) -> Self {
+        Self {
+            shared: shared.clone(),
+            future: Some(Box::pin(future)),
+            spared: Vec::new(),
+        }
+    }
+
+    /// Never ready once it is cancelled.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let future = self.future.as_mut();
+        future.map_or(Poll::Pending, |future| future.as_mut().poll(cx))
+    }
+
+    /// Drops the future. Ready when none of its steps has an open outcome.
+    pub(super) fn poll_cancel(&mut self) -> Poll<()> {
+        if let Some(future) = self.future.take() {
+            self.shared.lock().spared = Some(Vec::new());
+            drop(future);
+            self.spared = PendingCommand::take_spared(&self.shared);
+        }
+        self.spared
+            .retain_mut(|step| step.poll_outcome().is_pending());
+        if self.spared.is_empty() {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
     }
 }

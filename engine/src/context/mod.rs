@@ -30,6 +30,7 @@ use crate::replay::{CommandKind, SharedReplayState};
 use crate::time::Timestamp;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 use calls::PendingCommand;
+use combine::Cancellable;
 use steps::Invocation;
 
 /// The workflow's side of the engine. Cheap to clone; all clones are the same run.
@@ -227,7 +228,10 @@ impl WorkflowContext {
 
     /// Waits for a future with a durable timeout. On expiry, cancels it and returns `None`.
     ///
-    /// A running step of [`Effect::Once`] is never cancelled: it is awaited even past the limit.
+    /// It never cancels a step of [`Effect::Once`] or [`Effect::Irreversible`] whose outcome is
+    /// open. While the future is in such a step of its own, it runs on past the limit, and may still
+    /// return its result. A step that started before the timeout is treated as in a
+    /// [race](Self::race).
     #[track_caller]
     pub fn timeout<T, F>(
         &self,
@@ -239,12 +243,12 @@ impl WorkflowContext {
     {
         let shared = self.shared.clone();
         let mut timer = self.sleep(limit).deadline();
-        let mut future = Box::pin(future);
+        let mut future = Cancellable::new(&shared, future);
         let mut is_over = false;
         let mut once = Vec::new();
         let limited = std::future::poll_fn(move |cx| {
             let first = shared.lock().next_command;
-            if let Poll::Ready(result) = future.as_mut().poll(cx) {
+            if let Poll::Ready(result) = future.poll(cx) {
                 return Poll::Ready(result.map(Some));
             }
             // A timer error means the run was cancelled, which the future sees itself.
@@ -252,8 +256,9 @@ impl WorkflowContext {
             let inner = shared.lock();
             once.extend((first..inner.next_command).map(CommandId));
             once.retain(|id| inner.slots.get(id).is_some_and(|slot| slot.is_once));
+            drop(inner);
             if is_over && once.is_empty() {
-                Poll::Ready(Ok(None))
+                future.poll_cancel().map(|()| Ok(None))
             } else {
                 Poll::Pending
             }
@@ -262,10 +267,15 @@ impl WorkflowContext {
         limited.fuse()
     }
 
-    /// Waits for the first of two futures and cancels the other. A cancelled step is aborted
-    /// without an outcome check.
+    /// Waits for the first of two futures and cancels the other.
+    ///
+    /// If the loser is in an attempt of [`Effect::Once`] or [`Effect::Irreversible`], the race
+    /// returns only when the outcome of that attempt is on record, after an outcome check if need
+    /// be. The step gets no further attempt, and the loser does not see its result.
+    ///
+    /// A future that is lent with `&mut` is not cancelled: await it afterwards for its result.
     pub fn race<A: Future, B: Future>(&self, first: A, second: B) -> Race<A, B> {
-        Race::new(first, second)
+        Race::new(&self.shared, first, second)
     }
 
     /// Whether this run takes the new path of a code change; `false` if it passed this point before

@@ -295,6 +295,13 @@ impl ReplayMachine {
             .is_some_and(|slot| slot.is_cancelled)
     }
 
+    /// Whether the workflow has dropped a step, and only awaits the outcome of its attempt.
+    pub(crate) fn is_spared(&self, command: CommandId) -> bool {
+        let inner = self.shared.lock();
+        let slot = inner.slots.get(&command);
+        slot.is_some_and(|slot| slot.on_drop == super::shared::OnDrop::Spared)
+    }
+
     fn answer(
         &mut self,
         seq: u64,
@@ -312,7 +319,10 @@ impl ReplayMachine {
         change: impl FnOnce(&SharedReplayState),
     ) -> Result<(), Mismatch> {
         change(&self.shared);
-        self.shared.lock().now = at;
+        let mut inner = self.shared.lock();
+        inner.now = at;
+        inner.note_open_outcomes(&self.state);
+        drop(inner);
         self.poll(seq)
     }
 

@@ -13,7 +13,11 @@ use crate::origin::CHILD_CANCELLED;
 use crate::replay::command::place;
 use crate::replay::mismatch::compare;
 use crate::replay::{CommandKind, CommandOutcome, Lookahead, WorkflowCommand};
+use crate::state::{OpenRun, Phase};
 use crate::time::Timestamp;
+
+/// The patch that marks a run whose races wait for open outcomes. Earlier builds cancelled the step.
+const SPARES_STEPS: &str = "engine/await-open-outcomes";
 
 /// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock
 /// is never contended.
@@ -32,6 +36,8 @@ pub(crate) struct ReplayState {
     pub(crate) slots: BTreeMap<CommandId, CommandSlot>,
     pub(crate) next_command: u32,
     last_asked: Option<LastCommand>,
+    /// While a combinator drops a future: the steps that must not be cancelled with it.
+    pub(crate) spared: Option<Vec<(CommandId, &'static Location<'static>)>>,
     /// Decisions about gates that are not open yet.
     early_decisions: BTreeMap<String, CommandOutcome>,
     pub(crate) early_signals: BTreeMap<String, VecDeque<Json>>,
@@ -75,10 +81,21 @@ pub(crate) struct CommandSlot {
     pub(crate) recorded_at: Option<String>,
     /// Whether it is a step that must not happen twice.
     pub(crate) is_once: bool,
+    pub(crate) on_drop: OnDrop,
     /// When its attempt became in doubt.
     pub(crate) doubted_at: Option<Timestamp>,
     /// Whether the run was cancelled while it was open.
     pub(crate) is_cancelled: bool,
+}
+
+/// What becomes of a command when a combinator drops its future.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnDrop {
+    Cancel,
+    /// It must not happen twice, and the outcome of its attempt is open.
+    Spare,
+    /// It was dropped, and only its outcome is awaited.
+    Spared,
 }
 
 /// The last command issued.
@@ -105,6 +122,7 @@ impl SharedReplayState {
             slots: BTreeMap::new(),
             next_command: 0,
             last_asked: None,
+            spared: None,
             early_decisions: BTreeMap::new(),
             early_signals: BTreeMap::new(),
             cancel_undelivered: false,
@@ -179,6 +197,7 @@ impl ReplayState {
                 wait,
                 recorded_at: None,
                 is_once,
+                on_drop: OnDrop::Cancel,
                 doubted_at: None,
                 is_cancelled: false,
             },
@@ -241,12 +260,41 @@ impl ReplayState {
         if self.ending {
             return;
         }
+        if self.spare(id, site) {
+            return;
+        }
         let unanswered = self
             .slots
             .remove(&id)
             .is_some_and(|slot| slot.answer.is_none());
         if unanswered {
             self.mark(CommandKind::Cancel { target: id }, site);
+        }
+    }
+
+    /// Keeps a dropped step open, if a combinator is there to await its outcome.
+    fn spare(&mut self, id: CommandId, site: &'static Location<'static>) -> bool {
+        let is_open = |slot: &CommandSlot| slot.on_drop != OnDrop::Cancel && slot.answer.is_none();
+        let is_spared = self.spared.is_some()
+            && self.slots.get(&id).is_some_and(is_open)
+            && self.patched_onward(SPARES_STEPS, site);
+        if is_spared && let (Some(spared), Some(slot)) = (&mut self.spared, self.slots.get_mut(&id))
+        {
+            slot.on_drop = OnDrop::Spared;
+            spared.push((id, site));
+        }
+        is_spared
+    }
+
+    /// Notes which steps have an open outcome, before the workflow is polled.
+    pub(crate) fn note_open_outcomes(&mut self, state: &OpenRun) {
+        for (id, slot) in &mut self.slots {
+            if slot.is_once && slot.on_drop != OnDrop::Spared {
+                slot.on_drop = match state.activity(*id).map(|activity| &activity.phase) {
+                    Some(Phase::Began | Phase::InDoubt) => OnDrop::Spare,
+                    Some(Phase::RetryDue { .. } | Phase::Cleared) | None => OnDrop::Cancel,
+                };
+            }
         }
     }
 
@@ -268,16 +316,13 @@ impl ReplayState {
 
     /// The run was cancelled, which ended these commands.
     pub(crate) fn cancel(&mut self, ended: &[CommandId]) {
-        let is_deadline = |id| {
-            matches!(
-                self.slots.get(id),
-                Some(CommandSlot {
-                    wait: SlotWait::Timer { is_deadline: true },
-                    ..
-                })
-            )
+        // The workflow never sees how a deadline or a spared step has ended.
+        let is_unseen = |slot: &CommandSlot| {
+            slot.on_drop == OnDrop::Spared
+                || matches!(slot.wait, SlotWait::Timer { is_deadline: true })
         };
-        self.cancel_undelivered = ended.iter().all(is_deadline);
+        self.cancel_undelivered =
+            (ended.iter()).all(|id| self.slots.get(id).is_some_and(is_unseen));
         self.is_cancelled = true;
         for id in ended {
             self.answer(*id, CommandOutcome::Cancelled);

@@ -17,6 +17,7 @@ use crate::time::Clock;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
 use crate::worker::keep::{Keeper, require_kept};
+use crate::worker::outcome::DID_NOT_HAPPEN;
 use crate::worker::{Message, PostCommit, RunningAttempt, Worker, WorkerError};
 use crate::workflow::{ActivityEntry, AttemptSetting, guarded};
 
@@ -298,6 +299,10 @@ impl Worker {
         let Some(attempt) = state.activity(command).map(|activity| activity.attempt + 1) else {
             return;
         };
+        if self.is_spared(run, command) {
+            let error = ActivityError::transient(DID_NOT_HAPPEN, "it is no longer wanted");
+            return self.fail(run, command, attempt - 1, error);
+        }
         self.record(run, Event::ActivityStarted { command, attempt });
         self.after.push(PostCommit::Attempt { run, command });
     }

@@ -192,8 +192,10 @@ impl Worker {
                 .get(&run)
                 .is_some_and(|driven| driven.attempts.contains_key(&command))
                 || self.after.iter().any(|after| after.is_of(run, command));
+            // The end of an earlier step may have ended this one, or the run.
+            let is_open = (self.state(run)).is_some_and(|state| state.open.contains_key(&command));
             match phase {
-                _ if in_flight => {}
+                _ if in_flight || !is_open => {}
                 Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
                 Phase::Began if needs_outcome_check => {
                     let reason = "the worker stopped during the attempt".to_owned();

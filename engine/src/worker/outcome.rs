@@ -13,6 +13,8 @@ use crate::worker::{PostCommit, RunningAttempt, Worker};
 
 pub(super) type OutcomeCheckResult = Result<OutcomeCheck<Json>, ActivityError>;
 
+pub(super) const DID_NOT_HAPPEN: &str = "did-not-happen";
+
 impl Worker {
     pub(super) fn on_attempt_ended(
         &mut self,
@@ -144,6 +146,9 @@ impl Worker {
 
     /// Schedules the next attempt, if one is left.
     fn try_again(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
+        if self.is_spared(run, command) {
+            return self.fail(run, command, number, error);
+        }
         let Some(activity) = self.activity(run, command) else {
             return;
         };
@@ -244,7 +249,7 @@ impl Worker {
                     },
                 );
                 if lost_reply {
-                    let error = ActivityError::transient("did-not-happen", evidence);
+                    let error = ActivityError::transient(DID_NOT_HAPPEN, evidence);
                     self.try_again(run, command, number, error);
                 } else {
                     self.begin_next_attempt(run, command);
@@ -352,6 +357,12 @@ impl Worker {
 
     fn activity(&self, run: RunId, command: CommandId) -> Option<&OpenActivity> {
         self.runs.get(&run)?.state()?.activity(command)
+    }
+
+    /// Whether a step has lost a race, and so gets no further attempt.
+    pub(super) fn is_spared(&self, run: RunId, command: CommandId) -> bool {
+        let machine = self.runs.get(&run).and_then(|it| it.machine.as_ref());
+        machine.is_some_and(|machine| machine.is_spared(command))
     }
 
     /// Whether a message is about the current attempt rather than an aborted one.

@@ -18,6 +18,7 @@ mod long_runs;
 mod outages;
 mod overrides;
 mod power;
+mod races;
 mod replay;
 mod replica;
 mod support;

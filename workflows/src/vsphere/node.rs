@@ -206,9 +206,9 @@ impl NodeUpgrade<'_> {
                  run after another 30 minutes; if the guest still runs then, the node stays \
                  cordoned."
             );
-            let mut answer = Box::pin(run.ask(&gate, question));
+            let answer = Box::pin(run.ask(&gate, question));
             let stops = Box::pin(self.await_stop(node));
-            let approval = match run.race(stops, &mut answer).await {
+            let approval = match run.race(stops, answer).await {
                 Either::First(stopped) => return stopped,
                 Either::Second(approval) => approval?,
             };

@@ -249,6 +249,12 @@ impl WorkerHarness {
         self
     }
 
+    /// Lets later workers run to their end.
+    pub fn without_crash(mut self) -> Self {
+        self.crash_at = None;
+        self
+    }
+
     fn worker(&self, until: Until) -> Worker {
         let options = WorkerOptions {
             until,

@@ -8,13 +8,12 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::control::{Action, DecisionContext, Refusal, Request};
+use crate::control::{DecisionContext, Refusal, Request};
 use crate::journal::{JournalError, Repair, Repaired};
 use crate::remote::{Remote, RemoteError};
 use crate::{
-    ActivityContext, ActivityError, Clock, Effect, EngineError, Json, OpenRun, OutcomeCheck,
-    PendingRevert, Registry, RunHandle, StepDef, Timestamp, WorkerGone, WorkerHandle,
-    WorkflowContext,
+    ActivityContext, ActivityError, Clock, Effect, Json, OpenRun, OutcomeCheck, PendingRevert,
+    Registry, StepDef, Timestamp, WorkerGone, WorkerHandle, WorkflowContext,
 };
 
 #[doc(hidden)]
@@ -152,15 +151,16 @@ impl Repair {
     }
 }
 
-impl<O> RunHandle<O> {
+#[cfg(feature = "embed")]
+impl<O> crate::RunHandle<O> {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `send`")]
     pub async fn tell(
         &self,
-        what: Action,
+        what: crate::control::Action,
         by: &str,
         reason: Option<&str>,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), crate::EngineError> {
         self.send(what, by, reason).await
     }
 }

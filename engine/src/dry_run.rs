@@ -147,7 +147,7 @@ pub async fn dry_run<O: Oracle>(
     let mut runner = DryRunner {
         now: begins,
         history: Vec::new(),
-        deeds: Vec::new(),
+        steps: Vec::new(),
     };
     runner.record(started);
     loop {
@@ -158,11 +158,11 @@ pub async fn dry_run<O: Oracle>(
         }
         if let Some(end) = step.ended {
             return Ok(DryRun {
-                deeds: runner.deeds,
+                deeds: runner.steps,
                 end,
             });
         }
-        if runner.deeds.len() > MAX_STEPS {
+        if runner.steps.len() > MAX_STEPS {
             return Err(DryRunError::Endless(MAX_STEPS));
         }
         if asked_nothing {
@@ -174,7 +174,7 @@ pub async fn dry_run<O: Oracle>(
 struct DryRunner {
     now: Timestamp,
     history: Vec<Record>,
-    deeds: Vec<TimedStep>,
+    steps: Vec<TimedStep>,
 }
 
 impl DryRunner {
@@ -207,7 +207,7 @@ impl DryRunner {
     }
 
     fn note(&mut self, what: DryRunStep, begins: Timestamp) {
-        self.deeds.push(TimedStep {
+        self.steps.push(TimedStep {
             what,
             begins,
             ends: self.now,

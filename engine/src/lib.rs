@@ -13,6 +13,7 @@ pub mod control;
 mod def;
 mod deprecated;
 pub mod dry_run;
+#[cfg(feature = "embed")]
 mod embed;
 mod event;
 mod ids;
@@ -29,6 +30,7 @@ mod retry;
 pub mod secrets;
 mod signature;
 mod state;
+mod stored_run;
 mod time;
 pub mod view;
 mod worker;
@@ -41,6 +43,7 @@ pub use activity::{
 };
 pub use context::{Approval, Either, Gate, WorkflowContext};
 pub use def::{StepDef, WorkflowDef};
+#[cfg(feature = "embed")]
 pub use embed::{
     Client, Engine, EngineBuilder, EngineError, Filter, RunError, RunHandle, RunSummary, Schedule,
     Start,

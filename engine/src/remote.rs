@@ -18,6 +18,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::control::{Action, Refusal, Request};
+#[cfg(feature = "embed")]
 use crate::embed;
 use crate::event::{Event, Record};
 use crate::ids::RunId;
@@ -38,6 +39,7 @@ enum WireRequest {
     Tell(Box<Request>),
     Progress,
     Watch,
+    #[cfg(feature = "embed")]
     Call(Box<embed::ClientCall>),
     Offer(RunId),
     Undriven,
@@ -56,6 +58,7 @@ enum WireResponse {
     Progress(Vec<Progress>),
     Undriven(Vec<(RunId, Option<String>)>),
     Watching,
+    #[cfg(feature = "embed")]
     Called(embed::CallResult),
     News(WireEvent),
     /// The request is unreadable: another version sent it.
@@ -185,6 +188,7 @@ async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Optio
                 wire.send(&WireResponse::Undriven(undriven.into_iter().collect()))
                     .await
             }
+            #[cfg(feature = "embed")]
             Ok(WireRequest::Call(call)) => {
                 let called = tokio::select! {
                     called = handle.call(*call) => called.ok(),
@@ -304,6 +308,7 @@ impl Remote {
         }
     }
 
+    #[cfg(feature = "embed")]
     pub(crate) async fn call(
         &mut self,
         call: embed::ClientCall,

@@ -29,6 +29,7 @@ type WorkflowFn =
 #[derive(Clone)]
 pub(crate) struct WorkflowEntry {
     pub(crate) make: WorkflowFn,
+    #[cfg(feature = "embed")]
     pub(crate) check_input: fn(&Json) -> Result<(), serde_json::Error>,
 }
 
@@ -119,6 +120,7 @@ impl Registry {
                 revision,
                 WorkflowEntry {
                     make,
+                    #[cfg(feature = "embed")]
                     check_input: |input| input.to::<I>().map(drop),
                 },
             )

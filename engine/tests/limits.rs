@@ -71,7 +71,7 @@ fn inner() {
     let Some(dir) = std::env::var_os(LIMITED) else {
         return;
     };
-    let reported = || -> Result<u64, JournalError> {
+    let written = || -> Result<u64, JournalError> {
         let mut journal = open(Path::new(&dir))?;
         let before = replayed(&mut journal)?;
         for seq in before + 1..=before + 40 {
@@ -81,7 +81,7 @@ fn inner() {
         Box::new(journal).close()?;
         Ok(before + 40)
     }();
-    match reported {
+    match written {
         Ok(count) => println!("acknowledged {count}"),
         Err(error) => println!("refused: {error}"),
     }
@@ -101,10 +101,10 @@ fn journal_works_without_a_writable_store() {
     let dir = root.path().join("journal");
     for opening in 1..=3 {
         let output = limited("-f 32", "writes_forty_events", &dir);
-        let reported = String::from_utf8_lossy(&output.stdout).into_owned();
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(
-            reported.contains(&format!("acknowledged {}", opening * 40)),
-            "{reported}{}",
+            printed.contains(&format!("acknowledged {}", opening * 40)),
+            "{printed}{}",
             String::from_utf8_lossy(&output.stderr)
         );
     }
@@ -127,18 +127,18 @@ fn running_out_of_file_descriptors_loses_nothing() {
     let mut refused = 0;
     for handles in (5..26).step_by(2) {
         let output = limited(&format!("-n {handles}"), "writes_forty_events", &dir);
-        let reported =
+        let printed =
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if reported.contains(&format!("acknowledged {}", acknowledged + 40)) {
+        if printed.contains(&format!("acknowledged {}", acknowledged + 40)) {
             acknowledged += 40;
         } else {
             assert!(
-                reported.contains("open files") || reported.contains("open shared object"),
-                "{handles} handles: {reported}"
+                printed.contains("open files") || printed.contains("open shared object"),
+                "{handles} handles: {printed}"
             );
             assert!(
-                !reported.contains("panicked at engine"),
-                "{handles} handles: {reported}"
+                !printed.contains("panicked at engine"),
+                "{handles} handles: {printed}"
             );
             refused += 1;
             assert!(readable(&dir) >= acknowledged, "{handles} handles");

@@ -1,5 +1,5 @@
 //! Exports histories to a verifiable file, and imports them into another journal.
-//! Format: docs/journal-copies.md, "Export".
+//! Format: docs/journal.md, "Export".
 
 mod error;
 mod format;

@@ -24,7 +24,7 @@ pub struct DecisionContext<'a> {
 pub fn decide(
     state: Option<&OpenRun>,
     request: &Request,
-    grounds: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
 ) -> Result<Vec<Event>, Refusal> {
     let run = request.run;
     if let Some(reason) = &request.reason {
@@ -43,7 +43,7 @@ pub fn decide(
     }
     let event = recovery::decide(state, request);
     Ok(vec![
-        event.unwrap_or_else(|| event_for(state, request, grounds))?,
+        event.unwrap_or_else(|| event_for(state, request, context))?,
     ])
 }
 
@@ -51,7 +51,7 @@ pub fn decide(
 fn event_for(
     state: &OpenRun,
     request: &Request,
-    grounds: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
 ) -> Result<Event, Refusal> {
     let run = request.run;
     let by = request.by.clone();
@@ -99,16 +99,13 @@ fn event_for(
         Action::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
         Action::Unpause => Event::RunUnpaused { by, reason },
         Action::Pause => overrides::pause(state, author()?)?,
-        Action::Retry { step } => overrides::retry(&named(step)?, author()?, grounds)?,
-        Action::Skip { step } => overrides::skip(&named(step)?, author()?, grounds)?,
+        Action::Retry { step } => overrides::retry(&named(step)?, author()?, context)?,
+        Action::Skip { step } => overrides::skip(&named(step)?, author()?, context)?,
         Action::MarkDone {
             step,
             evidence,
             output,
-        } => {
-            let attested = (evidence.as_str(), output.as_ref());
-            overrides::mark_done(&named(step)?, attested, author()?, grounds)?
-        }
+        } => overrides::mark_done(&named(step)?, evidence, output.as_ref(), author()?, context)?,
         Action::SetTimeout { step, seconds } => {
             overrides::set_timeout(&named(step)?, *seconds, author()?)?
         }

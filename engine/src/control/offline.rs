@@ -39,11 +39,11 @@ pub fn record_offline_with(
         }
         std::ops::ControlFlow::Continue(())
     })?;
-    let grounds = DecisionContext {
+    let context = DecisionContext {
         registry,
         under_way: &|_| false,
     };
-    let events = match decide(state.as_ref(), request, &grounds) {
+    let events = match decide(state.as_ref(), request, &context) {
         Ok(events) => events,
         Err(refusal) => return Ok(Err(refusal)),
     };

@@ -47,13 +47,13 @@ pub(super) fn pause(
 pub(super) fn retry(
     step: &OverriddenStep<'_>,
     Attribution { by, reason }: Attribution,
-    grounds: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
 ) -> Result<Event, Refusal> {
     let activity = step.activity("retried")?;
     let began = matches!(activity.phase, Phase::Began) && activity.class != Effect::Observe;
     let run = step.run;
     let label = step.label();
-    match (began, (grounds.under_way)(step.command)) {
+    match (began, (context.under_way)(step.command)) {
         (false, _) => Ok(Event::RetryRequested {
             command: step.command,
             by,
@@ -67,12 +67,12 @@ pub(super) fn retry(
 pub(super) fn skip(
     step: &OverriddenStep<'_>,
     Attribution { by, reason }: Attribution,
-    grounds: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
 ) -> Result<Event, Refusal> {
     let output = match step.open {
         OpenCommand::Timer { .. } => Json::null(),
         OpenCommand::Activity(_) | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => {
-            step.result(step.activity("skipped")?, None, grounds)?
+            step.result(step.activity("skipped")?, None, context)?
         }
     };
     Ok(Event::StepSkipped {
@@ -85,12 +85,13 @@ pub(super) fn skip(
 
 pub(super) fn mark_done(
     step: &OverriddenStep<'_>,
-    (evidence, output): (&str, Option<&Json>),
+    evidence: &str,
+    output: Option<&Json>,
     Attribution { by, reason }: Attribution,
-    grounds: &DecisionContext<'_>,
+    context: &DecisionContext<'_>,
 ) -> Result<Event, Refusal> {
     filled("evidence", evidence)?;
-    let output = step.result(step.activity("marked as done")?, output, grounds)?;
+    let output = step.result(step.activity("marked as done")?, output, context)?;
     Ok(Event::StepMarkedDone {
         command: step.command,
         output,
@@ -183,18 +184,22 @@ impl<'a> OverriddenStep<'a> {
             [] => Err(Refusal::NoSuchStep {
                 run,
                 step,
-                open: state.open.iter().map(label).collect(),
+                open: state
+                    .open
+                    .iter()
+                    .map(|(id, open)| label(*id, open))
+                    .collect(),
             }),
             several => Err(Refusal::AmbiguousStep {
                 run,
                 step,
-                open: several.iter().map(|one| label(*one)).collect(),
+                open: several.iter().map(|(id, open)| label(**id, open)).collect(),
             }),
         }
     }
 
     fn label(&self) -> String {
-        label((&self.command, self.open))
+        label(self.command, self.open)
     }
 
     fn activity(&self, verb: &str) -> Result<&'a OpenActivity, Refusal> {
@@ -217,12 +222,12 @@ impl<'a> OverriddenStep<'a> {
         &self,
         activity: &OpenActivity,
         given: Option<&Json>,
-        grounds: &DecisionContext<'_>,
+        context: &DecisionContext<'_>,
     ) -> Result<Json, Refusal> {
         let run = self.run;
         let command = self.command;
         let step = self.label();
-        if activity.class != Effect::Observe && (grounds.under_way)(command) {
+        if activity.class != Effect::Observe && (context.under_way)(command) {
             return Err(Refusal::UnderWay { run, step });
         }
         let unknown = || Refusal::NoSuchActivity {
@@ -235,13 +240,13 @@ impl<'a> OverriddenStep<'a> {
         };
         if let Some(given) = given {
             fits("output", given.as_str())?;
-            return grounds
+            return context
                 .registry
                 .check_output(&activity.name, given)
                 .ok_or_else(unknown)?
                 .map_err(|e| bad(without_position(&e)));
         }
-        let assumed = grounds
+        let assumed = context
             .registry
             .assumed(&activity.name, &activity.input)
             .ok_or_else(unknown)?;
@@ -249,7 +254,7 @@ impl<'a> OverriddenStep<'a> {
             return Ok(output);
         }
         let empty = Json::of(&serde_json::Map::new()).map_err(|e| bad(e.to_string()))?;
-        let lacks = grounds
+        let lacks = context
             .registry
             .check_output(&activity.name, &empty)
             .and_then(Result::err);
@@ -267,7 +272,7 @@ impl<'a> OverriddenStep<'a> {
 }
 
 /// `#7 (pause pool worker)`.
-fn label((command, open): (&CommandId, &OpenCommand)) -> String {
+fn label(command: CommandId, open: &OpenCommand) -> String {
     match open {
         OpenCommand::Activity(activity) => {
             format!("{command} ({}: {})", activity.name, activity.summary)

@@ -9,10 +9,11 @@ use super::{EngineError, Filter, RunError};
 use crate::control::{Refusal, Request};
 use crate::event::Record;
 use crate::ids::RunId;
-use crate::journal::{Journal, JournalError};
+use crate::journal::Journal;
 use crate::json::Json;
-use crate::origin::{Lineages, NewRun, Origin, successor};
+use crate::origin::{Lineages, NewRun, successor};
 use crate::state::{OpenCommand, OpenRun, RunEnd};
+use crate::stored_run::StoredRun;
 use crate::time::Timestamp;
 
 /// A run id resolves to its latest continuation.
@@ -139,49 +140,6 @@ impl JournalQuery {
                 )
             }
         }
-    }
-}
-
-/// A run's state, rebuilt from its history.
-pub(crate) struct StoredRun {
-    pub(crate) state: OpenRun,
-    pub(crate) origin: Origin,
-}
-
-impl StoredRun {
-    pub(crate) fn read(
-        journal: &mut dyn Journal,
-        run: RunId,
-    ) -> Result<Option<Self>, JournalError> {
-        Self::read_if(journal, run, &|_| true)
-    }
-
-    /// Reads past the first record only if `wanted` accepts the run at that point.
-    fn read_if(
-        journal: &mut dyn Journal,
-        run: RunId,
-        wanted: &dyn Fn(&Self) -> bool,
-    ) -> Result<Option<Self>, JournalError> {
-        let mut found: Option<Self> = None;
-        journal.replay(run, &mut |record| {
-            match &mut found {
-                Some(found) => found.state.apply(&record),
-                None => {
-                    found = OpenRun::begin(&record)
-                        .map(|state| Self {
-                            state,
-                            origin: Origin::of(&record.event),
-                        })
-                        .filter(wanted);
-                }
-            }
-            if found.is_some() {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
-        })?;
-        Ok(found)
     }
 }
 

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::call::JournalQuery;
-use super::{CallResult, ClientCall, EngineError, StoredRun, WaitResult, reply, to_start};
+use super::{CallResult, ClientCall, EngineError, WaitResult, reply, to_start};
 use crate::control::{Refusal, Request, record_offline};
 use crate::event::{Event, NewEvent};
 use crate::journal::{Codec, CodedJournal, DiskJournal, Journal, JournalOptions, is_encoded};
 use crate::origin::Lineages;
 use crate::remote::{Remote, RemoteError};
+use crate::stored_run::StoredRun;
 use crate::time::{Clock, SystemClock};
 
 /// How long a journal may be locked while no worker listens: by a client, or by a worker that

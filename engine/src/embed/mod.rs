@@ -10,9 +10,7 @@ mod running;
 mod schedule;
 mod search;
 
-pub(crate) use call::{
-    CallResult, ClientCall, StoredRun, WaitResult, WaitTarget, history, reply, to_start,
-};
+pub(crate) use call::{CallResult, ClientCall, WaitResult, WaitTarget, history, reply, to_start};
 pub use client::{Client, Start};
 pub use engine::{Engine, EngineBuilder};
 pub use error::{EngineError, RunError};

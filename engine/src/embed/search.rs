@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::StoredRun;
 use crate::event::ParkReason;
 use crate::ids::RunId;
+use crate::stored_run::StoredRun;
 use crate::time::Timestamp;
 use crate::view::RunStatus;
 

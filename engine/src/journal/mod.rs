@@ -1,6 +1,7 @@
 //! The journal: an append-only log as the source of truth, and a sled store derived from it.
 //! Format: docs/journal.md.
 
+#[cfg(feature = "embed")]
 mod coded;
 mod disk;
 mod expiry;
@@ -25,6 +26,7 @@ mod tail;
 mod upcast;
 mod verify;
 
+#[cfg(feature = "embed")]
 pub use coded::{Codec, CodedJournal, Encryption};
 pub use disk::{DiskJournal, JournalOptions, ReplaySource};
 pub use frame::MAX_PAYLOAD_BYTES;
@@ -39,6 +41,7 @@ pub use segment::Position;
 pub use tail::LogTail;
 pub use verify::{Damage, VerifyReport, verify};
 
+#[cfg(feature = "embed")]
 pub(crate) use coded::is_encoded;
 pub(crate) use lock::WorkerLock;
 pub(crate) use log::{Durable, Log};

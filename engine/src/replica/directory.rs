@@ -81,7 +81,7 @@ impl ReplicaTarget for Directory {
         let clock = self.clock.clone();
         async move {
             let opened = tokio::task::spawn_blocking(move || {
-                open(&root, journal, required, (&media, clock.as_ref()))
+                open(&root, journal, required, &media, clock.as_ref())
             });
             let (open, held) = opened.await.map_err(ReplicaError::trouble)??;
             self.open = Some(open);
@@ -146,7 +146,8 @@ fn open(
     root: &Path,
     journal: String,
     required: bool,
-    (media, clock): (&Arc<dyn Media>, &dyn Clock),
+    media: &Arc<dyn Media>,
+    clock: &dyn Clock,
 ) -> Result<(OpenDirectory, ReplicaContents), ReplicaError> {
     if !root.is_dir() {
         return Err(ReplicaError::trouble("there is no such directory"));

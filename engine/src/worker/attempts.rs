@@ -107,7 +107,7 @@ impl Worker {
             .and_then(|machine| machine.settles_at(command));
         if let Some(at) = settles_at.filter(|at| *at > self.now) {
             self.await_outcome_check(run, command, info.attempt.number);
-            return self.deadlines.insert(at, run, command, Due::ProbeRetry);
+            return self.deadlines.insert(at, run, command, Due::OutcomeCheck);
         }
         let span = self.span(&info, true);
         let setting = self.setting(info.attempt);

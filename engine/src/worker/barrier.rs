@@ -66,7 +66,7 @@ impl PostCommit {
     fn attempt(&self) -> Option<(RunId, CommandId)> {
         match self {
             Self::Attempt { run, command } => Some((*run, *command)),
-            Self::Probe { .. } | Self::Reply { .. } => None,
+            Self::OutcomeCheck { .. } | Self::Reply { .. } => None,
         }
     }
 }

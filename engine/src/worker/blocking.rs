@@ -1,6 +1,6 @@
 //! Reports a workflow that blocks, since all workflows share the worker's thread.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tracing::span::EnteredSpan;
@@ -13,6 +13,7 @@ use crate::worker::{Metric, Worker};
 const LIMIT: Duration = Duration::from_millis(500);
 
 /// The watchdog's interval, and its threshold for a hung workflow.
+#[cfg(feature = "embed")]
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
 
 const ADVICE: &str = "and every other run with it; move what waits or computes into a step";
@@ -78,8 +79,9 @@ impl Worker {
     }
 
     /// Starts a thread that reports workflows that never yield. It ends with the worker.
+    #[cfg(feature = "embed")]
     pub(crate) fn start_watchdog(&self) -> std::io::Result<()> {
-        let busy = Arc::downgrade(&self.busy);
+        let busy = std::sync::Arc::downgrade(&self.busy);
         let logs = tracing::dispatcher::get_default(Clone::clone);
         let patrol = move || {
             while let Some(busy) = busy.upgrade() {

@@ -7,12 +7,10 @@ use tokio::sync::oneshot::Sender;
 
 use crate::control::{Refusal, Request};
 use crate::embed::{
-    CallResult, ClientCall, EngineError, StoredRun, WaitResult, WaitTarget, history, reply,
-    to_start,
+    CallResult, ClientCall, EngineError, WaitResult, WaitTarget, history, reply, to_start,
 };
 use crate::event::Event;
 use crate::ids::RunId;
-use crate::journal::JournalError;
 use crate::origin::{Lineages, NewRun};
 use crate::replay::{DeterminismCheck, ReplayMachine};
 use crate::time::Timestamp;
@@ -95,17 +93,6 @@ impl Worker {
             ClientCall::Query { run, name } => self.query(self.lineages.newest(run), &name),
             ClientCall::Prune(ended_before) => self.prune(ended_before),
             ClientCall::Read(read) => read.answer(self.journal.as_mut(), &self.lineages),
-        }
-    }
-
-    /// A run's current state, from memory or else from the journal.
-    pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
-        match self.runs.get(&run) {
-            Some(driven) => Ok(driven.state().map(|state| StoredRun {
-                state: state.clone(),
-                origin: driven.origin.clone(),
-            })),
-            None => StoredRun::read(self.journal.as_mut(), run),
         }
     }
 

@@ -12,7 +12,7 @@ pub(super) enum Due {
     /// The next attempt.
     Retry,
     /// The next outcome check.
-    ProbeRetry,
+    OutcomeCheck,
     /// An attempt's timeout.
     Timeout,
     /// An attempt's heartbeat deadline.

@@ -59,6 +59,7 @@ impl Worker {
             self.hibernate_if_idle();
             self.wait().await?;
             self.flush()?;
+            #[cfg(feature = "embed")]
             self.answer_callers();
             self.forget_ended();
         }
@@ -127,6 +128,7 @@ impl Worker {
             } => self.on_progress(run, command, text, details),
             Message::Observed { run, payload } => self.on_observed(run, payload),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
+            #[cfg(feature = "embed")]
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
             Message::AskProgress { reply } => self.on_progress_request(reply),
@@ -147,7 +149,7 @@ impl Worker {
                 self.advance(run);
             }
             Due::Retry => self.on_retry_due(run, command),
-            Due::ProbeRetry => self.after.push(PostCommit::Probe { run, command }),
+            Due::OutcomeCheck => self.after.push(PostCommit::OutcomeCheck { run, command }),
             Due::Timeout => self.on_timeout(run, command, false),
             Due::Heartbeat => self.on_timeout(run, command, true),
         }
@@ -180,7 +182,9 @@ impl Worker {
                         self.start_child(run, command)?;
                     }
                     PostCommit::Attempt { run, command } => self.start_attempt(run, command),
-                    PostCommit::Probe { run, command } => self.start_outcome_check(run, command),
+                    PostCommit::OutcomeCheck { run, command } => {
+                        self.start_outcome_check(run, command)
+                    }
                     PostCommit::Reply { reply, answer } => {
                         // The caller may be gone; the event is recorded anyway.
                         let _ = reply.send(answer);
@@ -247,6 +251,7 @@ impl Worker {
 
     fn record_fitting(&mut self, run: RunId, event: Event) {
         self.observe(run, &event);
+        #[cfg(feature = "embed")]
         self.callers.notice(run, &event);
         let Some(driven) = self.runs.get_mut(&run) else {
             return;

@@ -5,13 +5,13 @@
 use std::ops::ControlFlow;
 
 use crate::activity::ActivityError;
-use crate::embed::StoredRun;
 use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::journal::JournalError;
 use crate::origin::{CHILD, CHILD_CANCELLED, Child, NewRun, Origin, successor};
 use crate::oversize;
 use crate::state::{OpenCommand, OpenRun, RunEnd};
+use crate::stored_run::StoredRun;
 use crate::worker::{Message, Worker};
 
 /// Why a run's successor was not started.

@@ -8,11 +8,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinSet};
 
 use crate::control::{Action, DecisionContext, Refusal, Request, decide};
-use crate::embed::StoredRun;
 use crate::event::{Event, NewEvent, Record};
 use crate::ids::RunId;
 use crate::journal::{Journal, JournalError, MAX_PAYLOAD_BYTES};
 use crate::state::OpenRun;
+use crate::stored_run::StoredRun;
 use crate::time::Clock;
 use crate::worker::shared_journal::{JournalShare, RunDriver};
 use crate::worker::updates::Updates;
@@ -268,9 +268,11 @@ impl WorkerGroup {
                     .for_each(|member| member.handle.stop());
                 return Ok(Some(GroupEvent::Stopping));
             }
-            // An embedding program's client needs a single worker; the rest are a worker's own.
-            Message::Call { .. }
-            | Message::Offer(_)
+            // An embedding program's client needs a single worker.
+            #[cfg(feature = "embed")]
+            Message::Call { .. } => {}
+            // These are a worker's own.
+            Message::Offer(_)
             | Message::AttemptEnded { .. }
             | Message::OutcomeCheckEnded { .. }
             | Message::Progress { .. }
@@ -349,11 +351,11 @@ impl WorkerGroup {
                 workflow: workflow.clone(),
             });
         }
-        let grounds = DecisionContext {
+        let context = DecisionContext {
             registry: &self.registry,
             under_way: &|_| false,
         };
-        let events = decide(state, request, &grounds)?;
+        let events = decide(state, request, &context)?;
         if events
             .iter()
             .any(|event| self.journal.stored_bytes(event) > MAX_PAYLOAD_BYTES)

@@ -87,8 +87,9 @@ impl Worker {
             | Message::Observed { .. }
             | Message::Request { .. }
             | Message::Offer(_)
-            | Message::Call { .. }
             | Message::Advance(_) => self.wake(),
+            #[cfg(feature = "embed")]
+            Message::Call { .. } => self.wake(),
         }
     }
 

@@ -3,7 +3,6 @@
 use tokio::sync::oneshot;
 
 use crate::control::{Action, DecisionContext, Refusal, Request, decide};
-use crate::embed::StoredRun;
 use crate::event::{Event, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{JournalError, MAX_PAYLOAD_BYTES, OperationalNote};
@@ -11,6 +10,7 @@ use crate::json::Json;
 use crate::origin::Origin;
 use crate::replay::ReplayMachine;
 use crate::state::OpenRun;
+use crate::stored_run::StoredRun;
 use crate::worker::progress::LastProgress;
 use crate::worker::{ActiveRun, PostCommit, Progress, Update, Worker};
 
@@ -46,6 +46,17 @@ impl Worker {
         })
     }
 
+    /// A run's current state, from memory or else from the journal.
+    pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
+        match self.runs.get(&run) {
+            Some(driven) => Ok(driven.state().map(|state| StoredRun {
+                state: state.clone(),
+                origin: driven.origin.clone(),
+            })),
+            None => StoredRun::read(self.journal.as_mut(), run),
+        }
+    }
+
     pub(super) fn refuse_too_large(&self, event: &Event) -> Result<(), Refusal> {
         if self.fits(event) {
             Ok(())
@@ -70,11 +81,11 @@ impl Worker {
             });
         }
         let state = self.runs.get(&run).and_then(|driven| driven.state());
-        let grounds = DecisionContext {
+        let context = DecisionContext {
             registry: &self.registry,
             under_way: &|command| self.under_way(run, command),
         };
-        let events = decide(state, request, &grounds)?;
+        let events = decide(state, request, &context)?;
         events
             .iter()
             .try_for_each(|event| self.refuse_too_large(event))?;

@@ -207,9 +207,9 @@ impl Worker {
                             reason,
                         },
                     );
-                    self.after.push(PostCommit::Probe { run, command });
+                    self.after.push(PostCommit::OutcomeCheck { run, command });
                 }
-                Phase::InDoubt => self.after.push(PostCommit::Probe { run, command }),
+                Phase::InDoubt => self.after.push(PostCommit::OutcomeCheck { run, command }),
                 Phase::Began | Phase::Cleared => self.begin_next_attempt(run, command),
                 Phase::RetryDue { .. } => {}
             }

@@ -6,6 +6,7 @@
 mod attempts;
 mod barrier;
 mod blocking;
+#[cfg(feature = "embed")]
 mod calls;
 mod deadlines;
 mod event_loop;
@@ -42,6 +43,7 @@ pub use relay::{HandleRelay, RelayedCall};
 pub use crate::activity::Progress;
 use crate::context::{ActivityOptions, Policy};
 use crate::control::{Refusal, Request};
+#[cfg(feature = "embed")]
 use crate::embed::{CallResult, ClientCall};
 use crate::event::{NewEvent, Record};
 use crate::ids::{CommandId, RunId};
@@ -103,6 +105,7 @@ impl WorkerHandle {
         answer.await.map_err(|_| WorkerGone)
     }
 
+    #[cfg(feature = "embed")]
     pub(crate) async fn call(&self, call: ClientCall) -> Result<CallResult, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox
@@ -181,6 +184,7 @@ pub struct Worker {
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
     lineages: Lineages,
+    #[cfg(feature = "embed")]
     callers: calls::Callers,
     busy: Arc<blocking::PollTracker>,
     metrics: Option<MetricsHook>,
@@ -222,6 +226,7 @@ impl Worker {
             outages: None,
             ended: VecDeque::new(),
             lineages: Lineages::default(),
+            #[cfg(feature = "embed")]
             callers: calls::Callers::default(),
             busy: Arc::default(),
             metrics: None,
@@ -369,6 +374,7 @@ enum Message {
         reply: oneshot::Sender<BTreeMap<RunId, Option<String>>>,
     },
     Offer(RunId),
+    #[cfg(feature = "embed")]
     Call {
         call: Box<ClientCall>,
         reply: oneshot::Sender<CallResult>,
@@ -385,7 +391,7 @@ enum PostCommit {
         run: RunId,
         command: CommandId,
     },
-    Probe {
+    OutcomeCheck {
         run: RunId,
         command: CommandId,
     },
@@ -399,7 +405,7 @@ impl PostCommit {
     /// Whether it starts an attempt or outcome check for that command.
     fn is_of(&self, run: RunId, command: CommandId) -> bool {
         match self {
-            Self::Attempt { run: r, command: c } | Self::Probe { run: r, command: c } => {
+            Self::Attempt { run: r, command: c } | Self::OutcomeCheck { run: r, command: c } => {
                 (*r, *c) == (run, command)
             }
             Self::Reply { .. } => false,

@@ -117,7 +117,7 @@ impl Worker {
                     },
                 );
                 self.mark_lost_reply(run, command, number);
-                self.after.push(PostCommit::Probe { run, command });
+                self.after.push(PostCommit::OutcomeCheck { run, command });
             }
             FailureKind::Unknown | FailureKind::Transient => {
                 self.try_again(run, command, number, error);
@@ -282,7 +282,7 @@ impl Worker {
                     running.check_failures = failures;
                 }
                 self.deadlines
-                    .insert(self.now.plus(delay), run, command, Due::ProbeRetry);
+                    .insert(self.now.plus(delay), run, command, Due::OutcomeCheck);
             }
             Some(_) | None => {
                 self.park_in_doubt(

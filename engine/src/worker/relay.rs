@@ -53,8 +53,9 @@ impl HandleRelay {
                 Message::AskProgress { reply } => RelayedCall::Progress(reply),
                 Message::AskUndriven { reply } => RelayedCall::Undriven(reply),
                 Message::Stop => RelayedCall::Stop,
-                Message::Call { .. }
-                | Message::AttemptEnded { .. }
+                #[cfg(feature = "embed")]
+                Message::Call { .. } => continue,
+                Message::AttemptEnded { .. }
                 | Message::OutcomeCheckEnded { .. }
                 | Message::Progress { .. }
                 | Message::Observed { .. }

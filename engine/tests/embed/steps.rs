@@ -253,13 +253,13 @@ async fn waits_of_different_types_are_joined_and_bounded() {
     });
     let engine = EngineHarness::new().open(registry).await;
     let start = async |key| engine.start(&FLOW, key, 0).await.unwrap();
-    let reported = start("told").await;
+    let signalled = start("told").await;
     let late = start("late").await;
     let cancelled = start("cancelled").await;
-    reported.signal("number", &4).await.unwrap();
+    signalled.signal("number", &4).await.unwrap();
     cancelled.cancel("me").await.unwrap();
     assert_eq!(
-        (reported.result().await, late.result().await),
+        (signalled.result().await, late.result().await),
         (Ok(4), Ok(0))
     );
     assert!(matches!(

@@ -132,8 +132,14 @@ impl Db {
         Ok(Some(Checkpoint {
             global,
             hash,
-            begins: position(begins),
-            ends: position(ends),
+            begins: Position {
+                segment: begins.0,
+                offset: begins.1,
+            },
+            ends: Position {
+                segment: ends.0,
+                offset: ends.1,
+            },
         }))
     }
 
@@ -313,10 +319,6 @@ fn head(key: &[u8], value: &[u8]) -> Result<Head, Damaged> {
         last_seq,
         ended: ended != 0,
     })
-}
-
-fn position((segment, offset): (u64, u64)) -> Position {
-    Position { segment, offset }
 }
 
 /// Prefixes a value with a checksum that also covers its key.

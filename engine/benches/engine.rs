@@ -1,5 +1,6 @@
 //! Benchmarks the engine against the raw disk and its targets:
-//! `cargo bench -p windlass-engine --bench engine`.
+//! `cargo bench -p windlass-engine --bench engine`. With `-- ratios` it stops after the comparisons
+//! with bare loops.
 //!
 //! No harness; one line per figure, each the median of a few rounds. Ratios use back-to-back
 //! measurements, because machines drift.
@@ -29,7 +30,14 @@ use windlass_engine::{
 type Failure = Box<dyn Error>;
 
 const ROUNDS: usize = 5;
+const RATIO_ROUNDS: usize = 15;
 const STEPS: u32 = 2_000;
+
+/// What the bare loops write for a step.
+const BARE_BYTES: usize = 256;
+
+/// The records that share a write and a sync in the bare group commit.
+const BARE_GROUP: u32 = 32;
 
 /// Bytes written per step: one result and the next intent, with headers.
 const STEP_BYTES: usize = 470;
@@ -58,10 +66,19 @@ impl Activity for NoOp {
     }
 }
 
+/// The workflows' names.
+const ENDS: &str = "steps";
+const WAITS: &str = "steps-then-wait";
+
 async fn steps(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
     for index in 0..count {
         ctx.run(NoOp { index }).await?;
     }
+    Ok(())
+}
+
+async fn steps_then_wait(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
+    steps(ctx.clone(), count).await?;
     ctx.signal::<()>("go on").await?;
     ctx.run(NoOp { index: count }).await.map(drop)
 }
@@ -84,12 +101,11 @@ fn main() -> Result<(), Failure> {
     };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     sequential(&runtime, scratch.path(), STEPS / scale)?;
-    for (runs, each, target) in [
-        (1, 2_000, None),
-        (10, 500, None),
-        (100, 100, Some(30_000.0)),
-        (1_000, 20, Some(25_000.0)),
-    ] {
+    grouped(&runtime, scratch.path(), 100 / scale)?;
+    if args.iter().any(|arg| arg == "ratios") {
+        return Ok(());
+    }
+    for (runs, each, target) in [(10, 500, None), (1_000, 20, Some(25_000.0))] {
         fan(
             &runtime,
             scratch.path(),
@@ -122,10 +138,10 @@ fn sequential(
     let mut small = Vec::new();
     let mut alike = Vec::new();
     let mut rates = Vec::new();
-    for _ in 0..ROUNDS {
+    for _ in 0..RATIO_ROUNDS {
         let dir = tempfile::tempdir_in(scratch)?;
-        let bare = bare_loop(dir.path(), steps, 256)?;
-        let ours = drive(runtime, &dir.path().join("journal"), 1, steps)?.0;
+        let bare = bare_loop(dir.path(), steps, BARE_BYTES)?;
+        let ours = drive(runtime, &dir.path().join("journal"), ENDS, 1, steps)?.0;
         let same_bytes = bare_loop(dir.path(), steps, STEP_BYTES)?;
         small.push(bare.as_secs_f64() / ours.as_secs_f64());
         alike.push(same_bytes.as_secs_f64() / ours.as_secs_f64());
@@ -136,13 +152,37 @@ fn sequential(
         "{ratio:.2} of bare 256 B ({lowest:.2} to {highest:.2}); {:.0} steps/s",
         spread(&mut rates).0
     );
-    say("sequential steps", &figure, Some(("0.85", ratio >= 0.85)));
+    say("sequential steps", &figure, Some(("0.95", ratio >= 0.95)));
     let (ratio, lowest, highest) = spread(&mut alike);
     say(
         "  beside as many bytes",
         &format!("{ratio:.2} of bare {STEP_BYTES} B ({lowest:.2} to {highest:.2})"),
         None,
     );
+    Ok(())
+}
+
+/// Compares many runs at once with a bare group commit of as many steps.
+fn grouped(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32) -> Result<(), Failure> {
+    let each = 50;
+    let groups = (runs * each).div_ceil(BARE_GROUP);
+    let mut ratios = Vec::new();
+    let mut rates = Vec::new();
+    for _ in 0..RATIO_ROUNDS {
+        let dir = tempfile::tempdir_in(scratch)?;
+        let bare = bare_loop(dir.path(), groups, BARE_GROUP as usize * BARE_BYTES)?;
+        let ours = drive(runtime, &dir.path().join("journal"), ENDS, runs, each)?.0;
+        let rate = f64::from(runs * each) / ours.as_secs_f64();
+        ratios.push(rate * bare.as_secs_f64() / f64::from(groups * BARE_GROUP));
+        rates.push(rate);
+    }
+    let (ratio, lowest, highest) = spread(&mut ratios);
+    let figure = format!(
+        "{ratio:.2} of bare groups of {BARE_GROUP} ({lowest:.2} to {highest:.2}); {:.0} steps/s",
+        spread(&mut rates).0
+    );
+    let what = format!("{runs} runs of {each} steps");
+    say(&what, &figure, Some(("0.8", ratio >= 0.8)));
     Ok(())
 }
 
@@ -158,7 +198,7 @@ fn fan(
     let mut syncs = 0;
     for _ in 0..ROUNDS {
         let dir = tempfile::tempdir_in(scratch)?;
-        let (elapsed, synced) = drive(runtime, &dir.path().join("journal"), runs, each)?;
+        let (elapsed, synced) = drive(runtime, &dir.path().join("journal"), ENDS, runs, each)?;
         rates.push(f64::from(runs * each) / elapsed.as_secs_f64());
         syncs = synced;
     }
@@ -192,7 +232,7 @@ fn resume(
     let mut replayed = Vec::new();
     let dir = tempfile::tempdir_in(scratch)?;
     let filled = dir.path().join("journal");
-    drive(runtime, &filled, 1, finished)?;
+    drive(runtime, &filled, WAITS, 1, finished)?;
     for round in 0..ROUNDS {
         let journal = dir.path().join(format!("copy-{round}"));
         copy(&filled, &journal)?;
@@ -289,7 +329,7 @@ fn park_here(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32) -> Result
     let measured = async {
         // One after the other, so that no queue of requests is measured.
         for number in 0..runs {
-            handle.send(start(number, 3)?).await??;
+            handle.send(start(WAITS, number, 3)?).await??;
         }
         let after = resident_kib()?;
         handle.stop();
@@ -301,10 +341,12 @@ fn park_here(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32) -> Result
     Ok(())
 }
 
-/// Runs workflows until they wait for their signal; how long that took, and how many syncs.
+/// Runs workflows until they end or wait, and closes the journal. Returns how long that took, and
+/// the number of syncs.
 fn drive(
     runtime: &tokio::runtime::Runtime,
     dir: &Path,
+    workflow: &str,
     runs: u32,
     each: u32,
 ) -> Result<(Duration, u32), Failure> {
@@ -319,7 +361,7 @@ fn drive(
     let worker = worker(journal, false, Until::Settled);
     let handle = worker.handle();
     let requests = (0..runs)
-        .map(|number| start(number, each))
+        .map(|number| start(workflow, number, each))
         .collect::<Result<Vec<_>, _>>()?;
     let opened = media.so_far().1;
     let begun = Instant::now();
@@ -356,15 +398,16 @@ fn worker(journal: DiskJournal, announce: bool, until: Until) -> Worker {
 
 fn registry(announce: bool) -> Registry {
     Registry::new()
-        .workflow("steps", 1, steps)
+        .workflow(ENDS, 1, steps)
+        .workflow(WAITS, 1, steps_then_wait)
         .activity::<NoOp>(&Arc::new(announce))
 }
 
-fn start(number: u32, each: u32) -> Result<Request, serde_json::Error> {
+fn start(workflow: &str, number: u32, each: u32) -> Result<Request, serde_json::Error> {
     let mut entropy = [0; 10];
     entropy[..4].copy_from_slice(&number.to_be_bytes());
     let what = Action::Start {
-        workflow: "steps".to_owned(),
+        workflow: workflow.to_owned(),
         revision: 1,
         build: "bench".to_owned(),
         input: Json::of(&each)?,

@@ -1,6 +1,8 @@
 //! Journal identifiers, each with its own type so that they can't be mixed up.
 
+use std::collections::HashMap;
 use std::fmt;
+use std::hash::{BuildHasherDefault, Hasher};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -88,6 +90,32 @@ impl FromStr for RunId {
     }
 }
 
+/// A map for the lookups by run, of which a step makes about thirty. Its order means nothing, but is
+/// the same in every process.
+pub(crate) type RunMap<T> = HashMap<RunId, T, BuildHasherDefault<RunHasher>>;
+
+/// Ids are random or hashes already, so folding their words is enough.
+#[derive(Default)]
+pub(crate) struct RunHasher(u64);
+
+impl Hasher for RunHasher {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        for word in bytes.as_chunks().0 {
+            // 2^64 divided by the golden ratio.
+            let product = u128::from(self.0 ^ u64::from_le_bytes(*word)) * 0x9e37_79b9_7f4a_7c15;
+            #[expect(clippy::cast_possible_truncation, reason = "it folds the two halves")]
+            let folded = (product >> 64) as u64 ^ product as u64;
+            self.0 = folded;
+        }
+    }
+
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 /// Numbers a run's commands in the order its workflow issued them, from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -130,6 +158,18 @@ impl fmt::Display for ActivityName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Catches: the hasher drops bytes, so that all runs share a bucket.
+    #[test]
+    fn each_byte_of_an_id_changes_its_hash() {
+        use std::hash::BuildHasher as _;
+        let hash = |place: usize| {
+            let run = RunId::from_bytes(std::array::from_fn(|at| u8::from(at == place)));
+            BuildHasherDefault::<RunHasher>::default().hash_one(run)
+        };
+        let hashes: std::collections::BTreeSet<u64> = (0..=16).map(hash).collect();
+        assert_eq!(hashes.len(), 17);
+    }
 
     #[test]
     fn a_run_has_a_short_id() {

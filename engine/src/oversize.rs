@@ -97,3 +97,22 @@ fn shorten_all(tree: &mut Value) {
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) => {}
     }
 }
+
+/// Whether it is one of a step's two events, and so far below the limit that no codec would take it
+/// there. Measuring it would cost as much as writing it.
+pub(crate) fn is_small_step(event: &Event) -> bool {
+    const SMALL_BYTES: usize = 1 << 10;
+    if let Event::ActivityScheduled {
+        activity,
+        input,
+        summary,
+        site,
+        approval: None,
+        ..
+    } = event
+    {
+        return activity.len() + input.as_str().len() + summary.len() + site.len() <= SMALL_BYTES;
+    }
+    matches!(event, Event::ActivityCompleted { output, evidence: None, .. }
+        if output.as_str().len() <= SMALL_BYTES)
+}

@@ -2,7 +2,6 @@
 
 mod prune;
 
-use std::collections::HashMap;
 use std::fmt;
 use std::fs;
 use std::io;
@@ -26,7 +25,7 @@ use super::{
     Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, newer, private,
 };
 use crate::event::{NewEvent, Record};
-use crate::ids::RunId;
+use crate::ids::{RunId, RunMap};
 use crate::time::{Clock, Timestamp};
 
 /// A segment's size: large enough that the store is rarely needed to open, small enough to be
@@ -62,7 +61,7 @@ pub struct DiskJournal {
     /// Records from this one on use the current format.
     current_format_from: u64,
     /// The next sequence number of each run in the current commit.
-    staged: HashMap<RunId, u64>,
+    staged: RunMap<u64>,
     // Last, so that the lock is released after everything else is dropped.
     _lock: WorkerLock,
 }
@@ -166,7 +165,7 @@ impl DiskJournal {
             id,
             replay_from,
             current_format_from,
-            staged: HashMap::new(),
+            staged: RunMap::default(),
             _lock: lock,
         })
     }
@@ -232,10 +231,10 @@ impl DiskJournal {
     }
 
     fn notify_store(&mut self) {
-        self.store.follow(self.log.durable());
         if !self.store.is_wanted() && self.needs_store() {
-            self.store.want();
+            self.store.set_wanted(true);
         }
+        self.store.follow(self.log.durable());
     }
 
     /// Whether the next start would read the store: for the heads in earlier segments, or to replay
@@ -332,6 +331,13 @@ impl Journal for DiskJournal {
     }
 
     fn close(mut self: Box<Self>) -> Result<(), JournalError> {
+        // Without an open run, the next start replays nothing.
+        if self.replay_from == ReplaySource::Cheapest
+            && self.log.durable().end.segment == 1
+            && !self.heads.any(|head| !head.ended)
+        {
+            self.store.set_wanted(false);
+        }
         self.store.close();
         Ok(())
     }

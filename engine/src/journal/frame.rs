@@ -2,6 +2,8 @@
 
 mod step;
 
+pub(super) use step::write_event;
+
 use super::JournalFormat;
 use super::upcast;
 use crate::codec::{self, CodecError};

@@ -1,12 +1,10 @@
 //! Each run's log position: kept in memory by the worker and validated against the records.
 
-use std::collections::BTreeMap;
-
 use super::RunHead;
 use super::frame::FrameHeader;
 use super::segment::Position;
 use crate::event::NewEvent;
-use crate::ids::RunId;
+use crate::ids::{RunId, RunMap};
 
 /// Where a run begins in the log, and how far it got.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,7 +22,7 @@ pub(crate) struct Head {
 /// The heads of all runs.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Heads {
-    by_run: BTreeMap<RunId, Head>,
+    by_run: RunMap<Head>,
 }
 
 impl Heads {

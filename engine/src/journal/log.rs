@@ -16,6 +16,9 @@ use super::segment::{self, Position, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::{JournalError, JournalFormat, RecoveryNote};
 use crate::event::NewEvent;
 
+/// The most disk space that is set aside beyond the end of the log.
+const RESERVE_BYTES: u64 = 1 << 20;
+
 /// The log, open for writing.
 pub(crate) struct Log {
     dir: PathBuf,
@@ -24,6 +27,8 @@ pub(crate) struct Log {
     incarnation: u32,
     file: Box<dyn MediaFile>,
     end: Position,
+    /// Where the space that was set aside ends.
+    reserved: Position,
     /// Whether the current segment has an older format and must not be appended to.
     outdated: bool,
     next: NextRecord,
@@ -157,6 +162,7 @@ impl Log {
             incarnation: 0,
             file,
             end,
+            reserved: end,
             outdated: tail.scan.format() < JournalFormat::CURRENT,
             next: tail.next()?,
             buffer: Vec::new(),
@@ -190,6 +196,7 @@ impl Log {
             incarnation: 0,
             file,
             end,
+            reserved: end,
             outdated: false,
             next,
             buffer: Vec::new(),
@@ -228,6 +235,7 @@ impl Log {
         if self.outdated || (full && self.end.offset > SEGMENT_HEADER_BYTES as u64) {
             self.rotate()?;
         }
+        self.reserve();
         if let Err(error) = self.file.write_all_at(&self.buffer, self.end.offset) {
             return Err(self.undo_write(error));
         }
@@ -243,6 +251,22 @@ impl Log {
             ..begin
         });
         Ok((first..).zip(places))
+    }
+
+    /// Sets space aside for this commit and the next ones, so that their syncs need not allocate
+    /// blocks. A small segment gets as much again as it has.
+    fn reserve(&mut self) {
+        let Position { segment, offset } = self.end;
+        let needed = offset + self.buffer.len() as u64;
+        if (segment, needed) > (self.reserved.segment, self.reserved.offset) {
+            let ahead = needed.min(RESERVE_BYTES);
+            let until = (needed + ahead).min(self.segment_bytes).max(needed);
+            self.file.reserve(offset, until - offset);
+            self.reserved = Position {
+                segment,
+                offset: until,
+            };
+        }
     }
 
     pub(crate) fn check_poison(&self) -> Result<(), JournalError> {
@@ -271,7 +295,7 @@ impl Log {
         for (i, new) in events.iter().enumerate() {
             let begin = self.buffer.len();
             self.buffer.resize(begin + FRAME_HEADER_BYTES, 0);
-            serde_json::to_writer(&mut self.buffer, &new.event)
+            frame::write_event(&mut self.buffer, &new.event)
                 .map_err(|e| self.encoding(io::Error::from(e)))?;
             let length = self.buffer.len() - begin - FRAME_HEADER_BYTES;
             if length > MAX_PAYLOAD_BYTES {

@@ -54,6 +54,12 @@ pub trait MediaFile: Send {
 
     /// Truncates the file to `length` bytes.
     fn truncate(&mut self, length: u64) -> io::Result<()>;
+
+    /// Sets disk space aside for later writes, without changing the file's length or contents.
+    /// It is only a hint, and by default does nothing.
+    fn reserve(&mut self, offset: u64, bytes: u64) {
+        let _ = (offset, bytes);
+    }
 }
 
 /// The real file system.
@@ -95,5 +101,11 @@ impl MediaFile for File {
 
     fn truncate(&mut self, length: u64) -> io::Result<()> {
         self.set_len(length)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn reserve(&mut self, offset: u64, bytes: u64) {
+        // Not every file system can. If the disk is full, the write reports that.
+        let _ = rustix::fs::fallocate(self, rustix::fs::FallocateFlags::KEEP_SIZE, offset, bytes);
     }
 }

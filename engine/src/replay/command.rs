@@ -146,5 +146,5 @@ impl WorkflowCommand {
 
 /// Formats a source location for events and messages.
 pub(crate) fn place(site: &Location<'_>) -> String {
-    format!("{}:{}", site.file(), site.line())
+    [site.file(), ":", &site.line().to_string()].concat()
 }

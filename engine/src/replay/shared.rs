@@ -219,6 +219,10 @@ impl ReplayState {
             name,
             site,
         });
+        // Mostly there is one, and room for four would be a slow, large allocation.
+        if self.asked.capacity() == 0 {
+            self.asked.reserve_exact(1);
+        }
         self.asked.push_back(WorkflowCommand { id, kind, site });
         id
     }

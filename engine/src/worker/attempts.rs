@@ -27,42 +27,52 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 impl Worker {
     /// Starts the recorded attempt.
     pub(super) fn start_attempt(&mut self, run: RunId, command: CommandId) {
-        let Some((entry, info, input)) = self.find_attempt(run, command) else {
+        let Some((act, info, input)) = self.find_attempt(run, command, |it| it.run.clone()) else {
             return;
         };
         self.forget_progress(run, command);
-        let guard = self.start_guard(run, command);
+        let policy = self.runs[&run].policy(command);
+        let guard = self.start_guard(run, command, &policy);
         let span = self.span(&info, false);
         let setting = self.setting(info.attempt);
         let sender = self.sender.clone();
         let number = info.attempt.number;
         let hook = self.options.hook.clone();
         let observer = self.observer(run, Some(command));
-        let (ready, until_ready) = oneshot::channel::<()>();
+        // On another thread, it must not lift a change that is still being watched.
+        let (ready, until_ready) = policy.lifts.map(|_| oneshot::channel::<()>()).unzip();
         let attempt = async move {
-            // On another thread, it must not lift a change that is still being watched.
-            let _ = until_ready.await;
-            let make = || (entry.run)(&input, setting.clone());
-            let run_once = || observer.clone().scope(guarded(make));
-            let before = hook
-                .as_ref()
-                .map_or(Before::Proceed, |hook| hook.before(&info));
-            let allowed = match &guard {
-                Some(guard) => guard.check(setting.clock.as_ref()).await,
-                None => Ok(()),
-            };
-            let result = match allowed.map_or_else(Before::Fail, |()| before) {
-                Before::Fail(error) => Err(error),
-                Before::Proceed => run_once().await,
-                Before::Repeat => {
-                    // A repeat must not depend on the first result.
-                    drop(run_once().await);
-                    run_once().await
-                }
-            };
-            let result = match &hook {
-                Some(hook) => hook.after(&info, result),
-                None => result,
+            let run_once = || (observer.clone()).scope(guarded(|| act(&input, setting.clone())));
+            let result = if hook.is_none() && guard.is_none() && until_ready.is_none() {
+                run_once().await
+            } else {
+                // Boxed, because spawning copies a task several times.
+                Box::pin(async {
+                    if let Some(until_ready) = until_ready {
+                        let _ = until_ready.await;
+                    }
+                    let before = hook
+                        .as_ref()
+                        .map_or(Before::Proceed, |hook| hook.before(&info));
+                    let allowed = match &guard {
+                        Some(guard) => guard.check(setting.clock.as_ref()).await,
+                        None => Ok(()),
+                    };
+                    let result = match allowed.map_or_else(Before::Fail, |()| before) {
+                        Before::Fail(error) => Err(error),
+                        Before::Proceed => run_once().await,
+                        Before::Repeat => {
+                            // A repeat must not depend on the first result.
+                            drop(run_once().await);
+                            run_once().await
+                        }
+                    };
+                    match &hook {
+                        Some(hook) => hook.after(&info, result),
+                        None => result,
+                    }
+                })
+                .await
             };
             // If the worker is gone, an outcome check finds the result after a restart.
             let _ = sender.send(Message::AttemptEnded {
@@ -86,19 +96,26 @@ impl Worker {
         }
     }
 
-    fn start_guard(&self, run: RunId, command: CommandId) -> Option<StartGuard> {
+    fn start_guard(
+        &self,
+        run: RunId,
+        command: CommandId,
+        policy: &Policy,
+    ) -> Option<Box<StartGuard>> {
         let machine = self.runs.get(&run)?.machine.as_ref()?;
-        let policy = machine.options(command);
-        policy.can_expire().then(|| StartGuard {
-            policy,
-            is_cancelled: machine.is_cancelled(command),
-            keepers: self.keepers(run),
+        policy.can_expire().then(|| {
+            Box::new(StartGuard {
+                policy: *policy,
+                is_cancelled: machine.is_cancelled(command),
+                keepers: self.keepers(run),
+            })
         })
     }
 
     /// Checks whether the attempt in doubt took effect, after its settle time.
     pub(super) fn start_outcome_check(&mut self, run: RunId, command: CommandId) {
-        let Some((entry, info, input)) = self.find_attempt(run, command) else {
+        let found = self.find_attempt(run, command, |it| it.outcome_check.clone());
+        let Some((check, info, input)) = found else {
             return;
         };
         let settles_at = self.runs[&run]
@@ -114,7 +131,7 @@ impl Worker {
         let sender = self.sender.clone();
         let number = info.attempt.number;
         let outcome_check = async move {
-            let result = guarded(|| (entry.outcome_check)(&input, setting)).await;
+            let result = guarded(|| check(&input, setting)).await;
             let _ = sender.send(Message::OutcomeCheckEnded {
                 run,
                 command,
@@ -126,11 +143,12 @@ impl Worker {
         self.track_attempt(run, command, number, true, task);
     }
 
-    fn find_attempt(
+    fn find_attempt<F>(
         &mut self,
         run: RunId,
         command: CommandId,
-    ) -> Option<(ActivityEntry, AttemptInfo, Json)> {
+        function: impl FnOnce(&ActivityEntry) -> F,
+    ) -> Option<(F, AttemptInfo, Json)> {
         let activity = self.runs.get(&run)?.state()?.activity(command)?;
         let attempt = Attempt {
             run,
@@ -142,13 +160,13 @@ impl Worker {
             activity: activity.name.clone(),
             class: activity.class,
         };
-        let name = activity.name.clone();
+        let name = &info.activity;
         let input = activity.input.clone();
         if oversize::is_placeholder(&input) {
             self.fail(run, command, attempt.number, oversize::error("the input"));
             return None;
         }
-        let Some(entry) = self.registry.find_activity(&name) else {
+        let Some(entry) = self.registry.find_activity(name) else {
             let message = format!(
                 "run {run:#}: this build has no activity {name}\n  next: resume it with a build \
                  that has it"
@@ -156,7 +174,7 @@ impl Worker {
             self.park(run, ParkReason::Unsupported { message });
             return None;
         };
-        Some((entry.clone(), info, input))
+        Some((function(entry), info, input))
     }
 
     fn span(&self, info: &AttemptInfo, outcome_check: bool) -> tracing::Span {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{CommandId, RunId};
+use crate::ids::{CommandId, RunId, RunMap};
 use crate::time::Timestamp;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -23,18 +23,24 @@ pub(super) enum Due {
 #[derive(Default)]
 pub(super) struct Deadlines {
     by_time: BTreeSet<(Timestamp, RunId, CommandId, Due)>,
-    by_run: BTreeSet<(RunId, CommandId, Due, Timestamp)>,
+    /// A run's set stays from step to step, until the run is [forgotten](Self::forget).
+    by_run: RunMap<BTreeSet<(CommandId, Due, Timestamp)>>,
 }
 
 impl Deadlines {
     pub(super) fn insert(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
         self.by_time.insert((at, run, command, due));
-        self.by_run.insert((run, command, due, at));
+        self.by_run
+            .entry(run)
+            .or_default()
+            .insert((command, due, at));
     }
 
     pub(super) fn remove(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
         self.by_time.remove(&(at, run, command, due));
-        self.by_run.remove(&(run, command, due, at));
+        if let Some(of_run) = self.by_run.get_mut(&run) {
+            of_run.remove(&(command, due, at));
+        }
     }
 
     pub(super) fn next(&self) -> Option<Timestamp> {
@@ -54,19 +60,18 @@ impl Deadlines {
 
     /// Removes the deadlines of a run's matching commands.
     pub(super) fn forget(&mut self, run: RunId, gone: impl Fn(CommandId) -> bool) {
-        let first = (
-            run,
-            CommandId(0),
-            Due::Timer,
-            Timestamp::from_micros(i64::MIN),
-        );
-        let of_run = self
-            .by_run
-            .range(first..)
-            .take_while(|entry| entry.0 == run);
-        let forgotten: Vec<_> = of_run.filter(|entry| gone(entry.1)).copied().collect();
-        for (run, command, due, at) in forgotten {
-            self.remove(at, run, command, due);
+        let Some(mut of_run) = self.by_run.remove(&run) else {
+            return;
+        };
+        of_run.retain(|&(command, due, at)| {
+            let is_gone = gone(command);
+            if is_gone {
+                self.by_time.remove(&(at, run, command, due));
+            }
+            !is_gone
+        });
+        if !of_run.is_empty() {
+            self.by_run.insert(run, of_run);
         }
     }
 }

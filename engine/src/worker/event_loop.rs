@@ -22,6 +22,10 @@ use crate::workflow_error::{WorkflowError, WorkflowResult};
 /// Maximum messages per commit, so that a turn stays short when many runs are ready at once.
 const TURN_LIMIT: usize = 4096;
 
+/// After this many messages at once, more are likely on their way: tokio interrupts a series of
+/// ready tasks after 61.
+const BURST: usize = 32;
+
 /// Ended runs kept for the report of a worker that runs until stopped.
 const ENDED_KEPT: usize = 64;
 
@@ -40,10 +44,11 @@ impl Worker {
             foreign,
             ..
         } = self;
-        let runs = runs
+        let mut runs: Vec<_> = runs
             .into_values()
             .filter_map(|driven| driven.state().cloned())
             .collect();
+        runs.sort_unstable_by_key(|state| state.run);
         journal.close()?;
         Ok(WorkerReport { runs, foreign })
     }
@@ -80,17 +85,33 @@ impl Worker {
         if let Some(message) = first {
             self.on_message(message)?;
         }
-        for _ in 0..TURN_LIMIT {
-            match self.mailbox.try_recv() {
-                Ok(message) => self.on_message(message)?,
-                Err(_) => break,
+        let mut room = TURN_LIMIT;
+        loop {
+            let taken = self.take_messages(room)?;
+            room -= taken;
+            if taken < BURST {
+                break;
             }
+            // Attempts that are ready to end share this commit.
+            tokio::task::yield_now().await;
+            self.now = self.clock.now();
         }
         while let Some((run, command, due)) = self.deadlines.pop_due(self.now) {
             self.wake()?;
             self.on_due(run, command, due);
         }
         Ok(())
+    }
+
+    /// Processes up to `limit` waiting messages, and returns their number.
+    fn take_messages(&mut self, limit: usize) -> Result<usize, WorkerError> {
+        for taken in 0..limit {
+            let Ok(message) = self.mailbox.try_recv() else {
+                return Ok(taken);
+            };
+            self.on_message(message)?;
+        }
+        Ok(limit)
     }
 
     /// Evicts ended runs; later queries read the journal.
@@ -183,7 +204,7 @@ impl Worker {
                     }
                     PostCommit::Attempt { run, command } => self.start_attempt(run, command),
                     PostCommit::OutcomeCheck { run, command } => {
-                        self.start_outcome_check(run, command)
+                        self.start_outcome_check(run, command);
                     }
                     PostCommit::Reply { reply, answer } => {
                         // The caller may be gone; the event is recorded anyway.
@@ -220,7 +241,7 @@ impl Worker {
     }
 
     pub(super) fn fits(&self, event: &Event) -> bool {
-        self.journal.stored_bytes(event) <= MAX_PAYLOAD_BYTES
+        oversize::is_small_step(event) || self.journal.stored_bytes(event) <= MAX_PAYLOAD_BYTES
     }
 
     /// Adds an event to this turn's batch and applies it. An oversized event affects only its own
@@ -266,29 +287,30 @@ impl Worker {
             at: self.now,
             event,
         };
+        let (event, result) = match (&mut driven.machine, &mut driven.bare) {
+            (Some(machine), _) if record.event.asked().is_some() => {
+                machine.recorded(&record);
+                (record.event, Ok(()))
+            }
+            (Some(machine), _) => {
+                let event = record.event.clone();
+                let turn = self.busy.enter(run, &machine.state.workflow);
+                let result = machine.apply(record);
+                self.leave(turn);
+                (event, result)
+            }
+            (None, Some(state)) => {
+                state.apply(&record);
+                (record.event, Ok(()))
+            }
+            (None, None) => (record.event, Ok(())),
+        };
         self.batch.push(NewEvent {
             run,
             seq,
             at: self.now,
-            event: record.event.clone(),
+            event,
         });
-        let result = match (&mut driven.machine, &mut driven.bare) {
-            (Some(machine), _) if record.event.asked().is_some() => {
-                machine.recorded(&record);
-                Ok(())
-            }
-            (Some(machine), _) => {
-                let turn = self.busy.enter(run, &machine.state.workflow);
-                let result = machine.apply(record);
-                self.leave(turn);
-                result
-            }
-            (None, Some(state)) => {
-                state.apply(&record);
-                Ok(())
-            }
-            (None, None) => Ok(()),
-        };
         if let Err(mismatch) = result {
             self.park_broken(run, mismatch);
         }
@@ -435,13 +457,8 @@ impl Worker {
                 error: error.to_string(),
             },
         };
-        let had_open = self.runs[&run]
-            .state()
-            .is_some_and(|state| !state.open.is_empty());
         self.record(run, event);
-        if had_open {
-            self.deadlines.forget(run, |_| true);
-        }
+        self.deadlines.forget(run, |_| true);
         if let Some(driven) = self.runs.get_mut(&run) {
             driven.attempts.clear();
             driven.progress.clear();

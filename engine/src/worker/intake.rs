@@ -264,8 +264,10 @@ impl Worker {
                 .collect()
         };
         let all = self.runs.iter().flat_map(|(run, it)| of_run(run, it));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_key(|progress| progress.run);
         // The caller may be gone.
-        let _ = reply.send(all.collect());
+        let _ = reply.send(all);
     }
 }
 

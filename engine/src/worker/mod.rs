@@ -46,7 +46,7 @@ use crate::control::{Refusal, Request};
 #[cfg(feature = "embed")]
 use crate::embed::{CallResult, ClientCall};
 use crate::event::{NewEvent, Record};
-use crate::ids::{CommandId, RunId};
+use crate::ids::{CommandId, RunId, RunMap};
 use crate::journal::{Journal, JournalError};
 use crate::json::Json;
 use crate::origin::{Lineages, Origin};
@@ -164,8 +164,8 @@ pub struct Worker {
     mailbox: mpsc::UnboundedReceiver<Message>,
     sender: mpsc::UnboundedSender<Message>,
     updates: Updates,
-    /// Boxed, because a map sets room for eleven aside, and most workers have one run.
-    runs: BTreeMap<RunId, Box<ActiveRun>>,
+    /// Boxed, because a map sets room for several aside, and most workers have one run.
+    runs: RunMap<Box<ActiveRun>>,
     /// Runs of other clusters, left alone.
     foreign: Vec<RunId>,
     deadlines: Deadlines,
@@ -214,7 +214,7 @@ impl Worker {
             mailbox,
             sender,
             updates: Updates::default(),
-            runs: BTreeMap::new(),
+            runs: RunMap::default(),
             foreign: Vec::new(),
             deadlines: Deadlines::default(),
             batch: Vec::new(),

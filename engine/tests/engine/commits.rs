@@ -104,20 +104,15 @@ async fn a_sequential_step_is_one_write_and_one_sync() {
     }
 }
 
-// Catches: only one message is handled per turn (210 syncs for 200 steps).
+// Catches: only one message is handled per turn (210 syncs for 200 steps), or the turn ends when
+// the runtime polls the worker midway.
 #[tokio::test]
 async fn concurrent_runs_share_a_sync() {
-    for runs in [10, 100] {
+    for runs in [10, 100, 200] {
         let each = 20;
         let (writes, syncs) = cost(runs, each).await;
         assert_eq!(writes, syncs);
-        // Runs move in lockstep. A round is one commit, or two if the runtime polls the worker
-        // midway.
-        assert!(
-            syncs <= 2 * (u64::from(each) + 2),
-            "{syncs} syncs for {} steps",
-            u32::from(runs) * each
-        );
+        assert_eq!(syncs, u64::from(each) + 1, "{runs} runs move in lockstep");
     }
 }
 

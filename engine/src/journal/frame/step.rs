@@ -1,11 +1,53 @@
-//! A fast path for decoding a step's two events, which dominate long histories.
+//! A fast path for a step's two events, which dominate long histories.
 //!
 //! Field names are matched as this build writes them, not parsed. Anything else falls back to
 //! serde.
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::event::Event;
+
+/// Appends any event, with the bytes that serde would write.
+pub(crate) fn write_event(out: &mut Vec<u8>, event: &Event) -> serde_json::Result<()> {
+    if let Event::ActivityScheduled {
+        command,
+        activity,
+        class,
+        input,
+        summary,
+        site,
+        approval: None,
+    } = event
+    {
+        write(out, r#"{"ActivityScheduled":{"command":"#, command)?;
+        write(out, r#","activity":"#, activity)?;
+        write(out, r#","class":"#, class)?;
+        write(out, r#","input":"#, input)?;
+        write(out, r#","summary":"#, summary)?;
+        write(out, r#","site":"#, site)?;
+    } else if let Event::ActivityCompleted {
+        command,
+        attempt,
+        output,
+        evidence: None,
+    } = event
+    {
+        write(out, r#"{"ActivityCompleted":{"command":"#, command)?;
+        write(out, r#","attempt":"#, attempt)?;
+        write(out, r#","output":"#, output)?;
+    } else {
+        return serde_json::to_writer(out, event);
+    }
+    out.extend_from_slice(b"}}");
+    Ok(())
+}
+
+#[inline]
+fn write(out: &mut Vec<u8>, before: &str, value: &impl Serialize) -> serde_json::Result<()> {
+    out.extend_from_slice(before.as_bytes());
+    serde_json::to_writer(out, value)
+}
 
 /// The event, if it is one of the two and has no optional field.
 pub(super) fn event(text: &str) -> Option<Event> {
@@ -90,6 +132,9 @@ mod tests {
             };
             for written in [scheduled, completed] {
                 let text = serde_json::to_string(&written).unwrap();
+                let mut bytes = Vec::new();
+                write_event(&mut bytes, &written).unwrap();
+                assert_eq!(bytes, text.as_bytes());
                 assert_eq!(event(&text), Some(written));
                 for at in 0..text.len() {
                     for put in [

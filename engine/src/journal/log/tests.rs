@@ -20,6 +20,8 @@ struct Counts {
     dir_syncs: AtomicU64,
     sync_fails: AtomicBool,
     full: AtomicBool,
+    reservations: AtomicU64,
+    reserved_until: AtomicU64,
 }
 
 struct FaultyFile {
@@ -78,6 +80,12 @@ impl MediaFile for FaultyFile {
 
     fn truncate(&mut self, length: u64) -> io::Result<()> {
         self.inner.truncate(length)
+    }
+
+    fn reserve(&mut self, offset: u64, bytes: u64) {
+        self.counts.reservations.fetch_add(1, Ordering::Relaxed);
+        (self.counts.reserved_until).store(offset + bytes, Ordering::Relaxed);
+        self.inner.reserve(offset, bytes);
     }
 }
 
@@ -141,6 +149,23 @@ fn copy(from: &Path, to: &Path) {
         let entry = entry.unwrap();
         fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
     }
+}
+
+#[test]
+fn space_is_reserved_rarely_and_the_file_still_ends_with_its_last_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let media = Faulty::default();
+    let mut log = open_on(dir.path(), 8_000, &media).unwrap().log;
+    for seq in 1..=100 {
+        log.append(&[event(1, seq)]).map(Iterator::count).unwrap();
+        let Position { segment, offset } = log.durable().end;
+        let reserved = media.counts.reserved_until.load(Ordering::Relaxed);
+        assert!((offset..=(2 * offset).min(8_000)).contains(&reserved));
+        let file = fs::metadata(segment::path(dir.path(), segment)).unwrap();
+        assert_eq!(file.len(), offset);
+    }
+    assert_eq!(log.durable().end.segment, 2);
+    assert!(media.counts.reservations.load(Ordering::Relaxed) <= 12);
 }
 
 #[test]

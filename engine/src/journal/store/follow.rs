@@ -123,8 +123,11 @@ impl StoreFollower {
     /// follows the log: sled uses megabytes, and a core that the first replays need.
     fn until_needed(&self, requests: &Receiver<StoreRequest>) -> Option<StoreRequest> {
         let path = self.path();
+        let is_wanted = || self.shared.wanted.load(Ordering::SeqCst);
         loop {
-            let request = requests.recv().ok()?;
+            let Ok(request) = requests.recv() else {
+                return is_wanted().then_some(StoreRequest::Open);
+            };
             let durable = self.shared.durable();
             let marked = matches!(request, StoreRequest::Wake)
                 && mark::is_alone(&path)
@@ -139,6 +142,9 @@ impl StoreFollower {
             self.shared.asleep.store(true, Ordering::SeqCst);
             // If this fails, the mark is only behind.
             let _ = mark::write(&path, self.shared.durable());
+            if is_wanted() {
+                return Some(StoreRequest::Open);
+            }
         }
     }
 

@@ -41,13 +41,13 @@ pub(crate) struct DerivedStore {
     thread: Option<(JoinHandle<()>, Receiver<()>)>,
     timeout: Duration,
     given_up: AtomicBool,
-    wanted: bool,
 }
 
 /// State passed to the store's thread without waking it.
 struct StoreSignals {
     durable: Mutex<Durable>,
     asleep: AtomicBool,
+    wanted: AtomicBool,
 }
 
 /// The result of opening the store.
@@ -87,6 +87,7 @@ impl DerivedStore {
         let shared = Arc::new(StoreSignals {
             durable: Mutex::new(durable),
             asleep: AtomicBool::new(true),
+            wanted: AtomicBool::new(false),
         });
         let (requests, queue) = sync_channel(QUEUE);
         let (report, reports) = sync_channel(1);
@@ -108,7 +109,6 @@ impl DerivedStore {
             thread: Some((thread, when_done)),
             timeout: limits.timeout,
             given_up: AtomicBool::new(false),
-            wanted: false,
         })
     }
 
@@ -137,14 +137,14 @@ impl DerivedStore {
         }
     }
 
-    /// Requests that the store be created if missing; never blocks.
-    pub(crate) fn want(&mut self) {
-        self.wanted = true;
-        self.try_send(StoreRequest::Open);
+    /// Whether a missing store is created within a second of the next [`follow`](Self::follow), or
+    /// else on close. Not at once, so that it does not compete with a short burst of commits.
+    pub(crate) fn set_wanted(&self, wanted: bool) {
+        self.shared.wanted.store(wanted, Ordering::SeqCst);
     }
 
     pub(crate) fn is_wanted(&self) -> bool {
-        self.wanted
+        self.shared.wanted.load(Ordering::SeqCst)
     }
 
     /// Adds a note, or drops it when the store is busy.

@@ -67,6 +67,10 @@ impl MediaFile for CountingFile {
         self.0.sync_data()
     }
 
+    fn reserve(&mut self, offset: u64, bytes: u64) {
+        self.0.reserve(offset, bytes);
+    }
+
     fn truncate(&mut self, length: u64) -> io::Result<()> {
         self.0.truncate(length)
     }

@@ -1,77 +1,76 @@
 //! The part of a history that is not replayed yet.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::event::{Event, Record};
 
 /// The remaining history, shared by clones: the machine consumes it, and `ctx.patched` peeks into
 /// it.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Lookahead(Arc<Mutex<HistoryBuffer>>);
 
-/// The buffered records, and the rest that is being read concurrently.
+#[derive(Default)]
 struct HistoryBuffer {
     read: VecDeque<Record>,
-    rest: Option<Receiver<Vec<Record>>>,
+    /// More records may follow.
+    is_partial: bool,
+    /// An answer depended on records that were not read yet.
+    fell_short: bool,
 }
 
 impl Lookahead {
-    /// A history that another thread streams in batches. Only batches in transit are in memory,
-    /// unless a lookahead needs it all.
-    pub(crate) fn arriving(rest: Receiver<Vec<Record>>) -> Self {
-        Self(Arc::new(Mutex::new(HistoryBuffer {
-            read: VecDeque::new(),
-            rest: Some(rest),
-        })))
+    /// Adds a record of a history that is being read, and returns how many are waiting.
+    pub(crate) fn push(&self, record: Record) -> usize {
+        let mut buffer = self.lock();
+        buffer.is_partial = true;
+        buffer.read.push_back(record);
+        buffer.read.len()
     }
 
-    /// Peeks at the next record.
-    pub(crate) fn first<T>(&self, look: impl FnOnce(&Record) -> T) -> Option<T> {
-        let mut parts = self.lock();
-        parts.fill();
-        parts.read.front().map(look)
+    /// Notes that the history is read to its end.
+    pub(crate) fn complete(&self) {
+        self.lock().is_partial = false;
+    }
+
+    /// Whether the workflow may have got a wrong answer, so that the replay is void.
+    pub(crate) fn fell_short(&self) -> bool {
+        self.lock().fell_short
     }
 
     /// Takes the next record.
     pub(crate) fn next(&self) -> Option<Record> {
-        let mut parts = self.lock();
-        parts.fill();
-        parts.read.pop_front()
+        let mut buffer = self.lock();
+        let next = buffer.read.pop_front();
+        if next.is_none() {
+            // The run keeps this for as long as it is open.
+            buffer.read.shrink_to_fit();
+        }
+        next
     }
 
     /// Whether patched code may run: its marker is recorded, or at most `asked` commands remain
     /// and the run has not ended.
     pub(crate) fn allows_patch(&self, name: &str, asked: usize) -> bool {
-        let mut parts = self.lock();
-        if let Some(rest) = parts.rest.take() {
-            parts.read.extend(rest.into_iter().flatten());
+        let mut buffer = self.lock();
+        let marks =
+            |event: &Event| matches!(event, Event::PatchMarked { patch, .. } if patch == name);
+        if buffer.commands().any(marks) {
+            return true;
         }
-        let marks = |record: &Record| matches!(&record.event, Event::PatchMarked { patch, .. } if patch == name);
-        let mut commands = parts
-            .read
-            .iter()
-            .filter(|record| record.event.asked().is_some() || record.event.ends_run());
-        commands.clone().any(marks) || commands.nth(asked).is_none()
+        buffer.fell_short |= buffer.is_partial;
+        buffer.commands().nth(asked).is_none()
     }
 
     /// Whether a command or end is recorded after `asked` others and passes `test`.
     pub(crate) fn has_command(&self, asked: usize, test: impl FnOnce(&Event) -> bool) -> bool {
-        let mut parts = self.lock();
-        loop {
-            let events = parts.read.iter().map(|record| &record.event);
-            if let Some(found) = events
-                .filter(|event| event.asked().is_some() || event.ends_run())
-                .nth(asked)
-            {
-                return test(found);
-            }
-            let Some(part) = parts.rest.as_ref().and_then(|rest| rest.recv().ok()) else {
-                return false;
-            };
-            parts.read.extend(part);
+        let mut buffer = self.lock();
+        if let Some(found) = buffer.commands().nth(asked) {
+            return test(found);
         }
+        buffer.fell_short |= buffer.is_partial;
+        // In a void replay, `ctx.is_replaying` must still hold.
+        buffer.is_partial
     }
 
     fn lock(&self) -> MutexGuard<'_, HistoryBuffer> {
@@ -80,16 +79,10 @@ impl Lookahead {
 }
 
 impl HistoryBuffer {
-    /// Waits for the next batch if the buffer is empty.
-    fn fill(&mut self) {
-        while self.read.is_empty()
-            && let Some(rest) = &self.rest
-        {
-            match rest.recv() {
-                Ok(part) => self.read = part.into(),
-                Err(_) => self.rest = None,
-            }
-        }
+    /// The commands, and the end.
+    fn commands(&self) -> impl Iterator<Item = &Event> {
+        let events = self.read.iter().map(|record| &record.event);
+        events.filter(|event| event.asked().is_some() || event.ends_run())
     }
 }
 
@@ -97,7 +90,7 @@ impl From<Vec<Record>> for Lookahead {
     fn from(records: Vec<Record>) -> Self {
         Self(Arc::new(Mutex::new(HistoryBuffer {
             read: records.into(),
-            rest: None,
+            ..HistoryBuffer::default()
         })))
     }
 }

@@ -92,11 +92,20 @@ const OWN_WAKERS: usize = 2;
 impl ReplayMachine {
     /// Replays a whole history.
     pub(crate) fn load(
-        history: impl Into<Lookahead>,
+        history: Vec<Record>,
         registry: &Registry,
         check: DeterminismCheck,
     ) -> Result<Self, Mismatch> {
         let ahead = history.into();
+        Self::start(&ahead, registry, check)?.catch_up(&ahead)
+    }
+
+    /// Replays the first record.
+    pub(crate) fn start(
+        ahead: &Lookahead,
+        registry: &Registry,
+        check: DeterminismCheck,
+    ) -> Result<Self, Mismatch> {
         let Some(first) = ahead.next() else {
             return Err(Mismatch::unsupported("the history is empty".to_owned()));
         };
@@ -105,10 +114,15 @@ impl ReplayMachine {
         if check == DeterminismCheck::Twice {
             machine.attach_shadow(begin(true)?, first.seq)?;
         }
-        while let Some(record) = ahead.next() {
-            machine.apply(record)?;
-        }
         Ok(machine)
+    }
+
+    /// Replays the records that are left.
+    pub(crate) fn catch_up(mut self, ahead: &Lookahead) -> Result<Self, Mismatch> {
+        while let Some(record) = ahead.next() {
+            self.apply(record)?;
+        }
+        Ok(self)
     }
 
     fn begin(

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::ids::RunId;
-use crate::journal::RunHead;
-use crate::replay::ReplayMachine;
 use crate::state::{OpenCommand, OpenRun};
 use crate::worker::{ActiveRun, Message, Worker, WorkerError};
 use crate::workflow::Registry;
@@ -112,19 +110,12 @@ impl Worker {
         let Some(next_seq) = self.state(run).map(|state| state.next_seq) else {
             return Ok(());
         };
-        let head = RunHead {
-            run,
-            last_seq: next_seq - 1,
-            ended: false,
-        };
-        let registry = self.registry.clone();
-        let check = self.options.scrutiny;
-        let loaded = self.with_history(head, |all| ReplayMachine::load(all, &registry, check))?;
+        let loaded = self.replay_run(run, |_| true)?.and_then(Result::ok);
         match (loaded, self.runs.get_mut(&run)) {
-            (Ok(machine), Some(driven)) if machine.state.next_seq == next_seq => {
+            (Some(machine), Some(driven)) if machine.state.next_seq == next_seq => {
                 (driven.machine, driven.bare) = (Some(machine), None);
             }
-            (Ok(_) | Err(_), Some(_) | None) => {
+            (Some(_) | None, Some(_) | None) => {
                 tracing::warn!(%run, "its history is not as this worker left it; letting it go");
                 self.runs.remove(&run);
                 self.deadlines.forget(run, |_| true);

@@ -1,26 +1,16 @@
 //! Resumes an earlier worker's runs, each at the exact step it reached.
 
 use std::ops::ControlFlow;
-use std::panic::resume_unwind;
-use std::sync::mpsc::{SyncSender, sync_channel};
 
 use crate::event::{Event, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
-use crate::journal::{Journal, JournalError, RunHead};
 use crate::origin::{CHILD, Lineages, Origin};
-use crate::replay::{Lookahead, ReplayMachine};
+use crate::replay::{Lookahead, Mismatch, ReplayMachine};
 use crate::state::{OpenCommand, OpenRun, Phase};
 use crate::worker::{ActiveRun, PostCommit, Worker, WorkerError};
 
-/// The history length at which a reader thread pays off.
-const LONG_HISTORY: u64 = 1_000;
-
-/// Records per batch from the reader.
-const PART_RECORDS: usize = 256;
-
-/// Batches the reader may be ahead of the replay. Bounds memory and absorbs brief stalls on either
-/// side.
-const PARTS_IN_FLIGHT: usize = 4;
+/// How many records are read ahead of a replay, for `ctx.patched` to look at.
+const READ_AHEAD: usize = 128;
 
 impl Worker {
     pub(super) fn load_runs(&mut self) -> Result<(), WorkerError> {
@@ -33,7 +23,7 @@ impl Worker {
                 && !options.leave.contains(&head.run)
         });
         for head in &heads {
-            self.load_run(*head)?;
+            self.load_run(head.run)?;
         }
         // Only now, because a run may reach its children and its successor.
         for head in &heads {
@@ -53,8 +43,8 @@ impl Worker {
             return Ok(());
         }
         let mut heads = self.journal.runs()?.into_iter();
-        if let Some(head) = heads.find(|head| head.run == run && !head.ended) {
-            self.load_run(head)?;
+        if heads.any(|head| head.run == run && !head.ended) {
+            self.load_run(run)?;
         }
         if self
             .runs
@@ -66,26 +56,24 @@ impl Worker {
         Ok(())
     }
 
-    fn load_run(&mut self, head: RunHead) -> Result<(), WorkerError> {
-        let run = head.run;
-        let registry = self.registry.clone();
-        let options = self.options.clone();
+    fn load_run(&mut self, run: RunId) -> Result<(), WorkerError> {
+        let ours = self.options.cluster.clone();
         let mut origin = Origin::default();
-        let loaded = self.with_history(head, |history| {
-            origin = history.first(|first| Origin::of(&first.event))?;
-            let foreign =
-                history.first(|first| is_foreign(first, options.cluster.as_deref()))??;
-            Some((!foreign).then(|| ReplayMachine::load(history, &registry, options.scrutiny)))
+        let mut foreign = None;
+        let loaded = self.replay_run(run, |first| {
+            origin = Origin::of(&first.event);
+            foreign = is_foreign(first, ours.as_deref());
+            foreign == Some(false)
         })?;
         let driven = |machine, bare| ActiveRun::new(machine, bare, origin);
         match loaded {
+            None if foreign == Some(true) => self.foreign.push(run),
             None => {}
-            Some(None) => self.foreign.push(run),
-            Some(Some(Ok(machine))) => {
+            Some(Ok(machine)) => {
                 self.runs.insert(run, driven(Some(machine), None));
             }
-            Some(Some(Err(mismatch))) => {
-                let state = OpenRun::fold(&self.history(head)?);
+            Some(Err(mismatch)) => {
+                let state = OpenRun::fold(&self.history(run)?);
                 self.runs.insert(run, driven(None, state));
                 self.park_broken(run, mismatch);
             }
@@ -93,29 +81,54 @@ impl Worker {
         Ok(())
     }
 
-    /// Passes a run's history to its replay. A long one is read and decoded concurrently on its own
-    /// thread.
-    pub(super) fn with_history<T>(
+    /// Replays a run while it is read, so that memory does not grow with its length. `None` unless
+    /// its first record is `wanted`.
+    pub(super) fn replay_run(
         &mut self,
-        head: RunHead,
-        replay: impl FnOnce(Lookahead) -> T,
-    ) -> Result<T, WorkerError> {
-        if head.last_seq < LONG_HISTORY {
-            return Ok(replay(self.history(head)?.into()));
+        run: RunId,
+        mut wanted: impl FnMut(&Record) -> bool,
+    ) -> Result<Option<Result<ReplayMachine, Mismatch>>, WorkerError> {
+        let registry = self.registry.clone();
+        let check = self.options.scrutiny;
+        let ahead = Lookahead::default();
+        let start = || ReplayMachine::start(&ahead, &registry, check);
+        let mut is_wanted = None;
+        let mut loaded: Option<Result<ReplayMachine, Mismatch>> = None;
+        self.journal.replay(run, &mut |record| {
+            if !*is_wanted.get_or_insert_with(|| wanted(&record)) {
+                return ControlFlow::Break(());
+            }
+            if ahead.push(record) <= READ_AHEAD {
+                return ControlFlow::Continue(());
+            }
+            if let Some(Ok(machine)) = &mut loaded {
+                if let Some(Err(mismatch)) = ahead.next().map(|next| machine.apply(next)) {
+                    loaded = Some(Err(mismatch));
+                }
+            } else {
+                loaded = Some(start());
+            }
+            if matches!(loaded, Some(Ok(_))) && !ahead.fell_short() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+        if is_wanted != Some(true) {
+            return Ok(None);
         }
-        let journal = self.journal.as_mut();
-        let (parts, arriving) = sync_channel(PARTS_IN_FLIGHT);
-        std::thread::scope(|scope| {
-            let reader = scope.spawn(move || read_parts(journal, head.run, &parts));
-            let replayed = replay(Lookahead::arriving(arriving));
-            reader.join().unwrap_or_else(|panic| resume_unwind(panic))?;
-            Ok(replayed)
-        })
+        if ahead.fell_short() {
+            let history = self.history(run)?;
+            return Ok(Some(ReplayMachine::load(history, &registry, check)));
+        }
+        ahead.complete();
+        let started = loaded.unwrap_or_else(start);
+        Ok(Some(started.and_then(|machine| machine.catch_up(&ahead))))
     }
 
-    fn history(&mut self, head: RunHead) -> Result<Vec<Record>, WorkerError> {
-        let mut history = Vec::with_capacity(usize::try_from(head.last_seq).unwrap_or_default());
-        self.journal.replay(head.run, &mut |record| {
+    fn history(&mut self, run: RunId) -> Result<Vec<Record>, WorkerError> {
+        let mut history = Vec::new();
+        self.journal.replay(run, &mut |record| {
             history.push(record);
             ControlFlow::Continue(())
         })?;
@@ -215,31 +228,6 @@ impl Worker {
             }
         }
     }
-}
-
-/// Reads a run's records in batches until the receiver is dropped.
-fn read_parts(
-    journal: &mut dyn Journal,
-    run: RunId,
-    parts: &SyncSender<Vec<Record>>,
-) -> Result<(), JournalError> {
-    let mut part = Vec::with_capacity(PART_RECORDS);
-    journal.replay(run, &mut |record| {
-        part.push(record);
-        if part.len() < PART_RECORDS {
-            return ControlFlow::Continue(());
-        }
-        match parts.send(std::mem::replace(
-            &mut part,
-            Vec::with_capacity(PART_RECORDS),
-        )) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(_) => ControlFlow::Break(()),
-        }
-    })?;
-    // A failed replay stops receiving.
-    let _ = parts.send(part);
-    Ok(())
 }
 
 /// Whether a run is bound to another cluster; `None` if this is not a run's first record.

@@ -17,8 +17,8 @@ use windlass_engine::{
 
 const STEPS: u32 = 10_000;
 
-/// Read-ahead bound: the queued batches, the reader's own, the one being replayed, and slack.
-const MAX_AHEAD: u64 = 256 * 20;
+/// The records that are read ahead, and slack.
+const MAX_AHEAD: u64 = 256;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Observe(u32);
@@ -289,7 +289,7 @@ async fn a_long_run_of_other_code_is_parked_before_it_is_read_to_its_end() {
     );
 }
 
-// Catches: the lookahead stops at the 256 buffered records and misses the 600th command.
+// Catches: the lookahead stops at the buffered records and misses the 600th command.
 #[tokio::test(start_paused = true)]
 async fn patch_lookup_scans_the_whole_remaining_history() {
     let looks = |last: u32, command_of: fn(u32) -> u32| {

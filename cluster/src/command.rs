@@ -33,6 +33,12 @@ impl CommandLimits {
     };
 }
 
+impl Sending {
+    pub(crate) fn exited(self, outcome: &Result<CommandOutput, CallFailure>) {
+        self.end(outcome.as_ref().map(|ended| format!("exit {}", ended.code)));
+    }
+}
+
 /// Looks up a program on this process's PATH.
 pub fn find(program: &str) -> Option<PathBuf> {
     find_in(program, &std::env::var_os("PATH")?)

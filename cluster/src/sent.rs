@@ -8,7 +8,6 @@ use windlass_engine::archive::Redactor;
 use windlass_engine::secrets::REDACTED;
 use windlass_engine::{CommandId, Observer};
 
-use crate::command::CommandOutput;
 use crate::error::CallFailure;
 
 /// A longer body is left out. The largest that we send, the manifest of a pod, has a few kB.
@@ -72,10 +71,6 @@ impl Sending {
 
     pub(crate) fn answered<T>(self, outcome: &Result<T, CallFailure>) {
         self.end(outcome.as_ref().map(|_| "ok".to_owned()));
-    }
-
-    pub(crate) fn exited(self, outcome: &Result<CommandOutput, CallFailure>) {
-        self.end(outcome.as_ref().map(|ended| format!("exit {}", ended.code)));
     }
 
     pub(crate) fn responded(self, outcome: Result<http::StatusCode, &CallFailure>) {

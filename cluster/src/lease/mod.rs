@@ -12,13 +12,15 @@ mod holder;
 mod keep;
 mod positions;
 mod record;
+mod stored_positions;
 mod take;
 
 pub use holder::{Claim, HeldLeases, Holder};
 pub use keep::{LeaseGuard, ReleaseOutcome};
-pub use positions::{RunPositions, read_positions, write_position};
+pub use positions::RunPositions;
 pub use record::LeaseRecord;
 pub use record::{Adopter, LeaseOwner, Lost};
+pub use stored_positions::{read_positions, write_position};
 pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_available, take};
 
 use std::time::Duration;

@@ -9,19 +9,10 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Notify;
 use windlass_engine::RunId;
 
-use super::record::LeaseRecord;
-use super::take;
-use crate::client::Cluster;
-use crate::error::CallError;
-
-/// Prefix for the ID of a run.
-pub(super) const POSITION: &str = "windlass.dev/position-";
+use super::record::{LeaseRecord, POSITION};
 
 /// The oldest are dropped. A position takes about 170 bytes, and each write reads them all.
 const MAX_POSITIONS: usize = 200;
-
-/// Consecutive conflicts with the lease's holder.
-const MAX_TRIES: u32 = 3;
 
 /// The positions of a lease that we hold. Each reaches the lease before our next write to the
 /// cluster, and with the next renewal or the release. Clones share them.
@@ -93,7 +84,7 @@ impl RunPositions {
 }
 
 /// The annotations that give the lease these positions.
-fn changes(current: &LeaseRecord, wanted: &BTreeMap<RunId, &str>) -> Map<String, Value> {
+pub(super) fn changes(current: &LeaseRecord, wanted: &BTreeMap<RunId, &str>) -> Map<String, Value> {
     let key = |run: &RunId| format!("{POSITION}{run}");
     let mut changes: Map<String, Value> = wanted
         .iter()
@@ -110,42 +101,6 @@ fn changes(current: &LeaseRecord, wanted: &BTreeMap<RunId, &str>) -> Map<String,
         changes.extend(others.into_iter().map(|(run, _)| (key(run), Value::Null)));
     }
     changes
-}
-
-/// The positions on a cluster's lease. Read-only.
-///
-/// # Errors
-/// If the lease cannot be read.
-pub async fn read_positions(cluster: &Cluster) -> Result<BTreeMap<RunId, String>, CallError> {
-    let current = take::read(cluster).await?;
-    Ok(current.map(|it| it.positions).unwrap_or_default())
-}
-
-/// Sets the position of a run that the lease's holder does not drive, if there is a lease and
-/// `may_replace` allows it for the position that is there.
-///
-/// # Errors
-/// If the lease cannot be read or written.
-pub async fn write_position(
-    cluster: &Cluster,
-    run: RunId,
-    position: &str,
-    may_replace: &(dyn Fn(&str) -> bool + Sync),
-) -> Result<(), CallError> {
-    let mut tries = 1;
-    while let Some(current) = take::read(cluster).await? {
-        let changes = changes(&current, &BTreeMap::from([(run, position)]));
-        let found = current.positions.get(&run);
-        if changes.is_empty() || found.is_some_and(|found| !may_replace(found)) {
-            break;
-        }
-        let parts = json!({"metadata": {"annotations": changes}});
-        match take::swap(cluster, Some(&current), parts).await {
-            Err(error) if error.is_precondition() && tries < MAX_TRIES => tries += 1,
-            outcome => return outcome.map(drop),
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

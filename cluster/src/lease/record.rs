@@ -8,7 +8,6 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use windlass_engine::{RunId, Timestamp};
 
-use super::positions::POSITION;
 use super::{Claim, Holder, LONGEST_TERM, NAME, TERM};
 use crate::ids::ClusterId;
 use crate::views::{Lease, View as _};
@@ -18,6 +17,8 @@ const PID: &str = "windlass.dev/pid";
 const REASON: &str = "windlass.dev/taken-over-because";
 /// Prefix for the ID of an adopted run.
 const RUN: &str = "windlass.dev/run-";
+/// Prefix for the ID of a run that has a position.
+pub(super) const POSITION: &str = "windlass.dev/position-";
 
 /// Precedes the previous adopter in an adoption mark.
 const AFTER: &str = " after ";

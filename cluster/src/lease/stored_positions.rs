@@ -1,0 +1,50 @@
+//! Reads and writes the positions on a lease that this process does not hold.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use windlass_engine::RunId;
+
+use super::positions::changes;
+use super::take;
+use crate::client::Cluster;
+use crate::error::CallError;
+
+/// Consecutive conflicts with the lease's holder.
+const MAX_TRIES: u32 = 3;
+
+/// The positions on a cluster's lease. Read-only.
+///
+/// # Errors
+/// If the lease cannot be read.
+pub async fn read_positions(cluster: &Cluster) -> Result<BTreeMap<RunId, String>, CallError> {
+    let current = take::read(cluster).await?;
+    Ok(current.map(|it| it.positions).unwrap_or_default())
+}
+
+/// Sets the position of a run that the lease's holder does not drive, if there is a lease and
+/// `may_replace` allows it for the position that is there.
+///
+/// # Errors
+/// If the lease cannot be read or written.
+pub async fn write_position(
+    cluster: &Cluster,
+    run: RunId,
+    position: &str,
+    may_replace: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<(), CallError> {
+    let mut tries = 1;
+    while let Some(current) = take::read(cluster).await? {
+        let changes = changes(&current, &BTreeMap::from([(run, position)]));
+        let found = current.positions.get(&run);
+        if changes.is_empty() || found.is_some_and(|found| !may_replace(found)) {
+            break;
+        }
+        let parts = json!({"metadata": {"annotations": changes}});
+        match take::swap(cluster, Some(&current), parts).await {
+            Err(error) if error.is_precondition() && tries < MAX_TRIES => tries += 1,
+            outcome => return outcome.map(drop),
+        }
+    }
+    Ok(())
+}

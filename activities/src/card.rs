@@ -41,6 +41,11 @@ pub fn slow(timeout: Duration) -> ActivityOptions {
     }
 }
 
+/// The limits of a step that lists the pods of all namespaces. 30,000 take five minutes at 2 Mbit/s.
+pub(crate) fn lists_all_pods() -> ActivityOptions {
+    slow(minutes(15))
+}
+
 /// The limits of a wait. After a few timeouts it needs a person.
 pub fn waits(timeout: Duration) -> ActivityOptions {
     ActivityOptions {

@@ -13,14 +13,15 @@ use serde_json::{Value, json};
 use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
-use crate::error::{ApiCall, CallError};
+use crate::error::{ApiCall, CallError, CallFailure};
+use crate::progress::CallEvent;
 use crate::transport::{ApiResponse, unreadable};
-use crate::views::{ApiResource, Pod, View};
+use crate::views::{ApiResource, PageSummary, Pod, PodOutline, View};
 
 /// Our name in `managedFields`.
 pub const FIELD_MANAGER: &str = "windlass";
 
-/// Objects per page: a large cluster's nodes fit in a few pages of 1-2 MB.
+/// Objects per page, as with kubectl.
 const PAGE: u32 = 500;
 
 /// A change to an object: only the fields that change.
@@ -42,6 +43,17 @@ pub struct Query {
     pub labels: Option<String>,
 }
 
+impl Query {
+    /// The ClusterServiceVersions of all namespaces, without the copies. OLM copies each one into
+    /// every namespace that its operator watches.
+    pub fn original_csvs() -> Self {
+        Self {
+            labels: Some("!olm.copiedFrom".to_owned()),
+            ..Self::default()
+        }
+    }
+}
+
 const JSON: &str = "application/json";
 
 /// How much of each object the server returns.
@@ -60,8 +72,8 @@ pub(crate) enum Fencing {
 
 type CallFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
-/// Consumes a page of a list and returns its continue token.
-type PageHandler<'a> = dyn FnMut(&ApiResponse) -> Result<Option<String>, CallError> + Send + 'a;
+/// Consumes a page of a list.
+type PageHandler<'a> = dyn FnMut(&ApiResponse) -> Result<PageSummary, CallError> + Send + 'a;
 
 impl Cluster {
     /// Reads one object; `None` if it does not exist.
@@ -106,21 +118,40 @@ impl Cluster {
     /// Lists objects, page by page.
     pub async fn list<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
         let mut objects = Vec::new();
-        self.send_list(K::RESOURCE, query, Projection::Full, &mut |page| {
-            append(&mut objects, page)
-        })
-        .await?;
+        self.each(query, &mut |object| objects.push(object)).await?;
         Ok(objects)
+    }
+
+    /// Like [`Cluster::list`], but holds only one page at a time.
+    pub async fn each<K: View>(
+        &self,
+        query: &Query,
+        take: &mut (dyn FnMut(K) + Send),
+    ) -> Result<(), CallError> {
+        self.send_list(K::RESOURCE, query, Projection::Full, &mut |page| {
+            Ok(page.parse(K::page_from_json)?.hand_over(&mut *take))
+        })
+        .await
     }
 
     /// Lists the metadata of objects, page by page.
     pub async fn list_metadata<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
         let mut objects = Vec::new();
         self.send_list(K::RESOURCE, query, Projection::Metadata, &mut |page| {
-            append(&mut objects, page)
+            let page = page.parse(K::page_from_json)?;
+            Ok(page.hand_over(|object| objects.push(object)))
         })
         .await?;
         Ok(objects)
+    }
+
+    /// Lists the pods of all namespaces, with only what decides how their nodes drain: labels,
+    /// owners, placement, requests, claims, phase and readiness.
+    pub async fn list_pods_for_drains(&self) -> Result<Vec<Pod>, CallError> {
+        let mut pods = Vec::new();
+        let mut keep = |pod: PodOutline| pods.push(pod.into());
+        self.each(&Query::default(), &mut keep).await?;
+        Ok(pods)
     }
 
     /// Lists an optional kind; empty if the cluster does not serve it.
@@ -265,19 +296,33 @@ impl Cluster {
             label_selector: query.labels.clone(),
             ..ListParams::default()
         };
+        let call = resource.call("list", namespace, None);
         Box::pin(async move {
+            let mut read = 0;
+            let mut is_token_fresh = false;
             loop {
                 let request = match projection {
                     Projection::Full => base.list(&params),
                     Projection::Metadata => base.list_metadata(&params),
                 };
-                let page = self
-                    .send(resource.call("list", namespace, None), request)
-                    .await?;
-                params.continue_token = on_page(&page)?.filter(|token| !token.is_empty());
-                if params.continue_token.is_none() {
+                let page = match self.send(call.clone(), request).await {
+                    Ok(page) => on_page(&page)?,
+                    Err(error) => {
+                        let token = fresh_token(&error).filter(|_| !is_token_fresh);
+                        params.continue_token = Some(token.ok_or(error)?);
+                        is_token_fresh = true;
+                        continue;
+                    }
+                };
+                if page.next.is_none() {
                     return Ok(());
                 }
+                params.continue_token = page.next;
+                is_token_fresh = false;
+                read += page.objects;
+                let total = page.remaining.map(|rest| read.saturating_add(rest));
+                let listener = &self.transport.listener;
+                listener.notify(&call, CallEvent::Listed { read, total });
             }
         })
     }
@@ -392,13 +437,16 @@ fn with_body(
         .body(body.to_string().into_bytes())
 }
 
-fn append<K: View>(
-    objects: &mut Vec<K>,
-    response: &ApiResponse,
-) -> Result<Option<String>, CallError> {
-    let mut page = response.parse(K::page_from_json)?;
-    objects.append(&mut page.items);
-    Ok(page.metadata.continue_token)
+/// The token with which a list goes on after its own has expired, as on a slow link. The later
+/// pages are then newer than the first ones, but no object comes twice, and no old one is missed.
+///
+/// upstream: api-server-list-expires
+fn fresh_token(error: &CallError) -> Option<String> {
+    let CallFailure::Answered { status, .. } = &error.failure else {
+        return None;
+    };
+    let token = status.metadata.as_ref()?.continue_.clone();
+    token.filter(|token| status.code == 410 && !token.is_empty())
 }
 
 fn ignore(text: &str) -> serde_json::Result<()> {

@@ -1,21 +1,24 @@
 //! Typed reads and minimal writes over one connection, bound to the cluster ID.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use http::Request;
-use windlass_engine::{ActivityError, Clock, SystemClock, Timestamp};
+use windlass_engine::{ActivityError, SystemClock, Timestamp};
 
 use crate::connect::error::ConnectError;
 use crate::connect::identity::{ClusterIdentity, identify};
 use crate::connect::refusal::{RETRY_AFTER, is_transient_refusal};
-use crate::connect::related::Peers;
 use crate::error::ApiCall;
 use crate::external::ExternalTransport;
 use crate::ids::{ClusterId, PoolName};
-use crate::limiter::{CallBudget, Limiter};
+use crate::lease::LeaseGuard;
+use crate::limiter::Limiter;
 use crate::openstack::{CloudAccess, Clouds};
 use crate::plain_http::PlainHttp;
+use crate::progress::CallEvent;
+use crate::settings::Settings;
 use crate::snapshot::Snapshot;
 use crate::transport::ApiTransport;
 use crate::watches::{Snapshots, WatchCache};
@@ -31,46 +34,13 @@ pub struct Cluster {
     left_paused: OnceLock<Vec<PoolName>>,
     plain_http: PlainHttp,
     pub(crate) clouds: Clouds,
-    pub(crate) peers: Peers,
+    /// The other management clusters that are connected, by kubeconfig context.
+    pub(crate) peers: tokio::sync::Mutex<BTreeMap<String, PeerConnection>>,
 }
 
-/// The environment of a cluster client.
-#[derive(Clone)]
-pub struct Settings {
-    pub clock: Arc<dyn Clock>,
-    /// API rate limit; `None` is unlimited.
-    pub budget: Option<CallBudget>,
-    pub external: ExternalTransport,
-    /// Cloud credentials to use instead of `clouds.yaml`.
-    pub cloud: Option<CloudAccess>,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            clock: Arc::new(SystemClock),
-            budget: Some(CallBudget::POLITE),
-            external: ExternalTransport::default(),
-            cloud: None,
-        }
-    }
-}
-
-impl Settings {
-    /// For a simulated cluster: its clock, no rate limit and no hosts.
-    pub fn simulated(clock: Arc<dyn Clock>) -> Self {
-        Self {
-            clock,
-            budget: None,
-            external: ExternalTransport::simulated_hosts(),
-            cloud: None,
-        }
-    }
-
-    #[must_use]
-    pub fn with_cloud(self, cloud: Option<CloudAccess>) -> Self {
-        Self { cloud, ..self }
-    }
+pub(crate) struct PeerConnection {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) lease: Option<LeaseGuard>,
 }
 
 impl Cluster {
@@ -133,7 +103,7 @@ impl Cluster {
             left_paused: OnceLock::new(),
             plain_http: PlainHttp::default(),
             clouds: Clouds::new(cloud),
-            peers: Peers::default(),
+            peers: tokio::sync::Mutex::default(),
         }
     }
 
@@ -229,9 +199,9 @@ impl Cluster {
         })
     }
 
-    /// Registers a listener that runs before each call. The first listener wins.
-    pub fn on_call(&self, listener: impl Fn(&ApiCall) + Send + Sync + 'static) {
-        self.transport.listener.get_or_init(|| Box::new(listener));
+    /// Reports the progress of each call to a listener, instead of the previous one.
+    pub fn on_call(&self, listener: impl Fn(&ApiCall, CallEvent<'_>) + Send + Sync + 'static) {
+        self.transport.listener.replace(Box::new(listener));
     }
 
     /// The cluster's time, estimated from its responses.

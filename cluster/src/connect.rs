@@ -2,10 +2,12 @@
 
 mod access;
 mod certificate;
+pub(crate) mod compression;
 pub(crate) mod error;
 mod hive;
 mod http_client;
 pub(crate) mod hub;
+pub(crate) mod hub_login;
 pub(crate) mod identity;
 pub(crate) mod kubeconfig;
 mod login;
@@ -15,11 +17,12 @@ pub(crate) mod program;
 pub(crate) mod refusal;
 pub(crate) mod related;
 
-use crate::client::{Cluster, Settings};
+use crate::client::Cluster;
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
+use crate::settings::Settings;
 
 impl Connection {
     /// The kubeconfig's context names; empty if it is unreadable.

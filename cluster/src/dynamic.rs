@@ -4,6 +4,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::api::{Fencing, Patch, Projection, Query};
 use crate::client::Cluster;
@@ -66,10 +67,9 @@ impl Cluster {
         };
         let mut objects = Vec::new();
         let mut on_page = |response: &ApiResponse| {
-            let mut page: ListPage<UntypedObject> =
+            let page: ListPage<UntypedObject> =
                 response.parse(|text| serde_json::from_str(text))?;
-            objects.append(&mut page.items);
-            Ok(page.metadata.continue_token)
+            Ok(page.hand_over(|object| objects.push(object)))
         };
         let listed = self.send_list(served, &query, Projection::Full, &mut on_page);
         match listed.await {
@@ -86,6 +86,18 @@ impl Cluster {
         name: &str,
     ) -> Result<Option<Value>, CallError> {
         let response = self.send_get(served, namespace, name, Projection::Full);
+        let response = response.await?;
+        response.map(|it| it.parse(str::parse)).transpose()
+    }
+
+    /// Like [`Cluster::get_value`] for the metadata; the rest never leaves the server.
+    pub async fn get_value_metadata(
+        &self,
+        served: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Option<Value>, CallError> {
+        let response = self.send_get(served, namespace, name, Projection::Metadata);
         let response = response.await?;
         response.map(|it| it.parse(str::parse)).transpose()
     }
@@ -142,9 +154,16 @@ impl Cluster {
             ..Query::default()
         };
         let mut on_page = |response: &ApiResponse| {
-            let page: ListPage<Value> = response.parse(|text| serde_json::from_str(text))?;
-            page.items.into_iter().for_each(&mut take);
-            Ok(page.metadata.continue_token)
+            // As a tree, a whole page would take ten times its size.
+            response.parse(|text| {
+                let mut objects = Vec::new();
+                let page: ListPage<&RawValue> = serde_json::from_str(text)?;
+                let summary = page.hand_over(|object| objects.push(object));
+                for object in objects {
+                    take(object.get().parse()?);
+                }
+                Ok(summary)
+            })
         };
         match self
             .send_list(served, &query, Projection::Full, &mut on_page)
@@ -153,27 +172,6 @@ impl Cluster {
             Err(error) if error.is_not_found() => Ok(()),
             outcome => outcome,
         }
-    }
-
-    /// Reads one object, or only its metadata, so that the rest of it does not leave the server;
-    /// `None` if it does not exist.
-    pub async fn one_object(
-        &self,
-        served: ApiResource<'_>,
-        (namespace, name): (&str, &str),
-        only_metadata: bool,
-    ) -> Result<Option<Value>, CallError> {
-        let projection = if only_metadata {
-            Projection::Metadata
-        } else {
-            Projection::Full
-        };
-        let response = self
-            .send_get(served, Some(namespace), name, projection)
-            .await?;
-        response
-            .map(|response| response.parse(str::parse))
-            .transpose()
     }
 }
 

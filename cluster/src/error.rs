@@ -112,6 +112,13 @@ impl CallError {
         self.code() == Some(403)
     }
 
+    /// Whether the server was unreachable, silent, overloaded or broken.
+    pub fn is_outage(&self) -> bool {
+        use CallFailure::{Lost, NotSent, TimedOut};
+        matches!(self.code(), Some(429 | 500..))
+            || matches!(self.failure, NotSent(_) | Lost(_) | TimedOut(_))
+    }
+
     fn code(&self) -> Option<u16> {
         match &self.failure {
             CallFailure::Answered { status, .. } => Some(status.code),

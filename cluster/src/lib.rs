@@ -1,6 +1,6 @@
 //! Access to a cluster, its hosts and its cloud. Knows no procedure.
 //!
-//! A [`Cluster`] is an API client bound to one cluster id, with a rate limit, a deadline on each
+//! A [`Cluster`] is an API client bound to one cluster id, with a rate limit, a timeout on each
 //! call, and one set of watches that all waits share. [`views`] are the typed objects that it
 //! reads.
 //!
@@ -52,10 +52,12 @@ mod name;
 pub mod openstack;
 pub mod outside;
 mod plain_http;
+mod progress;
 mod read_your_writes;
 pub mod replica;
 mod sent;
 mod server_time;
+mod settings;
 pub mod shell;
 mod snapshot;
 #[cfg(any(test, feature = "testing"))]
@@ -65,11 +67,13 @@ mod token;
 mod transport;
 pub mod views;
 mod watches;
+mod wire;
 
 pub use api::{FIELD_MANAGER, Patch, Query};
-pub use client::{Cluster, Settings};
+pub use client::Cluster;
 pub use connect::error::ConnectError;
-pub use connect::hub::{HubEntry, HubInventory, HubLogin};
+pub use connect::hub::HubEntry;
+pub use connect::hub_login::{HubInventory, HubLogin};
 pub use connect::kubeconfig::Connection;
 pub use connect::program::ProgramKubeconfig;
 pub use dry_run::{DryRunVerdict, DryRunWrite};
@@ -82,7 +86,9 @@ pub use ids::{
 pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
+pub use progress::CallEvent;
 pub use sent::SentRequest;
+pub use settings::Settings;
 pub use snapshot::{
     ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership,
 };

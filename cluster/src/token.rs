@@ -37,7 +37,7 @@ impl Cluster {
         name: &str,
     ) -> Result<Option<BearerToken>, CallError> {
         // Most clusters have no such account, and their audit log should show no attempt to write.
-        let account = self.one_object(SERVICE_ACCOUNTS, (namespace, name), false);
+        let account = self.get_value(SERVICE_ACCOUNTS, Some(namespace), name);
         if account.await?.is_none() {
             return Ok(None);
         }

@@ -3,39 +3,30 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
-use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
-use http_body_util::BodyExt as _;
+use http::{HeaderValue, Method, Request, header};
 use kube::Client;
-use kube::core::Status;
 use kube::core::params::{GetParams, Patch, PatchParams};
 use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
-use crate::connect::error::{root_cause, sending_failed};
-use crate::connect::hub::HubLogin;
+use crate::connect::hub_login::HubLogin;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
 use crate::error::{ApiCall, CallError, CallFailure, is_denial};
 use crate::lease::fence::{Fence, WritePermit};
 use crate::lease::{self, Claim, Holder};
 use crate::limiter::Limiter;
+use crate::progress::{CallEvent, CallListener};
 use crate::read_your_writes::ReadYourWrites;
 use crate::sent::Sending;
 use crate::server_time::ServerTime;
 use crate::views::{Lease, View};
-
-/// Timeout per call. A healthy server responds in milliseconds, a leader change takes a few
-/// seconds, and the server times out after a minute.
-pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
+use crate::wire::{refusal, round_trip};
 
 /// How the address of a simulator in this process begins.
 const IN_MEMORY: &str = "memory://";
-
-/// A callback for API calls.
-type Listener = Box<dyn Fn(&ApiCall) + Send + Sync>;
 
 /// The transport to one API server.
 pub(crate) struct ApiTransport {
@@ -52,8 +43,7 @@ pub(crate) struct ApiTransport {
     limiter: Arc<Limiter>,
     login_ended: Mutex<Option<LoginEnded>>,
     pub(crate) refusals: Refusals,
-    /// Notified before each call.
-    pub(crate) listener: OnceLock<Listener>,
+    pub(crate) listener: Arc<CallListener>,
     fence: RwLock<Option<Arc<Fence>>>,
     /// Our identity, once set.
     pub(crate) us: OnceLock<Holder>,
@@ -92,7 +82,7 @@ impl ApiTransport {
             limiter: Arc::new(limiter),
             login_ended: Mutex::new(None),
             refusals: Refusals::default(),
-            listener: OnceLock::new(),
+            listener: Arc::default(),
             fence: RwLock::new(None),
             us: OnceLock::new(),
             claim: OnceLock::new(),
@@ -101,7 +91,8 @@ impl ApiTransport {
         }
     }
 
-    /// A transport to another API server, with the clock, rate limit and fence of `parent`.
+    /// A transport to another API server, with the clock, rate limit, listener and fence of
+    /// `parent`.
     pub(crate) fn below(
         parent: &Arc<Self>,
         kubeconfig: Option<Connection>,
@@ -111,6 +102,7 @@ impl ApiTransport {
         Self {
             address,
             limiter: parent.limiter.clone(),
+            listener: parent.listener.clone(),
             parent: Some(parent.clone()),
             ..Self::new(kubeconfig, client, Limiter::new(None), parent.clock.clone())
         }
@@ -207,10 +199,7 @@ impl ApiTransport {
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
-        outcome.map_err(|failure| CallError {
-            call: call.into(),
-            failure,
-        })
+        self.conclude(call, outcome)
     }
 
     /// Makes one unfenced call, optionally with a specific client, to test a renewed login before
@@ -223,12 +212,27 @@ impl ApiTransport {
     ) -> Result<Vec<u8>, CallError> {
         let client = client.unwrap_or_else(|| self.client.borrow().clone());
         self.limiter.admit().await;
-        self.answer(client, &call, request)
-            .await
-            .map_err(|failure| CallError {
-                call: call.into(),
-                failure,
-            })
+        let outcome = self.answer(client, &call, request).await;
+        self.conclude(call, outcome)
+    }
+
+    fn conclude(
+        &self,
+        call: ApiCall,
+        outcome: Result<Vec<u8>, CallFailure>,
+    ) -> Result<Vec<u8>, CallError> {
+        match outcome {
+            Ok(body) => {
+                self.listener.notify(&call, CallEvent::Answered);
+                Ok(body)
+            }
+            Err(failure) => {
+                let call = call.into();
+                let error = CallError { call, failure };
+                self.listener.notify(&error.call, CallEvent::Failed(&error));
+                Err(error)
+            }
+        }
     }
 
     /// Checks a write against the fence, if any. Other calls always pass.
@@ -355,9 +359,7 @@ impl ApiTransport {
         call: &'a ApiCall,
         request: Request<Vec<u8>>,
     ) -> BoxFuture<'a, Result<Vec<u8>, CallFailure>> {
-        if let Some(listener) = self.listener.get() {
-            listener(call);
-        }
+        self.listener.notify(call, CallEvent::Sent);
         Box::pin(async move {
             let outcome = self.send_once(client.clone(), request).await;
             self.judged(&client, call, outcome).await
@@ -374,8 +376,8 @@ impl ApiTransport {
             let close = HeaderValue::from_static("close");
             request.headers_mut().insert(header::CONNECTION, close);
         }
-        let answer = tokio::time::timeout(CALL_LIMIT, send_request(client, request)).await;
-        let (status, headers, body) = answer.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))?;
+        let (parts, body) = round_trip(client, request).await?.into_parts();
+        let headers = &parts.headers;
         if let Some(date) = headers
             .get(header::DATE)
             .and_then(|date| date.to_str().ok())
@@ -383,47 +385,11 @@ impl ApiTransport {
             self.time
                 .note_date(date, self.clock.now(), self.clock.speed());
         }
-        if status.is_success() {
+        if parts.status.is_success() {
             Ok(body)
         } else {
-            Err(refusal(status, &headers, &body))
+            Err(refusal(parts.status, headers, &body))
         }
-    }
-}
-
-async fn send_request(
-    client: Client,
-    request: Request<Vec<u8>>,
-) -> Result<(StatusCode, HeaderMap, Vec<u8>), CallFailure> {
-    let response = client
-        .send(request.map(kube::client::Body::from))
-        .await
-        .map_err(|error| sending_failed(&error))?;
-    let (parts, body) = response.into_parts();
-    let body = body
-        .collect()
-        .await
-        .map_err(|error| CallFailure::Lost(root_cause(&error)))?;
-    Ok((parts.status, parts.headers, body.to_bytes().to_vec()))
-}
-
-fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallFailure {
-    let mut status = serde_json::from_slice::<Status>(body).unwrap_or_else(|_| {
-        // Proxies and load balancers return their own error pages.
-        Status::failure(code.canonical_reason().unwrap_or("no reason given"), "")
-    });
-    status.code = code.as_u16();
-    let header = headers
-        .get(header::RETRY_AFTER)
-        .and_then(|value| value.to_str().ok()?.parse().ok());
-    let detail = status
-        .details
-        .as_ref()
-        .map(|details| u64::from(details.retry_after_seconds))
-        .filter(|seconds| *seconds > 0);
-    CallFailure::Answered {
-        status: status.boxed(),
-        retry_after: header.or(detail).map(Duration::from_secs),
     }
 }
 
@@ -477,7 +443,7 @@ impl ApiResponse {
 
     pub(crate) fn parse<T>(
         &self,
-        parser: fn(&str) -> serde_json::Result<T>,
+        parser: impl FnOnce(&str) -> serde_json::Result<T>,
     ) -> Result<T, CallError> {
         parser(&self.body).map_err(|error| unreadable(&self.call, &error))
     }

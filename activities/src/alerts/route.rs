@@ -117,10 +117,7 @@ impl MonitoringService {
 
     async fn address(&self, cluster: &Cluster) -> Result<Uri, String> {
         let name = format!("route {NAMESPACE}/{}", self.route);
-        let route = match cluster
-            .one_object(ROUTES, (NAMESPACE, self.route), false)
-            .await
-        {
+        let route = match cluster.get_value(ROUTES, Some(NAMESPACE), self.route).await {
             Ok(route) => route.ok_or_else(|| format!("this cluster has no {name}"))?,
             Err(error) if error.is_forbidden() => {
                 return Err(self.with_remedy(&format!("this login may not read the {name}")));

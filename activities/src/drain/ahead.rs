@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Allowance, BudgetIndex, full_name};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
 /// Finds PDBs that would block draining a pool's nodes.
@@ -64,7 +64,7 @@ impl Activity for CheckDrains {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
+        let pods = cx.world().list_pods_for_drains().await?;
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
         let is_inside = |node: &&Node| {
             membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str())
@@ -87,6 +87,10 @@ impl ClusterActivity for CheckDrains {
             on("list", "", "pods"),
             on("list", "policy", "poddisruptionbudgets"),
         ]
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
     }
 }
 
@@ -119,6 +123,10 @@ impl ClusterActivity for FindBlockedDrains {
 
     fn permissions() -> Vec<Permission> {
         CheckDrains::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
     }
 }
 

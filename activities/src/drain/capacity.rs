@@ -75,9 +75,11 @@ impl<'a> ClusterCapacity<'a> {
         gone: &BTreeSet<&str>,
         pods: &[&'p Pod],
     ) -> Vec<(&'p Pod, SchedulingFailure)> {
-        let mut free: Vec<Amounts> = self.nodes.iter().map(|place| place.free).collect();
+        let is_left = |place: &&NodeCapacity| place.open && !gone.contains(place.node.name());
+        let left = self.nodes.iter().filter(is_left);
+        let mut left: Vec<(&Node, Amounts)> = left.map(|place| (place.node, place.free)).collect();
         let mut by_size: Vec<&Pod> = pods.to_vec();
-        by_size.sort_by_key(|pod| {
+        by_size.sort_by_cached_key(|pod| {
             (
                 std::cmp::Reverse(needs(pod)),
                 pod.namespace_name(),
@@ -87,22 +89,19 @@ impl<'a> ClusterCapacity<'a> {
         let mut lacking = Vec::new();
         for pod in by_size {
             let tie = self.tie(pod);
-            let fit = self.nodes.iter().zip(&mut free).find(|(place, free)| {
-                place.open
-                    && !gone.contains(place.node.name())
-                    && needs(pod)
-                        .iter()
-                        .zip(free.iter())
-                        .all(|(need, free)| need <= free)
-                    && may_run(pod, place.node)
-                    && tie.is_none_or(|tie| {
-                        tie.selects(place.node.name(), place.node.metadata.labels.as_ref())
-                    })
+            let needed = needs(pod);
+            let fit = left.iter_mut().find(|(node, free)| {
+                needed
+                    .iter()
+                    .zip(free.iter())
+                    .all(|(need, free)| need <= free)
+                    && may_run(pod, node)
+                    && tie.is_none_or(|tie| tie.selects(node.name(), node.metadata.labels.as_ref()))
             });
             match fit {
                 Some((_, free)) => free
                     .iter_mut()
-                    .zip(needs(pod))
+                    .zip(needed)
                     .for_each(|(free, need)| *free -= need),
                 None => lacking.push((pod, self.why(pod, tie))),
             }
@@ -149,7 +148,7 @@ impl<'a> ClusterCapacity<'a> {
 }
 
 fn needs(pod: &Pod) -> Amounts {
-    [pod.requests("cpu"), pod.requests("memory"), 1000]
+    [pod.requested_cpu(), pod.requested_memory(), 1000]
 }
 
 fn allocatable(node: &Node) -> Amounts {

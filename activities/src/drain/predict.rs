@@ -150,7 +150,7 @@ pub(crate) fn homeless<'a>(
 }
 
 fn load(pods: &[&Pod]) -> i128 {
-    pods.iter().map(|pod| pod.requests("memory")).sum()
+    pods.iter().map(|pod| pod.requested_memory()).sum()
 }
 
 /// Cluster state indexed for per-node queries.

@@ -88,10 +88,7 @@ impl OlmState {
 
     pub(super) async fn read(cluster: &Cluster) -> Result<Self, ActivityError> {
         let all = Query::default();
-        let originals = Query {
-            labels: Some("!olm.copiedFrom".to_owned()),
-            ..Query::default()
-        };
+        let originals = Query::original_csvs();
         let mut state = Self {
             subscriptions: cluster.list_if_served(&all).await?,
             installed: cluster.list_if_served(&originals).await?,

@@ -42,7 +42,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef,
 };
 
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::drain::predict;
 use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS, before_reboots};
 use crate::rbac::{Permission, READ_GATES};
@@ -232,6 +232,10 @@ impl ClusterActivity for Preflight {
             &signer_permissions(),
         ]
         .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
     }
 }
 

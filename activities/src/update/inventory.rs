@@ -117,10 +117,7 @@ impl Activity for FindLayeredBehind {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<String>, ActivityError> {
         let installed = installed(cx.world()).await?;
         let mut behind = self.behind(installed.iter().map(View::name));
-        let originals = installed
-            .iter()
-            .filter(|it| !it.has_label("olm.copiedFrom"));
-        behind.extend(originals.filter_map(|operator| {
+        behind.extend(installed.iter().filter_map(|operator| {
             let limit = Limit::of(operator);
             let next = self.next.filter(|next| limit.blocks(*next))?;
             Some(format!(
@@ -159,7 +156,7 @@ impl FindLayeredBehind {
 
 /// Clusters without OLM do not serve these, and updating does not require permission to read them.
 async fn installed(cluster: &Cluster) -> Result<Vec<InstalledOperator>, ActivityError> {
-    match cluster.list_metadata(&Query::default()).await {
+    match cluster.list_metadata(&Query::original_csvs()).await {
         Err(error) if error.is_not_found() || error.is_forbidden() => Ok(Vec::new()),
         outcome => Ok(outcome?),
     }

@@ -100,10 +100,7 @@ const SPARES_UPDATES_SINCE: Version = Version::new(0, 10, 0);
 
 /// The operator's version. `None` if unknown, which is treated as an early version.
 async fn operator_version(cluster: &Cluster) -> Result<Option<Version>, ActivityError> {
-    let originals = Query {
-        labels: Some("!olm.copiedFrom".to_owned()),
-        ..Query::default()
-    };
+    let originals = Query::original_csvs();
     match cluster.list_metadata::<InstalledOperator>(&originals).await {
         Ok(installed) => Ok(version_among(&installed)),
         Err(error) if error.is_forbidden() || error.is_not_found() => Ok(None),

@@ -13,6 +13,7 @@ use windlass_snapshot::{Capture, CaptureScope, CapturedKind, KINDS, check_essent
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
 use crate::sim;
 
@@ -40,7 +41,10 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let mut snapshot = Capture::new(cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();
-        match read_with_retries(&cluster, &clock, kept).await {
+        let reading = ReadProgress::of(&cluster, &app.ui);
+        let read = read_with_retries(&cluster, &clock, kept).await;
+        drop(reading);
+        match read {
             Ok(objects) => snapshot.objects.extend(objects),
             Err(SnapshotReadError::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
                 app.ui
@@ -149,9 +153,14 @@ async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, Call
                 .await?;
         }
         CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
-            let only_metadata = matches!(kept.scope, CaptureScope::MetadataOf(_));
-            for name in names {
-                if let Some(object) = cluster.one_object(served, *name, only_metadata).await? {
+            for (namespace, name) in names {
+                let namespace = Some(*namespace);
+                let object = if matches!(kept.scope, CaptureScope::MetadataOf(_)) {
+                    cluster.get_value_metadata(served, namespace, name).await?
+                } else {
+                    cluster.get_value(served, namespace, name).await?
+                };
+                if let Some(object) = object {
                     take(object);
                 }
             }

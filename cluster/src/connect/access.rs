@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use http::header::{self, HeaderValue, USER_AGENT};
 use http::{Request, Response, Uri};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use kube::client::Body;
@@ -19,6 +20,7 @@ use rustls::sign::CertifiedKey;
 use secrecy::{ExposeSecret as _, SecretString};
 use tower::{BoxError, Service as _};
 
+use crate::connect::compression::{self, LARGEST_RESPONSE, ResponseBody};
 use crate::connect::error::{ConnectError, LoginError, root_cause};
 use crate::connect::http_client::{self, HttpClient, ServerRoute};
 use crate::connect::kubeconfig::{
@@ -58,6 +60,7 @@ impl ApiAccess {
         config.headers = vec![(USER_AGENT, HeaderValue::from_static(AGENT))];
         config.default_namespace = namespace.unwrap_or_else(|| "default".to_owned());
         config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
+        config.disable_compression = cluster.disable_compression.unwrap_or(false);
         config.tls_server_name.clone_from(&cluster.tls_server_name);
         config.root_cert = authorities(&cluster)?;
         config.auth_info = AuthInfo {
@@ -162,6 +165,7 @@ impl ApiAccess {
             }
         }
         let namespace = config.default_namespace.clone();
+        let wants_gzip = !config.disable_compression;
         // An auth-provider's command runs inside, and blocks.
         let built = tokio::task::spawn_blocking(move || {
             http_client::client(&config, ServerRoute { proxy, identity })
@@ -174,8 +178,21 @@ impl ApiAccess {
             }
         })?;
         let login = Arc::new(login);
-        let service = tower::service_fn(move |request: Request<Body>| {
-            authorized(client.clone(), login.clone(), request)
+        let service = tower::service_fn(move |mut request: Request<Body>| {
+            let is_read = compression::is_plain_read(&request);
+            if is_read && wants_gzip {
+                compression::accept_gzip(&mut request);
+            }
+            let response = authorized(client.clone(), login.clone(), request);
+            async move {
+                let boxed = |body: Incoming| ResponseBody::new(body.map_err(BoxError::from));
+                let response = response.await?.map(boxed);
+                Ok::<_, BoxError>(if is_read {
+                    compression::decoded(response, LARGEST_RESPONSE)
+                } else {
+                    response
+                })
+            }
         });
         Ok(Client::new(service, namespace))
     }

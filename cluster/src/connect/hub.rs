@@ -8,17 +8,19 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::api::{Projection, Query};
-use crate::client::{Cluster, Settings};
+use crate::client::Cluster;
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::hive;
+use crate::connect::hub_login::{HubInventory, HubLogin};
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
 use crate::limiter::Limiter;
+use crate::settings::Settings;
 use crate::transport::{ApiResponse, ApiTransport};
 use crate::views::{ApiResource, ListPage};
 
@@ -45,26 +47,6 @@ const SECRETS: ApiResource<'static> = ApiResource {
     api_version: "v1",
     plural: "secrets",
 };
-
-/// Which of a hub's lists of clusters is meant.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum HubInventory {
-    /// ManagedClusters, with the name of a ManagedServiceAccount in each one's namespace.
-    Acm {
-        account: String,
-    },
-    Hive,
-    ClusterApi,
-}
-
-/// Where a hub keeps a cluster's login. It holds no secret.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct HubLogin {
-    pub inventory: HubInventory,
-    pub namespace: String,
-    pub name: String,
-}
 
 /// A cluster in a hub's list.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -305,8 +287,7 @@ impl Cluster {
             let mut entries = Vec::new();
             let mut on_page = |response: &ApiResponse| {
                 let page: ListPage<Value> = response.parse(|text| serde_json::from_str(text))?;
-                entries.extend(page.items.iter().map(|object| inventory.entry(object)));
-                Ok(page.metadata.continue_token)
+                Ok(page.hand_over(|object| entries.push(inventory.entry(&object))))
             };
             let listed = self.send_list(*resource, query, Projection::Full, &mut on_page);
             match listed.await {

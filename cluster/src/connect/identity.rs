@@ -2,13 +2,13 @@
 
 use kube::Client;
 
-use crate::client::Settings;
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::Connection;
 use crate::connect::plugin::Interactivity;
 use crate::error::CallError;
 use crate::ids::ClusterId;
+use crate::settings::Settings;
 use crate::transport::{ApiTransport, get_unfenced};
 use crate::views::{ClusterVersion, Namespace, View as _};
 

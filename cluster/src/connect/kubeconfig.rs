@@ -85,6 +85,7 @@ pub(super) struct ClusterEntry {
     pub(super) certificate_authority: Option<String>,
     pub(super) certificate_authority_data: Option<String>,
     pub(super) proxy_url: Option<String>,
+    pub(super) disable_compression: Option<bool>,
     extensions: Option<Vec<Extension>>,
 }
 
@@ -333,6 +334,7 @@ impl ClusterEntry {
             certificate_authority: absolute(folder, self.certificate_authority),
             certificate_authority_data: present(self.certificate_authority_data),
             proxy_url: present(self.proxy_url),
+            disable_compression: self.disable_compression,
             insecure_skip_tls_verify: self.insecure_skip_tls_verify,
             extensions: self.extensions,
         }

@@ -9,26 +9,17 @@ use kube::core::ObjectMeta;
 use serde::Deserialize;
 use windlass_engine::ActivityError;
 
-use crate::client::Cluster;
+use crate::client::{Cluster, PeerConnection};
 use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::identity::ClusterIdentity;
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
 use crate::connect::plugin::Interactivity;
 use crate::ids::ClusterId;
-use crate::lease::{self, AcquireMode, LeaseError, LeaseGuard};
+use crate::lease::{self, AcquireMode, LeaseError};
 use crate::transport::ApiTransport;
 use crate::views::hosted::HostedCluster;
 use crate::views::{View as _, nullable, view};
-
-/// The other management clusters that are connected, by kubeconfig context.
-#[derive(Default)]
-pub(crate) struct Peers(tokio::sync::Mutex<BTreeMap<String, PeerConnection>>);
-
-struct PeerConnection {
-    cluster: Arc<Cluster>,
-    lease: Option<LeaseGuard>,
-}
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
@@ -101,7 +92,7 @@ impl Cluster {
         context: &str,
         expected: Option<&ClusterId>,
     ) -> Result<Arc<Self>, ActivityError> {
-        let mut peers = self.peers.0.lock().await;
+        let mut peers = self.peers.lock().await;
         let known = peers.get(context).map(|peer| peer.cluster.clone());
         let cluster = match known {
             Some(cluster) => cluster,
@@ -167,7 +158,7 @@ impl Cluster {
 
     /// Releases the leases of the other management clusters. One that can't be released expires.
     pub(crate) async fn release_peers(&self) {
-        let peers = std::mem::take(&mut *self.peers.0.lock().await);
+        let peers = std::mem::take(&mut *self.peers.lock().await);
         for (context, peer) in peers {
             if let Some(lease) = peer.lease
                 && let Err(error) = lease.release_own().await

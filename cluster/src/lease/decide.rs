@@ -44,7 +44,8 @@ impl HolderWatch {
         current: Option<&LeaseRecord>,
         us: Option<&Holder>,
         force: bool,
-        (now, term): (Instant, Duration),
+        now: Instant,
+        term: Duration,
     ) -> LeaseDecision {
         let Some(current) = current.filter(|current| !current.is_free()) else {
             return LeaseDecision::Take { from_other: false };
@@ -131,7 +132,8 @@ mod tests {
                 current.as_ref(),
                 Some(&us()),
                 force,
-                (zero + Duration::from_secs(*second), TERM),
+                zero + Duration::from_secs(*second),
+                TERM,
             );
         }
         assert_eq!(last, expect, "{readings:?}");
@@ -188,7 +190,8 @@ mod tests {
                 Some(&lease),
                 Some(&us()),
                 false,
-                (zero + Duration::from_secs(second), TERM),
+                zero + Duration::from_secs(second),
+                TERM,
             )
         };
         assert_eq!(at(0, &mut watch), LeaseDecision::Watch);

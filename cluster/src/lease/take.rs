@@ -18,8 +18,8 @@ use super::{
 use crate::api::Patch;
 use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, classify};
-use crate::transport::CALL_LIMIT;
 use crate::views::{Lease, Namespace};
+use crate::wire::CALL_LIMIT;
 
 /// Consecutive failures before the cluster counts as unreachable; an API server restarts faster.
 const MAX_FAILURES: u32 = 12;
@@ -237,7 +237,8 @@ impl<'a> Acquirer<'a> {
                         current.as_ref(),
                         self.us,
                         self.force || (self.accepts_peer && is_ours),
-                        (Instant::now(), term),
+                        Instant::now(),
+                        term,
                     ) {
                         LeaseDecision::Take { from_other } => {
                             return Ok(AvailableLease {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::connect::error::{root_cause, sending_failed};
 use crate::error::CallFailure;
 use crate::external::HttpTransport;
-use crate::transport::CALL_LIMIT;
+use crate::wire::CALL_LIMIT;
 
 /// A running service accepts connections immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);

@@ -21,8 +21,9 @@ use kube::client::Body;
 use serde_json::{Value, json};
 use windlass_engine::{ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 
-use crate::client::{Cluster, Settings};
+use crate::client::Cluster;
 use crate::external::ExternalTransport;
+use crate::settings::Settings;
 use crate::testing::fixtures::{at, healthy};
 use crate::views::View;
 

@@ -5,8 +5,10 @@ use windlass_engine::FailureKind::{self, Permanent, Transient, Unknown};
 
 use super::*;
 use crate::api::{Patch, Query};
+use crate::connect::error::sending_failed;
 use crate::testing::{FakeApiServer, Fault, POOLS};
 use crate::views::{MachineConfigPool, Node};
+use crate::wire::CALL_LIMIT;
 
 #[tokio::test(start_paused = true)]
 async fn rejected_and_lost_writes_are_classified_differently() {
@@ -125,4 +127,30 @@ fn a_refused_connection_has_sent_nothing() {
         sending_failed(&kube::Error::Service(reset.into())),
         CallFailure::Lost(_)
     ));
+}
+
+/// upstream: api-server-list-expires
+#[tokio::test(start_paused = true)]
+async fn a_list_goes_on_after_its_token_has_expired() {
+    let list = async |fresh: &'static str| {
+        let cluster = FakeApiServer::healthy().cluster().await;
+        let service = tower::service_fn(move |request: Request<kube::client::Body>| async move {
+            let page = |name, next| json!({"metadata": {"continue": next}, "items": [{"metadata": {"name": name}}]});
+            let token = request.uri().query().unwrap().split_once("continue=");
+            let (code, body) = match token.map(|(_, token)| token) {
+                None => (200, page("a", "old")),
+                Some("new") => (200, page("b", "")),
+                Some(_) => (410, json!({"metadata": {"continue": fresh}})),
+            };
+            let body = kube::client::Body::from(body.to_string().into_bytes());
+            http::Response::builder().status(code).body(body)
+        });
+        let client = Client::new(service, "default");
+        cluster.transport.replace_client(Some(client));
+        let nodes = cluster.list::<Node>(&Query::default()).await.ok()?;
+        Some(nodes.iter().map(View::name).collect::<String>())
+    };
+    assert_eq!(list("new").await.as_deref(), Some("ab"));
+    assert_eq!(list("").await, None);
+    assert_eq!(list("old").await, None);
 }

@@ -8,6 +8,7 @@ use super::{Condition, LabelSelector, Pod, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Budget {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     pub spec: BudgetSpec,
     #[serde(deserialize_with = "super::nullable")]

@@ -35,6 +35,7 @@ impl TlsSecret {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SigningRequest {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     pub spec: SigningRequestSpec,
     #[serde(deserialize_with = "super::nullable")]

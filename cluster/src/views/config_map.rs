@@ -18,6 +18,7 @@ view!(ConfigMap, Namespaced, "", "v1", "ConfigMap", "configmaps");
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Namespace {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub status: NamespaceStatus,

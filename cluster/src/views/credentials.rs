@@ -54,9 +54,6 @@ pub struct CredentialsRequestSpec {
     pub secret_ref: SecretRef,
     /// The permissions, in the cloud's own terms.
     pub provider_spec: Value,
-    /// The service accounts that use them.
-    #[serde(deserialize_with = "super::nullable")]
-    pub service_account_names: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ use super::{LabelSelector, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetNamespace {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     /// Its egress source addresses.
     #[serde(rename = "egressIPs", deserialize_with = "super::nullable")]
@@ -27,6 +28,7 @@ view!(
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostSubnet {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     /// The egress IPs that the node has.
     #[serde(rename = "egressIPs", deserialize_with = "super::nullable")]

@@ -8,6 +8,7 @@ use super::{LabelSelector, view};
 #[serde(default)]
 pub struct Machine {
     /// A deletion timestamp means it is being replaced.
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineStatus,

@@ -1,5 +1,7 @@
 //! Small typed views of cluster objects. They model only the fields we use and ignore the rest.
 //!
+//! The views of numerous kinds, such as pods, lack `managedFields`.
+//!
 //! Views are read-only. Writes are patches of the changed fields.
 
 mod budget;
@@ -13,6 +15,7 @@ pub mod hosted;
 mod kuryr;
 mod layered;
 mod machine;
+mod metadata;
 mod mirror;
 mod mounts;
 mod network;
@@ -22,6 +25,7 @@ mod operator;
 mod os_config;
 mod pinned_images;
 mod pod;
+mod pod_outline;
 mod pool;
 mod proxy;
 mod raw;
@@ -61,6 +65,7 @@ pub use layered::{
     NodeHealthCheckSpec, NodeHealthCheckStatus, RenderedConfig,
 };
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
+pub(crate) use metadata::plain_metadata;
 pub use mirror::{
     ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule,
     SignatureMap,
@@ -94,6 +99,7 @@ pub use pinned_images::{
 pub use pod::{
     ContainerState, ContainerStatus, EndedContainer, Pod, PodSpec, PodStatus, WaitingContainer,
 };
+pub(crate) use pod_outline::PodOutline;
 pub use pool::{
     CertificateExpiry, ConfigurationName, ConfigurationSource, MachineConfigPool, PoolSpec,
     PoolStatus,
@@ -103,10 +109,11 @@ pub use raw::{RawClusterNetwork, RawNetworkOperator, RawNodeNetworkPolicy};
 pub use request_count::{
     ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests,
 };
+pub(crate) use resource::PageSummary;
 pub use resource::{ApiResource, ListPage};
 pub use scheduling::{
     Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector,
-    NodeSelectorTerm, Quantity, Resources, Toleration, Volume,
+    NodeSelectorTerm, Quantity, Requests, Resources, Toleration, Volume,
 };
 pub use selector::{LabelSelector, Requirement};
 pub use storage::{

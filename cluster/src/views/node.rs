@@ -13,6 +13,7 @@ use crate::ids::ServerId;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Node {
+    #[serde(deserialize_with = "super::metadata::with_spec_owners")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NodeSpec,

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, LabelSelector, ObjectReference, view};
+use super::{Condition, LabelSelector, view};
 
 /// A ClusterServiceVersion (CSV). Its annotations give the last supported release.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -95,8 +94,6 @@ pub struct SubscriptionStatus {
     pub installed_csv: String,
     #[serde(rename = "currentCSV", deserialize_with = "super::nullable")]
     pub current_csv: String,
-    /// May name a superseded plan.
-    pub install_plan_ref: Option<ObjectReference>,
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
 }
@@ -105,6 +102,7 @@ pub struct SubscriptionStatus {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InstallPlan {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: InstallPlanSpec,
@@ -187,7 +185,6 @@ pub struct CatalogConnection {
     /// `READY` if it answers.
     #[serde(deserialize_with = "super::nullable")]
     pub last_observed_state: String,
-    pub last_connect: Option<DateTime<Utc>>,
 }
 
 /// What one catalog offers of a package. Names are not unique: list them by catalog.
@@ -335,8 +332,6 @@ pub struct ExtensionFilter {
     #[serde(deserialize_with = "super::nullable")]
     pub channels: Vec<String>,
     pub selector: Option<LabelSelector>,
-    #[serde(deserialize_with = "super::nullable")]
-    pub upgrade_constraint_policy: String,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -386,9 +381,6 @@ pub struct ClusterCatalogSpec {
 pub struct ClusterCatalogStatus {
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    /// By digest.
-    #[serde(deserialize_with = "super::nullable")]
-    pub resolved_source: CatalogContent,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

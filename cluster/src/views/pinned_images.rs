@@ -31,6 +31,7 @@ pub struct PinnedImageSetSpec {
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct MachineConfigNode {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     pub spec: MachineConfigNodeSpec,
     #[serde(deserialize_with = "super::nullable")]

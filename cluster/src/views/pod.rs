@@ -4,13 +4,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Affinity, Condition, Container, Quantity, Status, Toleration, View as _, Volume, view,
+    Affinity, Condition, Container, Quantity, Requests, Status, Toleration, View as _, Volume, view,
 };
+
+/// The annotation of a static pod's mirror.
+pub(super) const MIRROR: &str = "kubernetes.io/config.mirror";
 
 /// A pod: where it runs and who owns it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pod {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: PodSpec,
@@ -181,14 +185,22 @@ impl Pod {
         matches!(self.status.phase.as_deref(), Some("Succeeded" | "Failed"))
     }
 
-    /// Its total requests for a resource, in thousandths. Unparsable values count as zero.
-    pub fn requests(&self, resource: &str) -> i128 {
-        let asked = self
-            .spec
-            .containers
-            .iter()
-            .filter_map(|container| container.resources.requests.get(resource));
-        asked.filter_map(Quantity::milli).sum()
+    /// In thousandths of a core.
+    pub fn requested_cpu(&self) -> i128 {
+        self.requested(|requests| requests.cpu.as_ref())
+    }
+
+    /// In thousandths of a byte.
+    pub fn requested_memory(&self) -> i128 {
+        self.requested(|requests| requests.memory.as_ref())
+    }
+
+    /// The sum over its containers. Unparsable values count as zero.
+    fn requested(&self, resource: fn(&Requests) -> Option<&Quantity>) -> i128 {
+        let containers = self.spec.containers.iter();
+        containers
+            .filter_map(|container| resource(&container.resources.requests)?.milli())
+            .sum()
     }
 
     /// Whether its eviction asks no PDB: it has not started, has ended or is terminating.
@@ -200,7 +212,7 @@ impl Pod {
 
     /// Whether it mirrors a pod that the kubelet runs from a file.
     pub fn is_static(&self) -> bool {
-        self.annotation("kubernetes.io/config.mirror").is_some()
+        self.annotation(MIRROR).is_some()
     }
 
     /// Whether a drain has to evict it: not finished, not a static pod, not a daemon set's.

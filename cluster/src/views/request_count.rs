@@ -10,6 +10,7 @@ use super::view;
 #[serde(default)]
 pub struct ApiRequestCount {
     /// The name is `<resource>.<version>.<group>`.
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub status: ApiRequestCountStatus,

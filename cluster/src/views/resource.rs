@@ -55,13 +55,36 @@ impl ApiResource<'_> {
 #[serde(bound = "K: Deserialize<'de>")]
 pub struct ListPage<K> {
     #[serde(default)]
-    pub(crate) metadata: ListMetadata,
+    metadata: ListMetadata,
     #[serde(default = "Vec::new", deserialize_with = "super::nullable")]
-    pub(crate) items: Vec<K>,
+    items: Vec<K>,
 }
 
 #[derive(Default, Deserialize)]
-pub(crate) struct ListMetadata {
+#[serde(rename_all = "camelCase")]
+struct ListMetadata {
     #[serde(rename = "continue")]
-    pub(crate) continue_token: Option<String>,
+    continue_token: Option<String>,
+    remaining_item_count: Option<usize>,
+}
+
+/// What is left of a page without its objects.
+pub(crate) struct PageSummary {
+    pub(crate) objects: usize,
+    /// The objects on later pages, if the server counts them.
+    pub(crate) remaining: Option<usize>,
+    /// The token of the next page.
+    pub(crate) next: Option<String>,
+}
+
+impl<K> ListPage<K> {
+    pub(crate) fn hand_over(self, take: impl FnMut(K)) -> PageSummary {
+        let objects = self.items.len();
+        self.items.into_iter().for_each(take);
+        PageSummary {
+            objects,
+            remaining: self.metadata.remaining_item_count,
+            next: (self.metadata.continue_token).filter(|token| !token.is_empty()),
+        }
+    }
 }

@@ -143,9 +143,16 @@ pub struct EnvironmentVariable {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
-    /// Quantities by resource: `cpu`, `memory`.
     #[serde(deserialize_with = "super::nullable")]
-    pub requests: BTreeMap<String, Quantity>,
+    pub requests: Requests,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Requests {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<Quantity>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<Quantity>,
 }
 
 /// A Kubernetes quantity: `500m`, `2Gi`, `4`.

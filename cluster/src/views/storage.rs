@@ -7,6 +7,7 @@ use super::{NodeSelector, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PersistentVolume {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: PersistentVolumeSpec,

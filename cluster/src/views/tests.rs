@@ -294,3 +294,68 @@ status:
         "no such address"
     );
 }
+
+#[test]
+fn a_pod_keeps_only_what_a_drain_depends_on() {
+    let kept = json!({
+        "metadata": {
+            "name": "db-0",
+            "namespace": "shop",
+            "labels": {"app": "db"},
+            "annotations": {"kubernetes.io/config.mirror": "1f"},
+            "deletionTimestamp": "2026-11-01T00:00:00Z",
+            "ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "a", "uid": "1"}],
+        },
+        "spec": {
+            "nodeName": "a",
+            "nodeSelector": {"zone": "a"},
+            "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
+                "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name"}]}],
+            }}},
+            "tolerations": [{"operator": "Exists"}],
+            "containers": [{"resources": {"requests": {"cpu": "2", "memory": "1k"}}}],
+            "volumes": [{"persistentVolumeClaim": {"claimName": "data"}}],
+            "terminationGracePeriodSeconds": 60,
+        },
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+    });
+    let mut whole = kept.clone();
+    let unread = json!({
+        "metadata": {"annotations": {"a": "b"}, "managedFields": [{"manager": "kubelet"}]},
+        "status": {"containerStatuses": [{"name": "db"}], "conditions": [
+            {"type": "PodScheduled", "status": "True"},
+            {"type": "Ready", "status": "True", "message": "yes"},
+        ]},
+    });
+    json_patch::merge(&mut whole, &unread);
+    whole["spec"]["containers"][0]["env"] = json!([{"name": "A", "value": "b"}]);
+    let pod = Pod::from(PodOutline::from_json(&whole.to_string()).unwrap());
+    assert_eq!(pod, Pod::from_json(&kept.to_string()).unwrap());
+    assert_eq!(
+        (pod.requested_cpu(), pod.requested_memory()),
+        (2000, 1_000_000)
+    );
+}
+
+#[test]
+fn numerous_kinds_keep_only_the_managed_fields_that_are_read() {
+    let fields = json!({"f:spec": {"f:unschedulable": {}}, "f:status": {"f:images": {}}});
+    let entry = json!({"manager": "oc", "fieldsV1": fields});
+    let text = json!({"metadata": {"name": "a", "managedFields": [entry]}}).to_string();
+    let kept = |metadata: kube::core::ObjectMeta| json!(metadata.managed_fields);
+    assert_eq!(kept(Pod::from_json(&text).unwrap().metadata), Value::Null);
+    assert_eq!(
+        kept(Budget::from_json(&text).unwrap().metadata),
+        Value::Null
+    );
+    assert_eq!(
+        kept(Service::from_json(&text).unwrap().metadata),
+        Value::Null
+    );
+    assert_eq!(
+        kept(Node::from_json(&text).unwrap().metadata),
+        json!([{"manager": "oc", "fieldsV1": {"f:spec": {"f:unschedulable": {}}}}])
+    );
+    let pool = MachineConfigPool::from_json(&text).unwrap();
+    assert_eq!(kept(pool.metadata), json!([entry]));
+}

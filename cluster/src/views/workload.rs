@@ -91,7 +91,6 @@ pub struct DaemonSetStatus {
     pub observed_generation: i64,
     pub desired_number_scheduled: i32,
     pub updated_number_scheduled: i32,
-    pub number_ready: i32,
     pub number_available: i32,
 }
 
@@ -148,6 +147,7 @@ pub struct StatefulSetStatus {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Service {
+    #[serde(deserialize_with = "super::plain_metadata")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: ServiceSpec,

@@ -190,7 +190,7 @@ pub(crate) async fn read_spec(
     cluster: &HostedRef,
     management: &Cluster,
 ) -> Result<Value, ActivityError> {
-    let name = (cluster.name.namespace.as_str(), cluster.name.name.as_str());
-    let hosted = management.one_object(HostedCluster::RESOURCE, name, false);
+    let name = &cluster.name;
+    let hosted = management.get_value(HostedCluster::RESOURCE, Some(&name.namespace), &name.name);
     Ok(hosted.await?.unwrap_or_default()["spec"].take())
 }

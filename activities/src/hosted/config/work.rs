@@ -385,7 +385,7 @@ impl ConfigScope {
             .iter()
             .flatten()
         {
-            let secret = management.one_object(TlsSecret::RESOURCE, (namespace, name), true);
+            let secret = management.get_value_metadata(TlsSecret::RESOURCE, Some(namespace), name);
             let secret = optional(secret.await)?;
             self.require(&format!("Secret {name} in {namespace}"), &secret);
         }

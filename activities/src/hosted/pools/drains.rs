@@ -154,7 +154,7 @@ impl DrainForecast {
         let facts = Facts {
             now,
             nodes: api.list(&all).await?,
-            pods: api.list(&all).await?,
+            pods: api.list_pods_for_drains().await?,
             budgets: api.list(&all).await?,
             volumes: OptionalRead::Seen(api.list_if_served(&all).await?),
             ..Facts::default()

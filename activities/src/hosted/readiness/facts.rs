@@ -106,7 +106,7 @@ async fn certificate(
     namespace: &str,
 ) -> Result<Option<CertificateValidity>, CallError> {
     let secret = management
-        .one_object(TlsSecret::RESOURCE, (namespace, SERVING_CERTIFICATE), false)
+        .get_value(TlsSecret::RESOURCE, Some(namespace), SERVING_CERTIFICATE)
         .await?;
     Ok(secret.and_then(|secret| {
         let pem = STANDARD.decode(secret["data"]["tls.crt"].as_str()?).ok()?;

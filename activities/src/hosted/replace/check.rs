@@ -54,9 +54,9 @@ impl CheckPoolReplacement {
         management: &Cluster,
         name: &str,
     ) -> Result<Option<Value>, ActivityError> {
-        let place = (self.cluster.name.namespace.as_str(), name);
+        let namespace = self.cluster.name.namespace.as_str();
         Ok(management
-            .one_object(NodePool::RESOURCE, place, false)
+            .get_value(NodePool::RESOURCE, Some(namespace), name)
             .await?)
     }
 

@@ -69,7 +69,7 @@ impl Activity for CreateNodePool {
         let management = self.cluster.management(cx.world()).await?;
         let namespace = self.cluster.name.namespace.as_str();
         let name = self.name();
-        let read = || management.one_object(NodePool::RESOURCE, (namespace, name), false);
+        let read = || management.get_value(NodePool::RESOURCE, Some(namespace), name);
         if read().await?.is_none() {
             management
                 .create::<NodePool>(Some(namespace), &self.manifest)

@@ -59,10 +59,7 @@ impl BalancedApi {
             return Ok(None);
         }
         let plane = cluster.name.control_plane_namespace();
-        let service = match management
-            .one_object(SERVICES, (&plane, SERVICE), false)
-            .await
-        {
+        let service = match management.get_value(SERVICES, Some(&plane), SERVICE).await {
             Err(error) if error.is_forbidden() => None,
             read => read?,
         };

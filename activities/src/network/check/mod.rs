@@ -21,7 +21,7 @@ use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
 use super::machines::INSTALL_CONFIG;
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::network::rbac::{
     CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
     READ_OPERATOR,
@@ -207,6 +207,10 @@ impl ClusterActivity for CheckMigration {
             &crate::preflight::rbac::before_reboots(),
         ]
         .concat()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
     }
 }
 

@@ -57,8 +57,8 @@ impl OlmNamespace {
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, ActivityError> {
         let all = in_namespace(name);
         let originals = Query {
-            labels: Some("!olm.copiedFrom".to_owned()),
-            ..all.clone()
+            namespace: all.namespace.clone(),
+            ..Query::original_csvs()
         };
         Ok(Self {
             name: name.to_owned(),

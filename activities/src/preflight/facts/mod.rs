@@ -40,7 +40,7 @@ pub struct Facts {
     pub nodes: Vec<Node>,
     /// The disruption budgets of all namespaces.
     pub budgets: Vec<Budget>,
-    /// The pods of all namespaces.
+    /// The pods of all namespaces, with only the fields of [`Cluster::list_pods_for_drains`].
     pub pods: Vec<Pod>,
     /// The machine health checks, without the platform's own.
     pub health_checks: Vec<MachineHealthCheck>,

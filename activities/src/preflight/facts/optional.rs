@@ -50,7 +50,7 @@ impl Facts {
         self.signing_requests = self.kept(&["signing-requests"], requests)?;
         let budgets = patiently!(cx, cluster.list(&all));
         self.budgets = self.kept(&["budgets", "evictable"], budgets)?;
-        let pods = patiently!(cx, cluster.list(&all));
+        let pods = patiently!(cx, cluster.list_pods_for_drains());
         self.pods = self.kept(&["budgets", "capacity", "evictable", "webhooks"], pods)?;
         self.volumes = listed(cx, cluster).await?;
         self.virtual_machines = listed(cx, cluster).await?;
@@ -88,10 +88,7 @@ impl Facts {
         let all = Query::default();
         let counts = patiently!(cx, cluster.list(&all));
         self.request_counts = self.kept(&["removed-apis"], counts)?;
-        let originals = Query {
-            labels: Some("!olm.copiedFrom".to_owned()),
-            ..all
-        };
+        let originals = Query::original_csvs();
         self.installed = OptionalRead::of(patiently!(
             cx,
             cluster.list_metadata::<InstalledOperator>(&originals)

@@ -55,7 +55,9 @@ pub(super) fn may_pass(error: &impl Retryable, tried: u32) -> bool {
 
 /// Backs off before the next try, honoring the server's requested delay.
 pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Retryable, tried: u32) {
-    let wished = Duration::from_secs(error.verdict().retry_after_seconds.unwrap_or(0));
+    let verdict = error.verdict();
+    cx.progress(format!("retrying after: {}", verdict.message));
+    let wished = Duration::from_secs(verdict.retry_after_seconds.unwrap_or(0));
     cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried)
         .await;
 }

@@ -40,7 +40,7 @@ fn lacking(
     let load = |node: &str| {
         on(node, pods)
             .iter()
-            .map(|pod| pod.requests("memory"))
+            .map(|pod| pod.requested_memory())
             .sum::<i128>()
     };
     let mut largest: Vec<&str> = wave.nodes.iter().map(|node| node.name.as_str()).collect();

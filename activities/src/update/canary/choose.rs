@@ -1,12 +1,12 @@
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{MachineConfigPool, Node, Pod};
+use windlass_cluster::views::{MachineConfigPool, Node};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capacity::crowded;
 use super::select::{Waves, choose};
 use super::spec::CanarySpec;
-use crate::card::{ClusterActivity, Planning, card};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::rbac::{Permission, READ_WAVES};
 use crate::update::image_mode::ImageMode;
 
@@ -62,7 +62,7 @@ impl Activity for ChooseWaves {
                 "{why}; update this cluster without canary waves"
             )));
         }
-        let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
+        let pods = cx.world().list_pods_for_drains().await?;
         let crowded = crowded(&waves.waves, self.spec.on_failure, &nodes, &pods);
         if crowded.is_empty() {
             Ok(waves)
@@ -78,5 +78,9 @@ impl ClusterActivity for ChooseWaves {
 
     fn permissions() -> Vec<Permission> {
         READ_WAVES.to_vec()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        lists_all_pods()
     }
 }

@@ -98,23 +98,19 @@ async fn in_use(cluster: &Cluster) -> Result<InUse, CallError> {
     let mut control_plane: Vec<Node> = cluster.list_metadata(&Query::default()).await?;
     control_plane.retain(Node::is_control_plane);
     let mut used = InUse::default();
-    let take = |pod: Value| {
-        let spec = &pod["spec"];
-        let place = if control_plane
-            .iter()
-            .any(|node| spec["nodeName"] == node.name())
-        {
+    let mut take = |pod: Pod| {
+        let is_there = |node: &Node| pod.spec.node_name.as_deref() == Some(node.name());
+        let place = if control_plane.iter().any(is_there) {
             0
-        } else if pod["metadata"]["ownerReferences"][0]["kind"] == "DaemonSet" {
+        } else if pod.is_owned_by("DaemonSet") {
             1
         } else {
             return;
         };
-        let lists = [&spec["initContainers"], &spec["containers"]];
-        let containers = lists.into_iter().filter_map(Value::as_array).flatten();
-        used[place].extend(containers.filter_map(|it| Some(it["image"].as_str()?.to_owned())));
+        let containers = (pod.spec.init_containers.into_iter()).chain(pod.spec.containers);
+        used[place].extend(containers.map(|it| it.image));
     };
-    cluster.each_object(Pod::RESOURCE, None, take).await?;
+    cluster.each(&Query::default(), &mut take).await?;
     Ok(used)
 }
 

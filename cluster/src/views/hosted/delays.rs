@@ -10,6 +10,7 @@ use crate::views::{nullable, view};
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PlaneEvent {
+    #[serde(deserialize_with = "crate::views::plain_metadata")]
     pub metadata: ObjectMeta,
     pub involved_object: EventSubject,
     pub reason: String,
@@ -29,6 +30,7 @@ pub struct EventSubject {
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct VolumeAttachment {
+    #[serde(deserialize_with = "crate::views::plain_metadata")]
     pub metadata: ObjectMeta,
     pub spec: VolumeAttachmentSpec,
     #[serde(deserialize_with = "nullable")]

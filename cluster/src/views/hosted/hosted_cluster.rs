@@ -125,15 +125,7 @@ pub struct HostedClusterStatus {
     /// `AMD64`, `ARM64`, `Multi`, and others; empty with older operators.
     pub payload_arch: String,
     #[serde(deserialize_with = "nullable")]
-    pub control_plane_endpoint: HostedEndpoint,
-    #[serde(deserialize_with = "nullable")]
     pub conditions: Vec<Condition>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct HostedEndpoint {
-    pub host: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]

@@ -1,0 +1,114 @@
+//! The part of a pod that decides how its node drains. A large cluster has tens of thousands.
+
+use std::collections::BTreeMap;
+
+use kube::core::ObjectMeta;
+use serde::Deserialize;
+
+use super::pod::MIRROR;
+use super::{
+    Affinity, Condition, Container, Pod, PodSpec, PodStatus, Resources, Status, Toleration, Volume,
+    nullable, view,
+};
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct PodOutline {
+    #[serde(deserialize_with = "super::plain_metadata")]
+    metadata: ObjectMeta,
+    #[serde(deserialize_with = "nullable")]
+    spec: Placement,
+    #[serde(deserialize_with = "nullable")]
+    status: PodHealth,
+}
+view!(PodOutline, Namespaced, "", "v1", "Pod", "pods");
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Placement {
+    node_name: Option<String>,
+    #[serde(deserialize_with = "nullable")]
+    node_selector: BTreeMap<String, String>,
+    #[serde(deserialize_with = "nullable")]
+    affinity: Affinity,
+    #[serde(deserialize_with = "nullable")]
+    tolerations: Vec<Toleration>,
+    #[serde(deserialize_with = "nullable")]
+    containers: Vec<ContainerSize>,
+    #[serde(deserialize_with = "nullable")]
+    volumes: Vec<Volume>,
+    termination_grace_period_seconds: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct ContainerSize {
+    #[serde(deserialize_with = "nullable")]
+    resources: Resources,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct PodHealth {
+    phase: Option<String>,
+    #[serde(deserialize_with = "nullable")]
+    conditions: Vec<BareCondition>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct BareCondition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: Status,
+}
+
+impl From<PodOutline> for Pod {
+    fn from(outline: PodOutline) -> Self {
+        let PodOutline {
+            mut metadata,
+            spec,
+            status,
+        } = outline;
+        let mirror = (metadata.annotations).and_then(|mut all| all.remove_entry(MIRROR));
+        metadata.annotations = mirror.map(|mirror| [mirror].into());
+        metadata.owner_references = metadata.owner_references.map(tight);
+        let containers = spec.containers.into_iter().map(|one| Container {
+            resources: one.resources,
+            ..Container::default()
+        });
+        let claims = (spec.volumes.into_iter()).filter(|one| one.persistent_volume_claim.is_some());
+        let ready = (status.conditions.into_iter()).filter(|one| one.kind == "Ready");
+        let ready = ready.map(|one| Condition {
+            kind: one.kind,
+            status: one.status,
+            ..Condition::default()
+        });
+        Self {
+            metadata,
+            spec: PodSpec {
+                node_name: spec.node_name,
+                node_selector: spec.node_selector,
+                affinity: spec.affinity,
+                tolerations: tight(spec.tolerations),
+                containers: tight(containers),
+                volumes: tight(claims),
+                termination_grace_period_seconds: spec.termination_grace_period_seconds,
+                ..PodSpec::default()
+            },
+            status: PodStatus {
+                phase: status.phase,
+                conditions: tight(ready),
+                ..PodStatus::default()
+            },
+        }
+    }
+}
+
+/// A list without spare room. One that has grown has room for at least four items.
+fn tight<T>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items = Vec::from_iter(items);
+    let mut exact = Vec::with_capacity(items.len());
+    exact.append(&mut items);
+    exact
+}

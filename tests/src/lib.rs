@@ -7,6 +7,7 @@ mod cli_harness;
 pub mod clusters;
 mod dying;
 pub mod etcd;
+pub mod heavy;
 pub mod migration;
 pub mod mirror;
 pub mod ovn_harness;

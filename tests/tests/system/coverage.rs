@@ -13,7 +13,9 @@ use windlass_sim::hosted::HostedShape;
 use windlass_sim::kube_ovn::KubeOvnShape;
 use windlass_sim::shape::MirrorShape;
 use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{DEPLOYMENTS, HOSTEDCLUSTERS, NETWORKS_CONFIG, PDBS, WEBHOOKS};
+use windlass_sim::store::resources::{
+    DEPLOYMENTS, HOSTEDCLUSTERS, NETWORKS_CONFIG, PDBS, WEBHOOKS,
+};
 use windlass_sim::{ClusterShape, FaultScript, Scenario};
 use windlass_tests::migration::{from_kuryr, to_ovn, to_sdn};
 use windlass_tests::{RunOutcome, TestCluster};

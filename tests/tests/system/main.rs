@@ -39,6 +39,7 @@ mod judge;
 mod kill;
 mod kubectl;
 mod kuryr;
+mod large_lists;
 mod leases;
 mod manual;
 mod many_clusters;

@@ -31,6 +31,7 @@ impl Limit {
             while let Some(end) = scanner.scan(piece) {
                 piece = &piece[end..];
             }
+            self.check_string(scanner.longest.max(scanner.length))?;
             if scanner.values > self.values {
                 return Err(self.too_many_values());
             }
@@ -104,6 +105,9 @@ fn syntax_fault(said: &str, line: &str, rest: &str) -> InputError {
 pub(crate) struct JsonScanner {
     values: usize,
     depth: usize,
+    /// Bytes of the current string, and of the longest.
+    length: usize,
+    longest: usize,
     after: JsonPlace,
 }
 
@@ -121,9 +125,15 @@ impl JsonScanner {
     pub(crate) fn scan(&mut self, bytes: &[u8]) -> Option<usize> {
         for (index, &byte) in bytes.iter().enumerate() {
             self.after = match (self.after, byte) {
-                (JsonPlace::OpeningQuote, b'"') => JsonPlace::Value,
+                (JsonPlace::OpeningQuote, b'"') => {
+                    self.longest = self.longest.max(std::mem::take(&mut self.length));
+                    JsonPlace::Value
+                }
                 (JsonPlace::OpeningQuote, b'\\') => JsonPlace::Backslash,
-                (JsonPlace::OpeningQuote | JsonPlace::Backslash, _) => JsonPlace::OpeningQuote,
+                (JsonPlace::OpeningQuote | JsonPlace::Backslash, _) => {
+                    self.length += 1;
+                    JsonPlace::OpeningQuote
+                }
                 (same, b' ' | b'\n' | b'\r' | b'\t') => same,
                 (_, b'}' | b']') => {
                     self.depth = self.depth.saturating_sub(1);

@@ -70,11 +70,15 @@ pub const ALL: [Limit; 14] = [
     ANSWER,
 ];
 
+/// One text in JSON or YAML. A parser holds it up to three times.
+pub const STRING_BYTES: u64 = 16 * MIB;
 /// In a directory of manifests, kubeconfigs or maintenance files.
 pub const DIRECTORY_FILES: usize = 2000;
 pub const HOOKS: usize = 50;
 /// More would be unmanageable.
 pub const CALENDAR_SLOTS: usize = 30;
+/// In a day, of all slots together. A search goes through two years of them.
+pub const CALENDAR_OPENINGS: usize = 100;
 /// Single windows, and blackouts: one per day for two years, with a margin.
 pub const CALENDAR_DATES: usize = 1000;
 /// A channel has a few hundred. A search for a path may read all edges for each.
@@ -127,6 +131,13 @@ impl Limit {
 
     pub(crate) fn too_many_values(self) -> InputError {
         self.exceeded(&format!("{} values", count_text(self.values)))
+    }
+
+    pub(crate) fn check_string(self, bytes: usize) -> Result<(), InputError> {
+        if bytes as u64 > STRING_BYTES {
+            return Err(self.exceeded(&format!("{} in one value", size_text(STRING_BYTES))));
+        }
+        Ok(())
     }
 
     /// Whether the text is long enough to be worth counting.

@@ -182,6 +182,15 @@ fn both_formats_count_values_alike() {
 }
 
 #[test]
+fn one_value_has_a_limit() {
+    let text = format!("[\"{}\"]", "x".repeat((16 << 20) + 1));
+    for read in [GRAPH.json::<Value>(&text), GRAPH.yaml(&text)] {
+        let fault = read.err().unwrap().fault;
+        assert!(fault.starts_with("it has more than 16 MiB in one value"));
+    }
+}
+
+#[test]
 fn aliases_are_bounded() {
     let fat = format!("a: &a {}\nb: [{}]", "x".repeat(200_000), "*a,".repeat(99));
     let fault = |limit: Limit, text: &str| limit.yaml::<Value>(text).unwrap_err().fault;

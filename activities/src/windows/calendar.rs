@@ -1,7 +1,7 @@
 //! Parses, validates and queries calendars.
 
 use serde::{Deserialize, Serialize};
-use windlass_input::limits::{CALENDAR_DATES, CALENDAR_SLOTS};
+use windlass_input::limits::{CALENDAR_DATES, CALENDAR_OPENINGS, CALENDAR_SLOTS};
 
 use super::flags::refuse_more_days;
 use super::text::{TimeOfDay, days_ahead};
@@ -113,8 +113,14 @@ impl Calendar {
         if self.slots.is_empty() && self.once.is_empty() {
             return Err(CalendarError::Empty);
         }
+        let openings = |slot: &RecurringWindow| match slot {
+            RecurringWindow::Weekly { .. } => 1,
+            RecurringWindow::Cron { cron, .. } => cron.times().len(),
+        };
+        let daily = self.slots.iter().take(CALENDAR_SLOTS).map(openings).sum();
         let counts = [
             ("slots", self.slots.len(), CALENDAR_SLOTS),
+            ("openings a day", daily, CALENDAR_OPENINGS),
             ("single windows", self.once.len(), CALENDAR_DATES),
             ("blackouts", self.blackouts.len(), CALENDAR_DATES),
         ];

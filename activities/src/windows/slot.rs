@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{DateTime, NaiveDate};
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike as _};
 use croner::parser::{CronParser, Seconds, Year};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -165,6 +165,26 @@ impl fmt::Display for RecurringWindow {
 }
 
 impl Cron {
+    /// When it opens on each of its days.
+    pub(super) fn times(&self) -> Vec<NaiveTime> {
+        let Ok(first) = self
+            .pattern
+            .find_next_occurrence(&DateTime::UNIX_EPOCH, true)
+        else {
+            return Vec::new();
+        };
+        let hours = (0..24).filter_map(|hour| first.naive_utc().with_hour(hour));
+        hours
+            .filter(|at| self.opens_at(*at))
+            .map(|at| at.time())
+            .collect()
+    }
+
+    /// The expression uses wall-clock time, so it is evaluated in a zone without DST.
+    pub(super) fn opens_at(&self, at: NaiveDateTime) -> bool {
+        matches!(self.pattern.is_time_matching(&at.and_utc()), Ok(true))
+    }
+
     /// Reads minute, hour, day of the month, month and day of the week. The minute must be one
     /// number: a window that opens more often than hourly is always open.
     pub fn new(text: &str) -> Result<Self, String> {

@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
-use chrono::{Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike as _};
+use chrono::{Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use chrono_tz::Tz;
-use croner::Direction;
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
@@ -141,23 +140,13 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
         }
         RecurringWindow::Cron { cron, length } => {
             let length = TimeDelta::from_std(*length).unwrap_or_default();
-            // The expression uses wall-clock time, so evaluate it in a zone without DST.
-            let is_open = move |at: &NaiveDateTime| {
-                matches!(cron.pattern.is_time_matching(&at.and_utc()), Ok(true))
-            };
-            let start = first.and_time(NaiveTime::MIN).and_utc();
-            let next = cron.pattern.iter_from(start, Direction::Forward).next();
-            // It opens at the same times on each of its days, so only days need to be searched.
-            let hours = (0..24).filter_map(|hour| next?.naive_utc().with_hour(hour));
-            let times: Vec<NaiveTime> = hours.filter(is_open).map(|at| at.time()).collect();
+            let times = cron.times();
+            let time = times.first().copied().unwrap_or_default();
             let days = first.iter_days().take_while(move |day| *day <= last);
+            let days = days.filter(move |day| cron.opens_at(day.and_time(time)));
             let opens = days.flat_map(move |day| {
-                let all: Vec<_> = times.iter().map(|time| day.and_time(*time)).collect();
-                if all.first().is_some_and(is_open) {
-                    all
-                } else {
-                    Vec::new()
-                }
+                let times = times.clone().into_iter();
+                times.map(move |time| day.and_time(time))
             });
             Box::new(opens.filter_map(move |from| Some((from, from.checked_add_signed(length)?))))
         }

@@ -212,6 +212,9 @@ fn every_input_is_refused_above_its_limit() {
         .expect("a sparse file");
     wrong.extend(cli.check("windlass PLAN --catalog 4.17=input", "more than 4 GiB"));
     wrong.extend(cli.check("windlass PLAN --kubeconfig plugin", "longer than a login"));
+    let hourly = "- {cron: 0 * * * *, for: 1m}\n".repeat(5);
+    cli.write(&format!("zone: UTC\nslots:\n{hourly}"));
+    wrong.extend(cli.check("windlass PLAN --windows input", "120 openings a day"));
     assert!(wrong.is_empty(), "{wrong}");
 }
 
@@ -287,12 +290,15 @@ fn the_manual_states_every_limit() {
         ]
     });
     assert_eq!(stated.collect::<Vec<_>>(), of_code);
+    let string = size_text(limits::STRING_BYTES);
+    assert!(section.contains(&format!("One value may have {string}.")));
     let kept = size_text(limits::CATALOG_KEPT_BYTES);
     assert!(section.contains(&format!(" {kept} of names and edges")));
     for (count, what) in [
         (limits::DIRECTORY_FILES, "files"),
         (limits::HOOKS, "hooks"),
         (limits::CALENDAR_SLOTS, "slots"),
+        (limits::CALENDAR_OPENINGS, "openings"),
         (limits::CALENDAR_DATES, "single windows"),
         (limits::CALENDAR_DATES, "blackouts"),
         (limits::GRAPH_RELEASES, "releases"),

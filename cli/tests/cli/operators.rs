@@ -78,21 +78,16 @@ fn bad_rules_and_catalogs_are_refused_with_their_line() {
         "operator-rules",
         "rules.yaml",
         rules,
-        ": line 3: there is no field `leeve`",
+        " line 3: there is no field `leeve`",
     );
     let cut = "{\"schema\": \"olm.package\"}\n{\"schema\": ";
-    check(
-        "catalog",
-        "index-v4.17.json",
-        cut,
-        ": line 2: the file is cut off",
-    );
+    check("catalog", "index-v4.17.json", cut, " line 2: it is cut off");
     let other = "schema: olm.package\n---\nname: a\n";
     check(
         "catalog",
         "index-v4.17.yaml",
         other,
-        ": line 3: `schema` is missing",
+        " line 3: `schema` is missing",
     );
     check(
         "catalog",

@@ -559,7 +559,7 @@ fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
         assert!(!cli.path("refused").exists(), "nothing may be served");
         output.err
     };
-    assert!(refused(&["--from", &name]).contains("cluster.yaml, line 4: "));
+    assert!(refused(&["--from", &name]).contains("cluster.yaml line 4: "));
     refused(&["--nodes", "3+3"]);
     refused(&["--faults", "F1"]);
 }

@@ -164,6 +164,10 @@ impl ApiAccess {
                 )?);
             }
         }
+        // In a request, a fault of the file would pass for an ended login.
+        if matches!(login, TokenSource::File(_)) {
+            login.token().await.map_err(ConnectError::NoCredentials)?;
+        }
         let namespace = config.default_namespace.clone();
         let wants_gzip = !config.disable_compression;
         // An auth-provider's command runs inside, and blocks.

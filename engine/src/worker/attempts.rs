@@ -31,6 +31,10 @@ impl Worker {
             return;
         };
         self.forget_progress(run, command);
+        // It lost a race in the commit that scheduled it, or while a barrier held it back.
+        if self.is_spared(run, command) {
+            return self.fail(run, command, info.attempt.number, unwanted());
+        }
         let policy = self.runs[&run].policy(command);
         let guard = self.start_guard(run, command, &policy);
         let span = self.span(&info, false);
@@ -318,8 +322,7 @@ impl Worker {
             return;
         };
         if self.is_spared(run, command) {
-            let error = ActivityError::transient(DID_NOT_HAPPEN, "it is no longer wanted");
-            return self.fail(run, command, attempt - 1, error);
+            return self.fail(run, command, attempt - 1, unwanted());
         }
         self.record(run, Event::ActivityStarted { command, attempt });
         self.after.push(PostCommit::Attempt { run, command });
@@ -418,6 +421,11 @@ impl Worker {
         self.steps.run(last_writes).await;
         outcome
     }
+}
+
+/// How a step ends that lost a race and had no effect.
+fn unwanted() -> ActivityError {
+    ActivityError::transient(DID_NOT_HAPPEN, "it is no longer wanted")
 }
 
 /// What must still hold when an attempt of a step that can expire starts.

@@ -62,6 +62,16 @@ async fn lost_at_once(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     go_on(&ctx).await
 }
 
+/// Both timers fire in one commit, so the step loses between its record and its start.
+async fn lost_when_scheduled(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+    let late = async {
+        ctx.sleep(SECOND).await?;
+        kick(&ctx).await
+    };
+    ctx.race(late, ctx.sleep(SECOND)).await;
+    go_on(&ctx).await
+}
+
 fn harness(mode: Mode) -> WorkerHarness {
     let harness = WorkerHarness::new(|registry| {
         registry
@@ -71,6 +81,7 @@ fn harness(mode: Mode) -> WorkerHarness {
             .workflow("irreversible", 1, irreversible)
             .workflow("lent", 1, lent)
             .workflow("lost-at-once", 1, lost_at_once)
+            .workflow("lost-when-scheduled", 1, lost_when_scheduled)
     });
     harness.world.set_once(mode);
     harness
@@ -186,6 +197,15 @@ async fn a_step_that_loses_before_its_start_never_starts() {
     let run = harness.start("lost-at-once").await;
     assert_eq!(harness.touched(), ["next"]);
     assert_eq!(harness.state(run), "completed null");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scheduled_step_that_loses_before_its_start_never_starts() {
+    let harness = harness(Mode::Plain);
+    let run = harness.start("lost-when-scheduled").await;
+    assert!(harness.history(run).contains("ActivityFailed"));
+    assert_eq!(harness.touched(), ["next"]);
+    assert_settled(&harness, run);
 }
 
 #[tokio::test(start_paused = true)]

@@ -300,12 +300,12 @@ fn update_command(
     let minors = here.path_to(here.next_eus());
     let eus: Option<Vec<_>> = minors.iter().copied().map(newest).collect();
     // A path has a patch release only if the later ones need it.
-    let patch = newest(here).filter(|_| is_path);
-    let first = patch
+    let patch_release = newest(here).filter(|_| is_path);
+    let first = patch_release
         .or_else(|| newest(here.next()))
         .or_else(|| newest(here));
     let (workflow, hops) = match (eus, first) {
-        (Some(hops), _) if patch.is_none() && here.is_eus() && hops.len() > 1 => {
+        (Some(hops), _) if patch_release.is_none() && here.is_eus() && hops.len() > 1 => {
             ("eus-update", hops)
         }
         (_, Some(hop)) => ("cluster-update", vec![hop]),

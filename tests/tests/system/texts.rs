@@ -28,7 +28,7 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Crates with user-facing text.
-const SOURCES: [&str; 10] = [
+const SOURCES: [&str; 11] = [
     "activities/src",
     "cli/src",
     "cluster/src",

@@ -123,7 +123,9 @@ impl NodeUpgrade<'_> {
                 return Err(WorkflowError::Activity { summary, error });
             }
             VmUpgrade::Gone => format!("the VM of node {name} has been deleted"),
-            _ => format!("node {name} has hardware version {version}"),
+            VmUpgrade::Upgraded | VmUpgrade::StillRunning | VmUpgrade::Off => {
+                format!("node {name} has hardware version {version}")
+            }
         });
         Ok(())
     }

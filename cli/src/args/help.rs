@@ -221,14 +221,16 @@ pub(crate) enum Extent {
     All,
 }
 
-/// The command line with its pages. It parses as [`root::command`] does, but takes longer to build.
+/// The command line with its pages. It takes the same words as [`root::command`].
 ///
 /// clap's own split into `-h` and `--help` would give each option of `--help` three lines or more.
 pub(crate) fn pages(extent: Extent) -> Command {
     let command = root::command()
         .mut_args(|arg| {
             let is_everyday = EVERYDAY_GLOBALS.contains(&arg.get_id().as_str());
-            arg.hide(extent == Extent::Everyday && !is_everyday)
+            // To clap, a command is not bare if the environment sets one of its options.
+            arg.env(None)
+                .hide(extent == Extent::Everyday && !is_everyday)
         })
         .mut_subcommands(|command| page(command, extent));
     first_page(command, extent)

@@ -88,7 +88,11 @@ pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
 /// If the answer is a help page, lays it out. Other command lines don't pay for that.
 fn with_page(error: clap::Error, words: &[OsString]) -> clap::Error {
     let is_help = error.kind() == ErrorKind::DisplayHelp;
-    if !is_help && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+    let is_bare = matches!(
+        error.kind(),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand
+    );
+    if !is_help && !is_bare {
         return error;
     }
     let extent = if is_help && words.iter().all(|word| word != "-h") {

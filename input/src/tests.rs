@@ -74,6 +74,10 @@ fn yaml_faults_use_the_files_own_terms() {
             "line 1: this is a Markdown fence",
         ),
         (
+            "  ```yaml\n  name: x\n  ```\n",
+            "line 1: this is a Markdown fence",
+        ),
+        (
             "name: x\n---\nname: y\n",
             "line 3: a second document begins here",
         ),

@@ -10,7 +10,7 @@ use serde_saphyr::{Error, ExternalMessageSource};
 
 use crate::error::quoted;
 use crate::limits::Origin;
-use crate::pasted::{NO_BREAK, has_misplaced_space, indentation, no_break_space, tab};
+use crate::pasted::{NO_BREAK, fence, has_misplaced_space, indentation, no_break_space, tab};
 use crate::{InputError, Limit};
 
 /// How the messages of serde, chrono and semver begin. They arrive in the same way as our own.
@@ -106,6 +106,10 @@ fn syntax_fault(kind: &ErrorKind, text: &str, number: u64) -> InputError {
     }
     if let Some((number, _)) = near().find(|(_, line)| has_misplaced_space(line)) {
         return no_break_space().at(number);
+    }
+    // An indented fence is only a fault where the parser stops: texts in a file may have some.
+    if let Some((number, _)) = near().find(|(_, line)| line.trim_start().starts_with("```")) {
+        return fence().at(number);
     }
     let fault = match kind {
         ErrorKind::RecursionLimitExceeded => InputError::too_deep(),

@@ -39,13 +39,12 @@ async fn receive(
     let response = in_time(client.send(request.map(Body::from))).await?;
     let response = response.map_err(|error| sending_failed(&error))?;
     let (parts, mut body) = response.into_parts();
-    let mut whole = Vec::new();
+    // One growing buffer would leave each of its smaller sizes with the allocator.
+    let mut pieces = Vec::new();
     while let Some(frame) = in_time(body.frame()).await? {
-        if let Some(data) = frame.map_err(|error| broken_off(&error))?.data_ref() {
-            whole.extend_from_slice(data);
-        }
+        pieces.extend(frame.map_err(|error| broken_off(&error))?.into_data().ok());
     }
-    Ok(Response::from_parts(parts, whole))
+    Ok(Response::from_parts(parts, pieces.concat()))
 }
 
 async fn in_time<T>(future: impl Future<Output = T>) -> Result<T, CallFailure> {

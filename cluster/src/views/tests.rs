@@ -242,7 +242,7 @@ status: {observedGeneration: 4, replicas: 3, updatedReplicas: 2, readyReplicas: 
         "
 metadata: {name: ovs-ovn, namespace: kube-system}
 spec: {updateStrategy: {type: OnDelete}, template: {spec: {containers: [{name: openvswitch, env: [{name: OVN_DB_IPS, value: a}]}]}}}
-status: {observedGeneration: 1, desiredNumberScheduled: 3, updatedNumberScheduled: 2, numberReady: 3, numberAvailable: 3}
+status: {observedGeneration: 1, desiredNumberScheduled: 3, updatedNumberScheduled: 2, numberAvailable: 3}
 ",
         &["/spec/updateStrategy", "/spec/template/spec/containers/0/env", "/status"],
     );

@@ -114,21 +114,17 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         "worker-0",
     ];
     let started = Instant::now();
-    let planned = loop {
+    loop {
         let planned = cli.windlass(&plan);
-        if planned.code == 0 {
-            break planned;
+        // Until the third member has joined, a plan may succeed without removing it.
+        if planned.code == 0 && planned.out.contains("remove 127.") {
+            break;
         }
         assert!(
             started.elapsed() < HEALTHY_WITHIN,
-            "{}",
+            "real servers have addresses of loopback: {}",
             planned.transcript()
         );
         std::thread::sleep(Duration::from_millis(200));
-    };
-    assert!(
-        planned.out.contains("remove 127."),
-        "real servers have addresses of loopback: {}",
-        planned.transcript()
-    );
+    }
 }

@@ -150,6 +150,21 @@ impl Estate {
         }
     }
 
+    /// A run that is lost between its pauses and its request leaves a pool that blocks the next
+    /// plan, until a person has looked at it.
+    fn await_no_pause_without_request(&self) {
+        try_until("each run that has paused to request its update", || {
+            let is_between = |at: &usize| {
+                let (sim, before, _) = &self.clusters[*at];
+                requested_targets(&sim.audit().records()).is_empty()
+                    && !before.check_reverted(sim).is_empty()
+            };
+            let is_meddled = |at: &usize| AUTOSCALED.contains(at) || [FAILS, BY_HAND].contains(at);
+            let between = (0..CLUSTERS).filter(|at| !is_meddled(at)).find(is_between);
+            between.map_or(Ok(()), |at| Err(format!("c-{at}")))
+        });
+    }
+
     fn cordon(&self, cluster: usize, is_cordoned: bool) {
         let store = self.sim(cluster).store();
         let nodes = store.list(&NODES);
@@ -232,6 +247,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     let snapshot = estate.laptop.path("snapshot.db");
     estate.etcd.save(&snapshot);
     estate.await_updated(estate.updated() + 3);
+    estate.await_no_pause_without_request();
     server.kill();
     let before_restore = estate.histories();
     estate.etcd.restore(&snapshot);

@@ -335,7 +335,8 @@ fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
     signal(&first, Signal::CONT);
 
     await_claimed(&first, 0);
-    await_text("has lost its claim", || first.log());
+    // It may first miss its claim in etcd, or its lease in the cluster.
+    await_text("has stopped and changed nothing since", || first.log());
     site.approve(run, FIRST_GATE);
     site.await_gate(run, SECOND_GATE);
     site.assert_driven_by(run, &second);

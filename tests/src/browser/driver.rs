@@ -48,14 +48,7 @@ impl WebDriver {
             return None;
         };
         let profile = tempfile::tempdir().expect("a temporary directory");
-        let mut command = Command::new(driver);
-        command.arg("--port=0");
-        for name in ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"] {
-            command.env(name, profile.path());
-        }
-        let mut process = Daemon::spawn(command, &profile.path().join("driver"));
-        let line = process.await_line("started successfully on port");
-        let line = line.expect("chromedriver starts");
+        let (process, line) = launch(&driver, profile.path());
         let port = line.trim_end_matches('.').rsplit(' ').next();
         let port = port.and_then(|port| port.parse::<u16>().ok());
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port.expect("it names its port")));
@@ -86,6 +79,24 @@ impl WebDriver {
     pub(super) fn call(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
         let path = format!("{}{path}", self.session);
         send(self.address, method, &path, body)
+    }
+}
+
+/// The driver, and the line with its port. It takes a free port of IPv6, and exits if the same port
+/// of IPv4 is in use.
+fn launch(driver: &Path, home: &Path) -> (Daemon, String) {
+    let mut attempt = 1;
+    loop {
+        let mut command = Command::new(driver);
+        command.arg("--port=0");
+        for name in ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"] {
+            command.env(name, home);
+        }
+        let mut process = Daemon::spawn(command, &home.join(format!("driver-{attempt}")));
+        match process.await_line("started successfully on port") {
+            Err(log) if attempt < 5 && log.contains("port not available") => attempt += 1,
+            line => return (process, line.expect("chromedriver starts")),
+        }
     }
 }
 

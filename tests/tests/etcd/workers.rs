@@ -213,14 +213,18 @@ fn progress_has_a_key_for_each_run() {
     let _server = site.server();
     let run = site.start_detached();
     let notices = || site.store.values("worker/").unwrap();
-    // By key: the worker's own comes first.
-    let both = poll("the run's key", || {
-        Some(notices()).filter(|it| it.len() == 2)
+    let read = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+    // By key: the worker's own comes first. A step's progress can precede the run's first status.
+    let both = try_until("the run's key to hold its status", || {
+        let all = notices();
+        match &all[..] {
+            [_, of_run] if read(&of_run.text)["status"][run.to_string()].is_string() => Ok(all),
+            _ => Err(format!("{all:?}")),
+        }
     });
-    let [own, of_run] = [0, 1].map(|n| serde_json::from_str::<Value>(&both[n].text).unwrap());
     assert_eq!(both[1].key, format!("{}/{run}", both[0].key));
+    let own = read(&both[0].text);
     assert_eq!((&own["progress"], &own["status"]), (&json!([]), &json!({})));
-    assert!(of_run["status"][run.to_string()].is_string(), "{of_run}");
     site.laptop
         .succeed(&["cancel", &run.to_string(), "--reason", "enough"]);
     try_until("the run's key to be deleted", || {

@@ -241,8 +241,12 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     server = estate.server();
     assert_eq!(run_of(&estate.apply(&["--digest", digest])), first);
     estate.await_updated(6);
-    let rows = &estate.status(&first)["fleet"]["clusters"];
-    assert_eq!(rows[FAILS]["state"], "failed", "{rows:#}");
+    // The other clusters don't wait for it.
+    try_until("the cordoned cluster to fail", || {
+        let rows = &estate.status(&first)["fleet"]["clusters"];
+        let has_failed = rows[FAILS]["state"] == "failed";
+        has_failed.then_some(()).ok_or_else(|| format!("{rows:#}"))
+    });
 
     let snapshot = estate.laptop.path("snapshot.db");
     estate.etcd.save(&snapshot);

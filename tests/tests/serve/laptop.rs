@@ -294,6 +294,8 @@ fn the_printed_command_keeps_a_run_going_without_a_terminal() {
         "stopped: no worker drives this run; resume before {}\n",
         shown(opens)
     );
+    // The command can outlive the server.
+    site.await_notification(&stopped);
     assert_eq!(site.notified(), stopped);
 }
 

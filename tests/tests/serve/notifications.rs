@@ -478,6 +478,7 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
         (count("windlass.run.blocked") > 0).then_some(())
     });
     await_sample(&served, "windlass_cluster_claimed{cluster=\"sim\"} 0");
+    await_lines(&served, "calls", 2);
     assert!(served.terminate().success());
 
     fs::write(&path, kubeconfig).unwrap();

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use windlass_tests::served::try_until;
+
 use crate::served::Served;
 use crate::support::{CliHarness, CommandOutput, append, id, open, started};
 
@@ -41,6 +43,12 @@ impl Running {
     /// Signals it to stop, as a shutdown would.
     fn terminate(self) -> (Option<i32>, String) {
         let pid = self.child.id().to_string();
+        // Its worker starts before it listens for signals.
+        try_until("the command to catch SIGTERM", || {
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
+            let status = status.expect("a child has a status");
+            catches_sigterm(&status).then_some(()).ok_or(status)
+        });
         let sent = std::process::Command::new("sh")
             .args(["-c", &format!("kill -TERM {pid}")])
             .status();
@@ -50,6 +58,14 @@ impl Running {
         );
         self.wait()
     }
+}
+
+/// Reads the text of `/proc/PID/status`.
+fn catches_sigterm(status: &str) -> bool {
+    const SIGTERM_BIT: u64 = 1 << 14;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & SIGTERM_BIT != 0)
 }
 
 /// Polls the list until it has `count` runs, all driven by a worker.

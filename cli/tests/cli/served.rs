@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use windlass_tests::served::try_until;
+
 use crate::support::{CliHarness, append, id, open, started};
 
 /// A served simulated cluster, stopped when dropped.
@@ -395,6 +397,11 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     };
     let check =
         |output: &str, expect: &str| assert!(output.contains(expect), "{expect:?} in {output}");
+    // Until the plan has expired, the wrong digest keeps it from starting.
+    try_until("the old plan to expire", || {
+        let refusal = start("old.json", &["--digest", "0123456789abcdef"]);
+        refusal.contains("expired at").then_some(()).ok_or(refusal)
+    });
     check(&start("old.json", &[]), "expired at");
     check(
         &start("changed.json", &[]),

@@ -137,11 +137,11 @@ fn each_once(mut lines: Vec<String>) -> Vec<String> {
     lines
 }
 
-/// The estimate sources relevant to this workflow. Membership changes have their own estimates;
-/// network migrations have no update.
+/// The estimate sources relevant to this workflow. Membership changes have their own estimates,
+/// and only updates have hops.
 fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
-    let counts =
-        |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
+    let is_update = [crate::CLUSTER_UPDATE, crate::EUS_UPDATE].contains(&sources.workflow);
+    let counts = |line: &&String| is_update || !line.starts_with("control plane");
     let all = sources.estimates.source.iter().filter(counts).cloned();
     all.filter(|_| reboots_nodes(sources)).collect()
 }

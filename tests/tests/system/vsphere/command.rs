@@ -73,6 +73,7 @@ async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
 
     let (is_ok, text) = run("plan vsphere-hardware --to 19", &[trusted]).await;
     assert!(is_ok && text.contains("1 node reboots"), "{text}");
+    assert!(!text.contains("a hop can't be stopped"), "{text}");
 
     let apply = "apply -f hardware.yaml --yes -vv";
     let (is_ok, text) = run(apply, &[trusted]).await;

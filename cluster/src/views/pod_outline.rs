@@ -73,6 +73,8 @@ impl From<PodOutline> for Pod {
         let mirror = (metadata.annotations).and_then(|mut all| all.remove_entry(MIRROR));
         metadata.annotations = mirror.map(|mirror| [mirror].into());
         metadata.owner_references = metadata.owner_references.map(tight);
+        metadata.generate_name = None;
+        metadata.resource_version = None;
         let containers = spec.containers.into_iter().map(|one| Container {
             resources: one.resources,
             ..Container::default()

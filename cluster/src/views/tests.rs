@@ -321,7 +321,12 @@ fn a_pod_keeps_only_what_a_drain_depends_on() {
     });
     let mut whole = kept.clone();
     let unread = json!({
-        "metadata": {"annotations": {"a": "b"}, "managedFields": [{"manager": "kubelet"}]},
+        "metadata": {
+            "annotations": {"a": "b"},
+            "generateName": "db-",
+            "managedFields": [{"manager": "kubelet"}],
+            "resourceVersion": "7",
+        },
         "status": {"containerStatuses": [{"name": "db"}], "conditions": [
             {"type": "PodScheduled", "status": "True"},
             {"type": "Ready", "status": "True", "message": "yes"},

@@ -215,7 +215,10 @@ impl Runner {
     pub fn add_names<'a>(&self, runs: impl IntoIterator<Item = &'a mut OpenRun>) {
         let mut names: BTreeMap<String, Option<String>> = BTreeMap::new();
         let look_up = |id: &String| self.known_context(id).map(|known| known.label());
-        for run in runs.into_iter().filter(|run| cluster(run).is_none()) {
+        let unnamed = runs.into_iter().filter(|run| cluster(run).is_none());
+        let unnamed: Vec<_> = unnamed.collect();
+        self.read_contexts_ahead(unnamed.iter().filter_map(|run| run.cluster.as_deref()));
+        for run in unnamed {
             if let Some(id) = run.cluster.clone()
                 && let Some(name) = names.entry(id).or_insert_with_key(look_up)
             {

@@ -70,6 +70,13 @@ impl Runner {
             .or_else(|| self.shared_context(cluster))
     }
 
+    /// Saves [`known_context`](Self::known_context) a request to etcd for each of these clusters.
+    pub(crate) fn read_contexts_ahead<'a>(&self, clusters: impl Iterator<Item = &'a str>) {
+        let store = || self.etcd().ok()?;
+        let keys = clusters.map(contexts::key).collect();
+        self.shared_contexts.read_ahead(keys, store);
+    }
+
     fn shared_context(&self, cluster: &str) -> Option<KnownContext> {
         let store = || self.etcd().ok()?;
         self.shared_contexts.get(&contexts::key(cluster), store)

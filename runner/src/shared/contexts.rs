@@ -1,6 +1,6 @@
 //! The contexts that all machines of a journal in etcd know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -42,6 +42,30 @@ impl SharedContexts {
         };
         lock(&self.known).insert(key.to_owned(), (Instant::now(), known.clone()));
         known
+    }
+
+    /// Looks several keys up in one request. If that fails, [`get`](Self::get) asks for each.
+    pub(crate) fn read_ahead(
+        &self,
+        mut keys: BTreeSet<String>,
+        store: impl FnOnce() -> Option<EtcdStore>,
+    ) {
+        let is_stale = |it: &(Instant, _)| it.0.elapsed() >= LONGEST_AGE;
+        keys.retain(|key| lock(&self.known).get(key).is_none_or(is_stale));
+        if keys.len() < 2 || self.is_followed.load(Ordering::Relaxed) {
+            return;
+        }
+        let Some(Ok(values)) = store().map(|store| store.values(DIRECTORY)) else {
+            return;
+        };
+        for value in values {
+            if keys.remove(&value.key) {
+                self.on_value(&value.key, Some(&value.text));
+            }
+        }
+        for absent in keys {
+            self.on_value(&absent, None);
+        }
     }
 
     /// Reads them all. From now on, pass each changed value to [`on_value`](Self::on_value).

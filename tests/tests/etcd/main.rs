@@ -5,6 +5,7 @@ mod archive;
 mod commands;
 mod damaged;
 mod members;
+mod names;
 mod outages;
 mod restore;
 mod store;

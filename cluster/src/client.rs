@@ -115,10 +115,7 @@ impl Cluster {
         let id = loop {
             match identify(&transport, None).await {
                 Err(error) if is_transient_refusal(&error.failure) => {
-                    transport
-                        .clock
-                        .sleep_until(transport.clock.now().plus(RETRY_AFTER))
-                        .await;
+                    transport.clock.sleep(RETRY_AFTER).await;
                 }
                 outcome => {
                     break outcome

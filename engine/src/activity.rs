@@ -415,7 +415,7 @@ impl<W> ActivityContext<W> {
 
     /// Waits on the injected clock.
     pub async fn sleep(&self, duration: Duration) {
-        self.clock.sleep_until(self.now().plus(duration)).await;
+        self.clock.sleep(duration).await;
     }
 
     /// One future type for all activities, whatever their world.
@@ -439,7 +439,7 @@ impl<W> ActivityContext<W> {
 }
 
 fn sleep_on(clock: Arc<dyn Clock>, duration: Duration) -> BoxFuture<'static, ()> {
-    Box::pin(async move { clock.sleep_until(clock.now().plus(duration)).await })
+    Box::pin(async move { clock.sleep(duration).await })
 }
 
 impl<W> Clone for ActivityContext<W> {

@@ -74,6 +74,11 @@ pub trait Clock: Send + Sync + 'static {
     /// Completes once [`Clock::now`] reaches `at`, even across a system suspend.
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
+    /// Completes after a pause. A clock that can be set back must not let that lengthen it.
+    fn sleep(&self, pause: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.sleep_until(self.now().plus(pause))
+    }
+
     /// Clock seconds per real second. Attempt timeouts concern the real machine and network, so an
     /// accelerated simulation scales them by this.
     fn speed(&self) -> f64 {
@@ -101,6 +106,17 @@ impl Clock for SystemClock {
                     return;
                 }
                 tokio::time::sleep(left.min(MAX_SLEEP)).await;
+            }
+        })
+    }
+
+    /// The wall clock counts a suspend, and tokio's can't be set back. The first to get there wins.
+    fn sleep(&self, pause: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let by_wall_clock = self.sleep_until(self.now().plus(pause));
+        Box::pin(async move {
+            tokio::select! {
+                () = by_wall_clock => {}
+                () = tokio::time::sleep(pause) => {}
             }
         })
     }
@@ -133,5 +149,20 @@ impl Clock for TokioClock {
         // Tokio's timers are millisecond-grained and round up, so the clock has reached `at` when
         // this ends.
         Box::pin(tokio::time::sleep_until(self.origin + at.since(self.epoch)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Beside tokio's paused clock, the wall clock falls behind as if it were set back.
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_does_not_wait_for_a_wall_clock_that_falls_behind() {
+        let hour = Duration::from_secs(3600);
+        let began = tokio::time::Instant::now();
+        let slept = tokio::time::timeout(2 * hour, SystemClock.sleep(hour)).await;
+        assert!(slept.is_ok());
+        assert_eq!(began.elapsed(), hour);
     }
 }

@@ -54,10 +54,7 @@ impl Reconnect<'_> {
                 return Err(failure);
             }
             self.report(&mut current, &failure).await;
-            self.settings
-                .clock
-                .sleep_until(self.settings.clock.now().plus(RETRY_INTERVAL))
-                .await;
+            self.settings.clock.sleep(RETRY_INTERVAL).await;
             outage = Some(current);
         }
     }

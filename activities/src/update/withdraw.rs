@@ -58,11 +58,13 @@ impl Activity for WithdrawUpdate {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateWithdrawal, ActivityError> {
         let cluster = cx.world();
         let patience = PATIENCE.max(STALL.mul_f64(cluster.clock_speed()));
-        let mut since = cx.now();
+        // The clock may be set back in the meantime.
+        let mut waited = Duration::ZERO;
         let mut was_refused = false;
         loop {
+            let asked_at = cx.now();
             let version: ClusterVersion = cluster.must_get(None, "version").await?;
-            let is_overdue = cx.now().since(since) >= patience;
+            let is_overdue = waited >= patience;
             let is_refused = version.refusal_of(&self.release.image).is_some();
             was_refused |= is_refused;
             let asked = version.spec.desired_update.as_ref();
@@ -84,12 +86,13 @@ impl Activity for WithdrawUpdate {
                     .patch::<ClusterVersion>(None, "version", &removal(&version))
                     .await
                     .map_err(retry_on_conflict)?;
-                since = cx.now();
+                waited = Duration::ZERO;
             } else {
                 // Withdrawn now, it might be accepted all the same, and then be turned back.
                 cx.progress("waiting for the cluster to accept or refuse the request");
             }
             cx.sleep(POLL).await;
+            waited += cx.now().since(asked_at).max(POLL);
         }
     }
 }
@@ -130,4 +133,51 @@ fn removal(version: &ClusterVersion) -> Patch {
     };
     let seen = &version.metadata.resource_version;
     Patch::Json(json!([{"op": "test", "path": "/metadata/resourceVersion", "value": seen}, change]))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::future::BoxFuture;
+    use windlass_cluster::testing::fixtures::{at, healthy};
+    use windlass_cluster::testing::{FakeApiServer, attempt};
+    use windlass_cluster::views::DesiredUpdate;
+    use windlass_engine::{Clock, Timestamp};
+
+    use super::*;
+
+    /// It is set back by as much as each pause has lasted.
+    struct LosingClock;
+
+    impl Clock for LosingClock {
+        fn now(&self) -> Timestamp {
+            at(0)
+        }
+
+        fn sleep_until(&self, at: Timestamp) -> BoxFuture<'_, ()> {
+            Box::pin(tokio::time::sleep(at.since(self.now())))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_that_is_set_back_does_not_keep_an_unanswered_request() {
+        let release = Release {
+            version: "4.17.11".parse().unwrap(),
+            image: "registry.example.com/release@sha256:9".to_owned(),
+        };
+        let mut version = healthy().version().unwrap().clone();
+        version.spec.desired_update = Some(DesiredUpdate {
+            image: release.image.clone(),
+            ..DesiredUpdate::default()
+        });
+        let server = FakeApiServer::healthy();
+        server.put(&version);
+        let cluster = server.cluster().await;
+        let attempt = attempt(&cluster).0.attempt();
+        let cx = ActivityContext::new(cluster, attempt, Arc::new(LosingClock), Arc::new(drop));
+        let withdrawal = tokio::time::timeout(3 * PATIENCE, WithdrawUpdate { release }.run(cx));
+        assert_eq!(withdrawal.await, Ok(Ok(UpdateWithdrawal::Withdrawn)));
+        assert_eq!(server.writes().len(), 1);
+    }
 }

@@ -127,7 +127,7 @@ pub(super) async fn wait(
             return Ok(None);
         }
         let pause = waited.clamp(Duration::from_secs(1), LONGEST_POLL);
-        api.clock.sleep_until(api.clock.now().plus(pause)).await;
+        api.clock.sleep(pause).await;
         waited += pause;
     }
 }

@@ -306,6 +306,6 @@ async fn retain(worker: WorkerHandle, clock: Arc<dyn Clock>, keep: Duration) {
         if let Err(error) = answer {
             tracing::warn!("ended runs could not be pruned: {error}");
         }
-        clock.sleep_until(clock.now().plus(pause)).await;
+        clock.sleep(pause).await;
     }
 }

@@ -16,7 +16,7 @@ use crate::program::Program;
 use crate::replay::mismatch::{Deviation, Mismatch, compare};
 use crate::replay::provenance::Provenance;
 use crate::replay::{
-    CommandOutcome, DeterminismCheck, Lookahead, SharedReplayState, WorkflowCommand,
+    CommandKind, CommandOutcome, DeterminismCheck, Lookahead, SharedReplayState, WorkflowCommand,
 };
 use crate::state::OpenRun;
 use crate::time::Timestamp;
@@ -265,6 +265,18 @@ impl ReplayMachine {
             shadow.take_commands();
         }
         std::mem::take(&mut self.shared.lock().asked)
+    }
+
+    /// Takes the next of them, if it only says that a change is reverted.
+    pub(crate) fn take_give_back(&mut self) -> Option<WorkflowCommand> {
+        if let Some(shadow) = &mut self.shadow {
+            shadow.take_give_back();
+        }
+        let asked = &mut self.shared.lock().asked;
+        if !matches!(asked.front()?.kind, CommandKind::GiveBack { .. }) {
+            return None;
+        }
+        asked.pop_front()
     }
 
     /// Takes the workflow's result; returns it only once.

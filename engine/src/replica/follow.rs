@@ -105,9 +105,7 @@ impl Follower {
                 .saturating_mul(1 << self.failures.min(6))
                 .min(MAX_PAUSE);
             self.failures += 1;
-            self.clock
-                .sleep_until(self.clock.now().plus(pause.mul_f64(self.clock.speed())))
-                .await;
+            self.clock.sleep(pause.mul_f64(self.clock.speed())).await;
         }
     }
 
@@ -159,10 +157,10 @@ impl Follower {
         let Some(finish) = &mut self.finish else {
             return false;
         };
-        let again = self.clock.now().plus(MAX_PAUSE.mul_f64(self.clock.speed()));
+        let pause = MAX_PAUSE.mul_f64(self.clock.speed());
         tokio::select! {
             changed = finish.changed() => changed.is_ok(),
-            () = self.clock.sleep_until(again) => true,
+            () = self.clock.sleep(pause) => true,
         }
     }
 
@@ -325,7 +323,7 @@ async fn warn_if_slow<T>(
     tokio::select! {
         biased;
         answered = &mut answer => return answered,
-        () = clock.sleep_until(asked.plus(SLOW_AFTER.mul_f64(clock.speed()))) => {}
+        () = clock.sleep(SLOW_AFTER.mul_f64(clock.speed())) => {}
     }
     publisher.failed(&ReplicaError::trouble("it does not answer"), asked);
     answer.await

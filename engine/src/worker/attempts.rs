@@ -355,12 +355,13 @@ impl Worker {
                 .retain(|command, running| !running.checking_outcome && changing(command));
         }
         let grace = STOP_GRACE.mul_f64(self.clock.speed());
-        let until = self.clock.now().plus(grace);
+        let clock = self.clock.clone();
+        let mut end_of_grace = clock.sleep(grace);
         while self.runs.values().any(|driven| !driven.attempts.is_empty()) {
             let message = tokio::select! {
                 biased;
                 message = self.mailbox.recv() => message,
-                () = self.clock.sleep_until(until) => None,
+                () = &mut end_of_grace => None,
             };
             self.now = self.clock.now();
             match message {
@@ -371,6 +372,7 @@ impl Worker {
                     result,
                 }) => {
                     self.on_attempt_ended(run, command, number, result);
+                    self.record_reverted(run);
                 }
                 Some(Message::Inquiry(answered)) => self.on_inquiry(*answered)?,
                 Some(Message::Observed { run, payload }) => self.on_observed(run, payload),

@@ -353,6 +353,16 @@ impl Worker {
         }
     }
 
+    /// For a worker that stops: a change that its last step has reverted goes off the record.
+    pub(super) fn record_reverted(&mut self, run: RunId) {
+        while let Some(machine) = self.runs.get_mut(&run).and_then(|it| it.machine.as_mut())
+            && !machine.state.is_suspended()
+            && let Some(command) = machine.take_give_back()
+        {
+            self.record(run, command.to_event());
+        }
+    }
+
     /// Records and schedules one command; `false` if the run was parked instead.
     fn record_command(&mut self, run: RunId, command: &WorkflowCommand) -> bool {
         if let CommandKind::Activity(asked) = &command.kind

@@ -214,7 +214,7 @@ impl Keeper {
             restored = guarded(|| (self.entry.run)(&self.input, self.setting.clone())) => {
                 restored.err().map(|error| error.message)
             }
-            () = clock.sleep_until(clock.now().plus(limit)) => Some("timed out".to_owned()),
+            () = clock.sleep(limit) => Some("timed out".to_owned()),
         };
         if let Some(why) = failure {
             let run = self.setting.attempt.run;
@@ -229,7 +229,7 @@ impl Keeper {
         tokio::select! {
             biased;
             () = self.renew(Vec::new()) => {}
-            () = clock.sleep_until(clock.now().plus(limit)) => {}
+            () = clock.sleep(limit) => {}
         }
     }
 
@@ -243,7 +243,7 @@ impl Keeper {
         };
         let clock = &self.setting.clock;
         loop {
-            clock.sleep_until(clock.now().plus(every)).await;
+            clock.sleep(every).await;
             let (reply, answer) = oneshot::channel();
             let run = self.setting.attempt.run;
             // If the worker is gone, there is no answer.
@@ -278,7 +278,7 @@ impl Keeper {
                     AFTER_ERROR
                 }
             };
-            clock.sleep_until(clock.now().plus(pause)).await;
+            clock.sleep(pause).await;
         }
     }
 

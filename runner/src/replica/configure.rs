@@ -190,7 +190,5 @@ fn absolute(named: &str) -> Result<String, Failure> {
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn sleep_real_time(clock: &Arc<dyn Clock>, pause: Duration) {
-    clock
-        .sleep_until(clock.now().plus(pause.mul_f64(clock.speed())))
-        .await;
+    clock.sleep(pause.mul_f64(clock.speed())).await;
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use chrono::TimeDelta;
 use serde_json::json;
@@ -101,9 +102,7 @@ impl Machine {
     }
 
     pub(super) async fn awake(&self) {
-        let mut state = self.clock.state.subscribe();
-        let woken = state.wait_for(|state| !state.is_asleep).await;
-        woken.map(drop).expect("the clock has the sender");
+        self.clock.awake().await;
     }
 
     pub(super) fn back_up_journal(&self) {
@@ -177,6 +176,14 @@ struct MachineClock {
     state: watch::Sender<MachineState>,
 }
 
+impl MachineClock {
+    async fn awake(&self) {
+        let mut state = self.state.subscribe();
+        let woken = state.wait_for(|state| !state.is_asleep).await;
+        woken.map(drop).expect("the clock has the sender");
+    }
+}
+
 impl Clock for MachineClock {
     fn now(&self) -> Timestamp {
         (self.true_time.now() + self.state.borrow().skew).into()
@@ -193,6 +200,17 @@ impl Clock for MachineClock {
                     _ = changes.changed() => {}
                     () = due, if !state.is_asleep => return,
                 }
+            }
+        })
+    }
+
+    fn sleep(&self, pause: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let by_wall_clock = self.sleep_until(self.now().plus(pause));
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = by_wall_clock => {}
+                () = tokio::time::sleep(pause) => self.awake().await,
             }
         })
     }

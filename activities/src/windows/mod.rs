@@ -7,6 +7,7 @@
 
 mod calendar;
 mod clock;
+mod close;
 mod compare;
 mod error;
 mod find;
@@ -23,6 +24,7 @@ mod zone;
 
 pub use calendar::Calendar;
 pub use clock::ClocksAgree;
+pub use close::FindClose;
 pub use compare::FindMoreTime;
 pub use error::CalendarError;
 pub use find::FindWindow;

@@ -51,6 +51,8 @@ pub(crate) struct Policy {
     pub(crate) settle: Duration,
     pub(crate) fails_when_exhausted: bool,
     pub(crate) start_by: Option<Timestamp>,
+    /// Like `start_by`, without the checks that come with that.
+    pub(crate) expires_at: Option<Timestamp>,
     /// When the step's preconditions were checked, and how long that holds.
     pub(crate) checked: Option<(Timestamp, Duration)>,
     /// The generation of the kept change that the step ends.
@@ -72,6 +74,7 @@ impl Default for Policy {
             settle: DEFAULT_SETTLE,
             fails_when_exhausted: false,
             start_by: None,
+            expires_at: None,
             checked: None,
             ends: None,
             lifts: None,
@@ -93,11 +96,15 @@ impl Policy {
         self.start_by.is_some() || self.checked.is_some()
     }
 
+    pub(crate) fn latest_start(&self) -> Option<Timestamp> {
+        self.start_by.into_iter().chain(self.expires_at).min()
+    }
+
     /// Why no attempt may start now.
     pub(crate) fn expired(&self, clock: &dyn Clock) -> Option<String> {
         let now = clock.now();
         let minute = |at: Timestamp| at.to_datetime().format("%Y-%m-%d %H:%M UTC");
-        if let Some(latest) = self.start_by.filter(|latest| now > *latest) {
+        if let Some(latest) = self.latest_start().filter(|latest| now > *latest) {
             return Some(format!("its latest start was {}", minute(latest)));
         }
         let (at, holds) = self.checked?;
@@ -248,6 +255,13 @@ macro_rules! options {
         /// expires has not happened. A step of another class may have, in an earlier attempt.
         pub fn start_by(mut self, latest: Timestamp) -> Self {
             self.invocation.policy.start_by = Some(latest);
+            self
+        }
+
+        /// Like [`start_by`](Self::start_by), for a workflow that only has other things to do from
+        /// then on. No kept change is checked, and no [`Permit`](crate::Permit) learns of the time.
+        pub fn expires_at(mut self, at: Timestamp) -> Self {
+            self.invocation.policy.expires_at = Some(at);
             self
         }
 

@@ -7,7 +7,7 @@ use crate::activity::Effect;
 use crate::ids::{CommandId, RunId};
 use crate::origin::CHILD;
 use crate::replica::Barrier;
-use crate::worker::check::refusal_after_cancel;
+use crate::worker::check::{refusal_after_cancel, unseen_signal};
 use crate::worker::progress::LastProgress;
 use crate::worker::{PostCommit, Progress, Update, Worker};
 
@@ -44,15 +44,18 @@ impl Worker {
         let policy = driven.policy(*command);
         let machine = driven.machine.as_ref();
         let is_cancelled = machine.is_some_and(|it| refusal_after_cancel(it, *command).is_some());
-        let is_late = policy.start_by.is_some_and(|latest| self.now > latest);
-        !(is_cancelled || is_late || policy.is_revert && barrier.has_failed())
+        let is_late = policy
+            .latest_start()
+            .is_some_and(|latest| self.now > latest);
+        let is_signalled = machine.is_some_and(|it| unseen_signal(it, &policy).is_some());
+        !(is_cancelled || is_late || is_signalled || policy.is_revert && barrier.has_failed())
     }
 
     /// When the next of the attempts that are held back will be too late.
     pub(super) fn next_late_attempt(&self) -> Option<Timestamp> {
         let held_back = self.after.iter().filter_map(PostCommit::attempt);
         held_back
-            .filter_map(|(run, command)| self.runs.get(&run)?.policy(command).start_by)
+            .filter_map(|(run, command)| self.runs.get(&run)?.policy(command).latest_start())
             .filter(|latest| *latest >= self.now)
             .min()
             .map(|latest| latest.plus(Duration::from_secs(1)))

@@ -43,9 +43,7 @@ impl Worker {
         if let Some(why) = policy.expired(self.clock.as_ref()) {
             return Err(expired(why));
         }
-        if let Some((signal, seen)) = policy.seen_signals
-            && machine.shared.lock().unread_signals(signal) > seen
-        {
+        if let Some(signal) = unseen_signal(machine, &policy) {
             return Err(expired(format!("the run got the signal {signal}")));
         }
         if is_write && machine.state.is_suspended() {
@@ -126,6 +124,12 @@ impl Worker {
         self.record(run, event);
         self.deadlines.insert(due_at, run, command, Due::Retry);
     }
+}
+
+/// The signal that has made a step expire.
+pub(super) fn unseen_signal(machine: &ReplayMachine, policy: &Policy) -> Option<&'static str> {
+    let (signal, seen) = policy.seen_signals?;
+    (machine.shared.lock().unread_signals(signal) > seen).then_some(signal)
 }
 
 /// Why a write of a cancelled run may not begin. No later event changes this answer.

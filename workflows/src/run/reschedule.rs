@@ -1,14 +1,15 @@
 //! Which calendar is in force, after the changes that people have made to it.
 
-use windlass_activities::windows::{Blackout, Calendar, FindMoreTime};
-use windlass_engine::{Either, Gate, WorkflowResult};
+use windlass_activities::windows::{Blackout, Calendar, FindClose, FindMoreTime};
+use windlass_engine::{Either, Gate, Timestamp, WorkflowResult};
 
 use super::{NEWS, Run};
 use crate::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
 use crate::declaration::{Activities, cards};
 
-pub(crate) const ACTIVITIES: &[Activities] =
-    &[Activities::Conditional(cards! { windows::{FindMoreTime} })];
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(
+    cards! { windows::{FindClose, FindMoreTime} },
+)];
 
 #[derive(Default)]
 pub(super) struct Changes {
@@ -57,6 +58,21 @@ impl Run {
             }
             self.state().calendar.judged = judged + 1;
         }
+    }
+
+    /// When a window closes under the newest calendar. Less time needs no approval.
+    pub(super) async fn close_in_newest_calendar(
+        &self,
+        close: Timestamp,
+    ) -> WorkflowResult<Timestamp> {
+        let signals = self.unread(CALENDAR_SIGNAL);
+        // `calendar_in_force` reports those that can't be read.
+        let newest = signals.iter().rev().find_map(|signal| signal.to().ok());
+        let Some(CalendarChange { windows, .. }) = newest else {
+            return Ok(close);
+        };
+        let found = self.step(FindClose { calendar: windows }).await?;
+        Ok(found.unwrap_or(self.now()).min(close))
     }
 
     /// False if a newer change has replaced this one before it had its approval.

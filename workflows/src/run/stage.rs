@@ -7,6 +7,7 @@ use windlass_cluster::HostedName;
 use windlass_engine::{Either, Timestamp, WorkflowResult};
 
 use super::{Boxed, Report, Run};
+use crate::calendar::CALENDAR_SIGNAL;
 
 /// The name of the stage that lasts for the whole run.
 pub(super) const WHOLE_RUN: &str = "run";
@@ -29,6 +30,8 @@ pub(super) struct Stage {
 pub(super) struct Stages {
     /// With its close.
     window: Option<(Stage, Timestamp)>,
+    /// How often the calendar had been changed when that close was found.
+    calendar_changes: usize,
     windows_entered: u32,
     /// With whether its step may have started.
     disruption: Option<(Stage, bool)>,
@@ -112,6 +115,7 @@ impl Run {
         if let Some((stage, _)) = not_begun {
             self.in_hooks(|| self.hooks_postponed(&stage)).await?;
         }
+        self.follow_calendar().await?;
         if self.window_close().is_some_and(|close| close <= time) {
             self.leave_window().await?;
         }
@@ -136,13 +140,15 @@ impl Run {
         latest_start: Option<Timestamp>,
         close: Option<Timestamp>,
     ) -> WorkflowResult<bool> {
+        let calendar_changes = self.calendar_changes();
         if let Some(stage) = stage {
             self.turn_to(stage).await?;
         }
         let is_in_time = latest_start.is_none_or(|latest| self.now() <= latest);
+        self.follow_calendar().await?;
         if let Some(close) = close.filter(|_| is_in_time && !self.is_in_window()) {
             self.leave_window().await?;
-            self.state().stages.open_window(close);
+            self.state().stages.open_window(close, calendar_changes);
         }
         if let Some(stage) = stage.filter(|stage| !self.has_entered(stage)) {
             self.state().stages.disruption = Some((stage.clone(), false));
@@ -212,8 +218,7 @@ impl Run {
             }
             let is_in_hooks = self.state().stages.is_in_hooks;
             if !is_in_hooks && let Some(close) = self.close_with_hooks() {
-                let closing = self.sleep_until(close).because(WINDOW_CLOSE);
-                match self.race(&mut gate, closing).await {
+                match self.race(&mut gate, self.await_close(close)).await {
                     Either::First(answer) => return answer,
                     Either::Second(closed) => closed?,
                 }
@@ -237,7 +242,7 @@ impl Run {
             if !self.patched_onward("close-wins-over-hooks") {
                 return std::future::pending().await;
             }
-            self.sleep_until(close).because(WINDOW_CLOSE).await
+            self.await_close(close).await
         };
         match self.race(&mut gate, closing).await {
             Either::First(answer) => return answer,
@@ -245,6 +250,63 @@ impl Run {
         }
         self.rest_until(close).await?;
         gate.await
+    }
+
+    async fn await_close(&self, mut close: Timestamp) -> WorkflowResult<()> {
+        loop {
+            let closing = self.sleep_until(close).because(WINDOW_CLOSE);
+            let changed = self.more_unread(CALENDAR_SIGNAL, self.calendar_changes_of_close());
+            if let Either::First(closed) = self.race(closing, changed).await {
+                return closed;
+            }
+            self.follow_calendar().await?;
+            match self.window_close() {
+                Some(moved) if self.now() < moved => close = moved,
+                Some(_) | None => return Ok(()),
+            }
+        }
+    }
+
+    pub(super) fn calendar_changes_of_close(&self) -> usize {
+        self.state().stages.calendar_changes
+    }
+
+    /// Brings the close forward, if a person has taken time from this window.
+    async fn follow_calendar(&self) -> WorkflowResult<()> {
+        let changes = self.calendar_changes();
+        let is_changed = changes > self.calendar_changes_of_close();
+        if is_changed && let Some(close) = self.window_close() {
+            let moved = self.close_in_newest_calendar(close).await?;
+            let stages = &mut self.state().stages;
+            stages.calendar_changes = changes;
+            if let Some((_, close)) = &mut stages.window {
+                *close = moved;
+            }
+        }
+        Ok(())
+    }
+
+    /// The coming close, if hooks are due then and neither a disruption nor a hook is under way.
+    pub(super) fn close_while_at_rest(&self) -> Option<Timestamp> {
+        let is_busy = {
+            let stages = &self.state().stages;
+            stages.is_disturbing || stages.is_in_hooks
+        };
+        if is_busy || !self.is_in_window() {
+            return None;
+        }
+        self.close_with_hooks()
+    }
+
+    /// Boxed, because a step calls it, and hooks are steps.
+    pub(super) fn leave_closed_window(&self) -> Boxed<'_, ()> {
+        Box::pin(async move {
+            self.follow_calendar().await?;
+            if self.is_in_window() {
+                return Ok(());
+            }
+            self.rest_until(self.now()).await
+        })
     }
 
     /// The close of the window, if hooks are due then.
@@ -292,7 +354,8 @@ impl Run {
 }
 
 impl Stages {
-    fn open_window(&mut self, close: Timestamp) {
+    fn open_window(&mut self, close: Timestamp, calendar_changes: usize) {
+        self.calendar_changes = calendar_changes;
         self.windows_entered += 1;
         let window = Stage {
             kind: StageKind::Window,

@@ -6,11 +6,12 @@ use std::time::Duration;
 use windlass_activities::card::{ActivityOptions, ClusterActivity};
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{
-    ActivityError, Approval, RetryPolicy, Timestamp, WorkflowError, WorkflowResult,
+    ActivityError, Approval, Effect, RetryPolicy, Timestamp, WorkflowError, WorkflowResult,
 };
 
 use super::clearance::Clears;
 use super::{Boxed, Clearance, Run};
+use crate::calendar::CALENDAR_SIGNAL;
 
 /// A step's result, and whether it may have begun. It has not if a cancel came first.
 pub(crate) type Traced<'a, T> =
@@ -116,6 +117,19 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         self
     }
 
+    fn is_revert(&self) -> bool {
+        self.activity.ends_work() || self.run.state().reverts_running > 0
+    }
+
+    /// A write may be held up, as by a required replica. The undo steps of its window then go first.
+    fn close_to_yield_to(&self) -> Option<Timestamp> {
+        let is_new_write = A::EFFECT != Effect::Observe && !self.is_revert() && self.ends.is_none();
+        if !is_new_write || self.latest_start.is_some() {
+            return None;
+        }
+        self.run.close_while_at_rest()
+    }
+
     fn call(&mut self) -> ActivityCall<A> {
         let again = || self.run.ctx.run(self.activity.clone());
         let call = self.first.take().unwrap_or_else(again);
@@ -129,8 +143,7 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         if self.latest_start.is_some() {
             call = self.run.in_time(call, self.latest_start);
         }
-        let is_revert = self.activity.ends_work() || self.run.state().reverts_running > 0;
-        if is_revert && self.clearance.is_none() {
+        if self.is_revert() && self.clearance.is_none() {
             call = call.reverts();
         }
         if let Some(key) = &self.ends {
@@ -155,6 +168,17 @@ impl<'a, A: ClusterActivity> Step<'a, A> {
         let run = self.run;
         run.take_cancel()?;
         let Some(clearance) = self.clearance else {
+            while let Some(close) = self.close_to_yield_to() {
+                let known = run.calendar_changes_of_close();
+                let call = self.call().expires_at(close);
+                let call = call.unless_signalled(CALENDAR_SIGNAL, known);
+                match self.send(call).await.0 {
+                    Err(WorkflowError::Activity { error, .. })
+                        if error.code == ActivityError::EXPIRED => {}
+                    outcome => return outcome,
+                }
+                run.leave_closed_window().await?;
+            }
             let call = self.call();
             return self.send(call).await.0;
         };

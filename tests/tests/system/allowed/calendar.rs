@@ -21,7 +21,7 @@ fn midnight(sim: &Sim, day: i64) -> DateTime<Utc> {
     date.and_time(NaiveTime::MIN).and_utc()
 }
 
-fn change_to(calendar: Value) -> Action {
+pub(crate) fn change_to(calendar: Value) -> Action {
     let change = CalendarChange {
         windows: serde_json::from_value(calendar).unwrap(),
         reason: None,

@@ -22,6 +22,8 @@ use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{ClusterShape, Scenario, Sim};
 use windlass_tests::{RunOutcome, TestCluster};
 
+pub(super) use calendar::change_to;
+
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const WORKER_POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
@@ -75,7 +77,7 @@ fn is_updating(sim: &Sim) -> bool {
     version(sim)["status"]["history"][0]["state"] == "Partial"
 }
 
-fn rebooted_workers(sim: &Sim) -> Vec<String> {
+pub(super) fn rebooted_workers(sim: &Sim) -> Vec<String> {
     let nodes = sim.reboots().into_iter().map(|reboot| reboot.node);
     nodes.filter(|node| !node.starts_with("master")).collect()
 }

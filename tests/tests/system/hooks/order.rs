@@ -239,6 +239,29 @@ async fn the_close_undoes_the_hooks_of_an_update_that_was_refused() {
     assert_eq!(log(folder.path()), "night before\nnight undo\n");
 }
 
+/// Catches: any change of the calendar ends the window; a nearer close is not followed.
+#[tokio::test(start_paused = true)]
+async fn a_shorter_window_is_left_at_its_new_close() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
+    let input = logging("", folder.path());
+    cluster.start(&input, &[], None, None).await.unwrap();
+    let mut windows = input["terms"]["windows"].clone();
+    windows["slots"][0]["until"] = json!("00:50");
+    cluster
+        .send(crate::allowed::change_to(windows))
+        .unwrap()
+        .unwrap();
+    serve_for_a_day(&cluster).await;
+    assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
+    assert_eq!(log(folder.path()), "night before\nnight undo\n");
+    let undone = cluster.history().into_iter().find(
+        |it| matches!(&it.event, Event::ChangeGivenBack { key, .. } if key == "hook/night/window-1"),
+    );
+    let at = undone.unwrap().at.to_datetime();
+    assert_eq!((at.hour(), at.minute()), (0, 50));
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_close_stops_a_hook_that_hangs() {
     let folder = tempfile::tempdir().unwrap();

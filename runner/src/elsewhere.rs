@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, LeaseRecord};
+use windlass_cluster::replica::PERMISSION_MISSING;
+use windlass_cluster::shell::quote;
 use windlass_cluster::views::Lease;
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock, Event, OpenRun};
@@ -12,8 +14,8 @@ use windlass_engine::{Clock, Event, OpenRun};
 use crate::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::ownership;
-use crate::plan::{BlockingRun, WorkflowInput};
-use crate::replica::{ReplicaOptions, ReplicaSource};
+use crate::plan::{BlockingRun, Planner, WorkflowInput};
+use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
 use crate::runner::{Runner, RunnerFuture};
 
 /// The commands that look don't otherwise need a cluster, and must answer without one.
@@ -61,8 +63,64 @@ impl Runner {
         })
     }
 
+    /// See [`Starter::runs_elsewhere`](crate::Starter::runs_elsewhere).
+    pub(crate) async fn runs_in_replicas(
+        &self,
+        Planner { cluster, clock, .. }: &Planner,
+        replica: &ReplicaOptions,
+    ) -> Result<Vec<RunElsewhere>, Failure> {
+        if self.is_shared() || cluster.is_none() {
+            return Ok(Vec::new());
+        }
+        let found = self.runs_in_replica_directory(cluster, replica, clock);
+        let found = found.await?;
+        let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
+        if is_other || !found.is_empty() {
+            return Ok(found);
+        }
+        let source = ReplicaSource::Cluster(cluster.clone());
+        match self.runs_elsewhere_on(cluster, &source, clock).await {
+            // The start itself reports a role that allows no replica.
+            Err(failure) if failure.message.contains(PERMISSION_MISSING) => Ok(Vec::new()),
+            found => found,
+        }
+    }
+
+    /// A fleet asks no one, so it starts no run beside another machine's. As for any start, a
+    /// replica that can't be read is no obstacle.
+    pub(crate) async fn refuse_run_elsewhere(
+        &self,
+        planner: &Planner,
+        input: &WorkflowInput,
+    ) -> Result<(), Failure> {
+        let replica = ReplicaOptions::default();
+        let found = self.runs_in_replicas(planner, &replica).await;
+        let found = found.unwrap_or_else(|failure| {
+            tracing::warn!(
+                "can't look for the runs of other machines: {}",
+                failure.message
+            );
+            Vec::new()
+        });
+        let Some(other) = found.iter().find(|other| !other.allows(input)) else {
+            return Ok(());
+        };
+        Err(Failure::new(
+            FailureClass::NeedsPerson,
+            format!(
+                "run {:#} of another journal is open on this cluster",
+                other.state.run
+            ),
+            format!(
+                "go on with that journal; if its machine is lost, use this cluster's --context \
+                 with `windlass adopt --from {} --reason '…'`",
+                quote(&other.place)
+            ),
+        ))
+    }
+
     /// The runs on a cluster in the directory that this journal replicates to, if there is one.
-    pub(crate) async fn runs_in_replica_directory(
+    async fn runs_in_replica_directory(
         &self,
         cluster: &Cluster,
         replica: &ReplicaOptions,
@@ -75,7 +133,7 @@ impl Runner {
         within_limit(self.runs_elsewhere_on(cluster, &source, clock)).await
     }
 
-    pub(crate) async fn runs_elsewhere_on(
+    async fn runs_elsewhere_on(
         &self,
         cluster: &Cluster,
         source: &ReplicaSource,

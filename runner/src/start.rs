@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Serialize;
-use windlass_cluster::replica::PERMISSION_MISSING;
 use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{private, refuse_newer};
@@ -26,7 +25,7 @@ use crate::journal::{PLAN_SIGNAL, PlanApproval, StartLock};
 use crate::labels::RunLabels;
 use crate::ownership;
 use crate::plan::{Planner, PreparedRun, WorkflowInput};
-use crate::replica::{ClusterReplication, IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::replica::{ClusterReplication, IN_CLUSTER, ReplicaOptions};
 use crate::request::{Delivery, user_request};
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
@@ -166,23 +165,7 @@ impl Starter {
         &self,
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
-        if self.runner.is_shared() || self.planner.cluster.is_none() {
-            return Ok(Vec::new());
-        }
-        let Planner { cluster, clock, .. } = &self.planner;
-        let runner = &self.runner;
-        let found = runner.runs_in_replica_directory(cluster, replica, clock);
-        let found = found.await?;
-        let is_other = replica.target.as_deref().is_some_and(|it| it != IN_CLUSTER);
-        if is_other || !found.is_empty() {
-            return Ok(found);
-        }
-        let source = ReplicaSource::Cluster(cluster.clone());
-        match runner.runs_elsewhere_on(cluster, &source, clock).await {
-            // The start itself reports a role that allows no replica.
-            Err(failure) if failure.message.contains(PERMISSION_MISSING) => Ok(Vec::new()),
-            found => found,
-        }
+        self.runner.runs_in_replicas(&self.planner, replica).await
     }
 
     /// Fails if an open run does not allow this one beside it.

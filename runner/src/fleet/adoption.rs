@@ -139,6 +139,7 @@ impl Runner {
             }
             let starter = self.starter_with(planner, access).await?;
             starter.refuse_open_run(&input)?;
+            self.refuse_run_elsewhere(starter.planner(), &input).await?;
             reached?;
             let prepared = starter.planner().plan(input, detect_layered).await?;
             starter.refuse_plain_http(&prepared)?;

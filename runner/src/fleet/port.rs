@@ -217,6 +217,7 @@ impl WorkerPort {
             .refuse_own_etcd(&planner.cluster, &reached.access)
             .await?;
         ownership::refuse_if_held(&self.runner, &planner.cluster).await?;
+        self.runner.refuse_run_elsewhere(&planner, &input).await?;
         let prepared = match approved.turn(&planner, input.clone(), &calendars).await? {
             MemberTurn::Start(prepared) => prepared,
             MemberTurn::Other(outcome) => return Ok(outcome),

@@ -118,19 +118,31 @@ pub(crate) async fn with_children(
     children()?;
     let done = if pauses { "paused" } else { "no longer paused" };
     let fleet = app.runner.view()?.run(run)?.view.state;
+    let clock = app.clock();
+    let mut sent = Vec::new();
     if fleet.ended.is_none() && fleet.paused.is_some() != pauses {
-        send(app, run, reason.clone(), what.clone(), done).await?;
+        let request = user_request(run, reason.clone(), what.clone());
+        let request = app.runner.send_unconfirmed(request, &clock).await?;
+        print_done(app, run, done);
+        if !pauses {
+            print_next(app, run, request.delivery);
+        }
+        sent.push(request);
     }
     let mut changed = 0;
     for child in children()? {
         let request = user_request(child, reason.clone(), what.clone());
-        match app.runner.send(request, &app.clock()).await {
-            Ok(_) => changed += 1,
+        match app.runner.send_unconfirmed(request, &clock).await {
+            Ok(request) => {
+                sent.push(request);
+                changed += 1;
+            }
             Err(failure) if children()?.contains(&child) => return Err(failure),
             // It has just ended.
             Err(_) => {}
         }
     }
+    app.runner.confirm_decisions(&sent).await;
     app.ui.info(&format!(
         "{} of its clusters: {done}",
         count(changed, "run")

@@ -109,7 +109,7 @@ pub use replica::{
     GIVE_UP_REPLICA, IN_CLUSTER, ReplicaOptions, ReplicaStatus, WITHOUT_REPLICA, has_replica,
     is_replica_chosen, replica_selector,
 };
-pub use request::{Delivery, user_request};
+pub use request::{Delivery, SentRequest, user_request};
 pub use reschedule::{
     CalendarEdit, ChangeAuthor, ClusterCalendar, Rescheduled, always_open, calendar_of, under_way,
 };

@@ -15,7 +15,6 @@ use windlass_engine::{Clock, RunId};
 use windlass_workflows::calendar::CALENDAR_SIGNAL;
 use windlass_workflows::fleet::{CALENDARS_SIGNAL, CLUSTER_SIGNAL};
 
-use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::open_for_writing;
@@ -30,6 +29,15 @@ pub enum Delivery {
     Worker,
     /// No worker drives the run; the next one acts on it.
     Offline,
+}
+
+/// A request that is in the journal.
+#[derive(Clone, Copy, Debug)]
+#[must_use = "pass it to `confirm_decisions`"]
+pub struct SentRequest {
+    pub(crate) run: RunId,
+    pub(crate) is_decision: bool,
+    pub delivery: Delivery,
 }
 
 /// A request from the current user, with any pasted secrets removed.
@@ -66,47 +74,35 @@ const CONNECT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Runner {
     /// Sends a request to the journal's worker, or records it if none runs. Returns once it is
-    /// durable.
+    /// durable, and a decision is [confirmed](Self::confirm_decisions).
     pub fn send<'a>(
         &'a self,
         request: Request,
         clock: &'a Arc<dyn Clock>,
     ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move {
+            let sent = self.send_unconfirmed(request, clock).await?;
+            self.confirm_decisions(&[sent]).await;
+            Ok(sent.delivery)
+        })
+    }
+
+    /// For requests to several runs: a cluster that is slow to confirm must not delay the next stop.
+    pub fn send_unconfirmed<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, SentRequest> {
+        Box::pin(async move {
             if let Some(hold) = self.missing_hold(&request)? {
                 self.record_request(hold, clock).await?;
             }
             let request = self.admit(request).await?;
-            let run = request.run;
-            let is_decision = match &request.what {
-                Action::Signal { signal, .. } => DECISIONS.contains(&signal.as_str()),
-                Action::Pause => request.by != RESTORE_CHECK,
-                Action::Cancel
-                | Action::Reject { .. }
-                | Action::Skip { .. }
-                | Action::MarkDone { .. } => true,
-                Action::Start { .. }
-                | Action::Approve { .. }
-                | Action::Note { .. }
-                | Action::Unpark
-                | Action::Unpause
-                | Action::Retry { .. }
-                | Action::SetTimeout { .. } => false,
-            };
-            let delivery = self.record_request(request, clock).await?;
-            if is_decision
-                // A worker that waits for the cluster does not write to its lease either.
-                && (delivery == Delivery::Offline || self.undriven().await.contains_key(&run))
-                && let Err(failure) = self.try_to_publish(run).await
-            {
-                let warning = format!(
-                    "only this journal has the decision, until a worker reaches the cluster: {}. \
-                     If the journal is lost or restored before that, repeat the command",
-                    failure.message
-                );
-                self.report(RunnerEvent::JournalWarning(&warning));
-            }
-            Ok(delivery)
+            Ok(SentRequest {
+                run: request.run,
+                is_decision: is_decision(&request),
+                delivery: self.record_request(request, clock).await?,
+            })
         })
     }
 
@@ -130,6 +126,23 @@ impl Runner {
                 Delivery::Worker
             })
         })
+    }
+}
+
+fn is_decision(request: &Request) -> bool {
+    match &request.what {
+        Action::Signal { signal, .. } => DECISIONS.contains(&signal.as_str()),
+        Action::Pause => request.by != RESTORE_CHECK,
+        Action::Cancel | Action::Reject { .. } | Action::Skip { .. } | Action::MarkDone { .. } => {
+            true
+        }
+        Action::Start { .. }
+        | Action::Approve { .. }
+        | Action::Note { .. }
+        | Action::Unpark
+        | Action::Unpause
+        | Action::Retry { .. }
+        | Action::SetTimeout { .. } => false,
     }
 }
 

@@ -30,7 +30,7 @@ use crate::fleet::{FleetWord, awaits_plan};
 use crate::journal::{FILE_SIGNAL, StartLock};
 use crate::labels::RunLabels;
 use crate::report::schedule::calendar_in;
-use crate::request::{Delivery, user_request};
+use crate::request::{SentRequest, user_request};
 use crate::runner::{Runner, RunnerFuture};
 
 /// A cluster on which a run or its fleet has work left.
@@ -182,7 +182,7 @@ impl Runner {
         let by = operator.as_deref().unwrap_or(author.by);
         let author = ChangeAuthor { by, ..author };
         // The open runs come first, since they are the nearest to a disruption.
-        let mut deliveries = self.send_calendars(&before, &wanted, author).await?;
+        let mut sent = self.send_calendars(&before, &wanted, author).await?;
         for (fleet, word) in self.fleets_of(&state)? {
             let mut changes = FleetCalendars {
                 groups: Vec::new(),
@@ -197,16 +197,18 @@ impl Runner {
             }
             if !changes.groups.is_empty() {
                 let signal = present::signal(CALENDARS_SIGNAL, &changes)?;
-                deliveries.push(self.send_as(author.by, &fleet, signal).await?);
+                sent.push(self.send_as(author.by, &fleet, signal).await?);
             }
         }
         // A fleet on another machine may have started a run in the meantime.
         let mut clusters = self.calendars(run)?;
         clusters.retain(|one| wanted.contains_key(&one.id));
-        deliveries.extend(self.send_calendars(&clusters, &wanted, author).await?);
+        sent.extend(self.send_calendars(&clusters, &wanted, author).await?);
         for cluster in &mut clusters {
             cluster.calendar = wanted.get(&cluster.id).cloned();
         }
+        self.confirm_decisions(&sent).await;
+        let deliveries: Vec<_> = sent.iter().map(|request| request.delivery).collect();
         self.rescheduled(&state, clusters, &deliveries)
     }
 
@@ -215,8 +217,8 @@ impl Runner {
         clusters: &[ClusterCalendar],
         wanted: &NewCalendars,
         author: ChangeAuthor<'_>,
-    ) -> Result<Vec<Delivery>, Failure> {
-        let mut deliveries = Vec::new();
+    ) -> Result<Vec<SentRequest>, Failure> {
+        let mut sent = Vec::new();
         for cluster in clusters {
             let Some((run, calendar)) = cluster.run.as_ref().zip(wanted.get(&cluster.id)) else {
                 continue;
@@ -226,13 +228,13 @@ impl Runner {
             }
             let signal = calendar_signal(calendar, author.reason)?;
             match self.send_as(author.by, run, signal).await {
-                Ok(delivery) => deliveries.push(delivery),
+                Ok(request) => sent.push(request),
                 Err(failure) if self.state_of(run.run)?.ended.is_none() => return Err(failure),
                 // It has just ended.
                 Err(_) => {}
             }
         }
-        Ok(deliveries)
+        Ok(sent)
     }
 
     /// The run itself if it is a fleet, and else the open fleets that wait for it. They would
@@ -263,12 +265,13 @@ impl Runner {
         })
     }
 
-    async fn send_as(&self, by: &str, run: &OpenRun, what: Action) -> Result<Delivery, Failure> {
+    async fn send_as(&self, by: &str, run: &OpenRun, what: Action) -> Result<SentRequest, Failure> {
         let request = Request {
             by: by.to_owned(),
             ..user_request(run.run, None, what)
         };
-        self.send(request, &self.clock_of_run(run)).await
+        self.send_unconfirmed(request, &self.clock_of_run(run))
+            .await
     }
 }
 

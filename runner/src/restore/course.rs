@@ -127,6 +127,25 @@ impl RunPosition {
         self.event.at.max(paused)
     }
 
+    /// The last position of a history that [is a decision](Self::is_decision).
+    pub(super) fn of_last_decision(history: &[Record]) -> Option<Self> {
+        let mut course = RunCourse::default();
+        let mut last = None;
+        for record in history {
+            course.apply(record.seq, record.at, &record.event);
+            if course.position.is_decision() {
+                last = Some(course.position);
+            }
+        }
+        last
+    }
+
+    /// Whether it is at least as far as another position of the same history.
+    pub(super) fn has(&self, other: &Self) -> bool {
+        let pause = |position: &Self| position.pause.map(|pause| pause.seq);
+        self.era == other.era && self.event.seq >= other.event.seq && pause(self) >= pause(other)
+    }
+
     /// What a history puts on a lease that has `found`. One that is behind only adds its end.
     pub(super) fn to_publish(history: &[Record], found: Option<&str>) -> Option<Self> {
         let witness = found.and_then(Self::parse);
@@ -453,6 +472,22 @@ mod tests {
         assert!(!ended.is_stop(), "`apply` may start the work again");
         let lacked = lacked_position(&history("sow"), &ended.text(), true).unwrap();
         assert!(lacked.ends_with("ended in a restored journal"), "{lacked}");
+    }
+
+    #[test]
+    fn a_lease_has_a_decision_from_its_event_on() {
+        for (lease, journal, has) in [
+            ("sw", "swc", false),
+            ("swc", "swcw", true),
+            ("swcw", "swc", true),
+            ("sw", "swp", false),
+            ("swp", "swpnp", false),
+            ("swpw", "swp", true),
+            ("swwwww", "sAc", false),
+        ] {
+            let decision = RunPosition::of_last_decision(&history(journal)).unwrap();
+            assert_eq!(position(lease).has(&decision), has, "{journal} on {lease}");
+        }
     }
 
     #[test]

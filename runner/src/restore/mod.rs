@@ -6,6 +6,7 @@
 //! holds the runs that the notice lists. A person then continues or ends each of them.
 
 mod course;
+mod decision;
 mod hold;
 mod notice;
 mod review;

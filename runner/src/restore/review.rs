@@ -5,7 +5,9 @@ use std::panic::resume_unwind;
 
 use serde::Serialize;
 use tokio::task::JoinSet;
-use windlass_cluster::views::{ClusterVersion, MachineConfigPool, View as _};
+use windlass_cluster::views::{
+    ClusterVersion, Conditions as _, MachineConfigPool, Node, View as _,
+};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery};
 use windlass_engine::secrets::scrub;
@@ -423,7 +425,14 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
         }
         Some(_) | None => format!("at {completed}"),
     }];
-    // Not every workflow's role may list pools, and not every cluster has them.
+    // Not every workflow's role may list nodes and pools, and not every cluster has pools.
+    let nodes = cluster.list::<Node>(&Query::default()).await;
+    for node in nodes.unwrap_or_default() {
+        // A lost step may have switched it off.
+        if node.holds("Ready").is_none() {
+            parts.push(format!("node {} is not ready", node.name()));
+        }
+    }
     let pools = cluster.list::<MachineConfigPool>(&Query::default()).await;
     for pool in pools.unwrap_or_default() {
         let updated = pool.status.updated_machine_count;
@@ -445,7 +454,21 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use windlass_cluster::testing::{FakeApiServer, fixtures};
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_is_not_ready_is_named() {
+        let server = FakeApiServer::healthy();
+        let cluster = server.cluster().await;
+        let healthy = describe(&cluster).await.unwrap();
+        let mut node = Node::clone(fixtures::healthy().nodes.values().next().unwrap());
+        node.status.conditions.clear();
+        server.put(&node);
+        let expected = format!("{healthy}; node {} is not ready", node.name());
+        assert_eq!(describe(&cluster).await.unwrap(), expected);
+    }
 
     #[test]
     fn a_hold_remembers_its_verdict_and_a_stop() {

@@ -242,47 +242,11 @@ impl Runner {
         })
     }
 
-    /// Puts a person's decision on the leases, for a run whose cluster no worker holds. If a cluster
-    /// does not answer, the run's next worker does it.
-    pub(crate) fn publish(&self, run: RunId) -> impl Future<Output = ()> + Send + use<> {
-        let written = self.try_to_publish(run);
-        async move {
-            if let Err(failure) = written.await {
-                tracing::debug!(%run, %failure, "the position is not on a cluster's lease");
-            }
-        }
-    }
-
-    pub(crate) fn try_to_publish(&self, run: RunId) -> RunnerFuture<'static, ()> {
-        self.aside(move |runner| async move {
-            let history = Arc::new(runner.history(run)?);
-            let position = RunCourse::of(&history, None).position;
-            let start = history.first().and_then(OpenRun::begin);
-            let mut clusters = start.as_ref().map(witnesses_of).unwrap_or_default();
-            if !position.is_decision() || clusters.is_empty() {
-                return Ok(());
-            }
-            clusters.retain(|id| runner.known_context(id).is_some());
-            if clusters.is_empty() {
-                return Err(unanswered(&"the journal knows no context for the cluster"));
-            }
-            let write = move |cluster: Arc<Cluster>| {
-                let history = history.clone();
-                async move {
-                    let choose = |found: Option<&str>| {
-                        RunPosition::to_publish(&history, found).map(|it| it.text())
-                    };
-                    let written = lease::write_position(&cluster, run, &choose).await;
-                    let has_lease = written.map_err(|error| unanswered(&error))?;
-                    has_lease.then_some(()).ok_or_else(no_lease)
-                }
-            };
-            runner.on_each(clusters, write).await.into_iter().collect()
-        })
-    }
-
     /// Calls all these clusters at once.
-    async fn on_each<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+    pub(super) async fn on_each<
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    >(
         &self,
         clusters: Vec<String>,
         call: impl FnOnce(Arc<Cluster>) -> F + Clone + Send + 'static,
@@ -327,11 +291,6 @@ impl Runner {
     }
 }
 
-fn no_lease() -> Failure {
-    let message = "the cluster has no lease of windlass yet";
-    Failure::new(FailureClass::NotFound, message, "windlass resume")
-}
-
 /// The clusters whose leases have a run's position, if they have a lease.
 pub(super) fn witnesses_of(run: &OpenRun) -> Vec<String> {
     let Some(input) = fleet_input(run) else {
@@ -356,7 +315,7 @@ pub(super) async fn answered<T>(
     within(ANSWER_LIMIT, call).await
 }
 
-async fn within<T>(
+pub(super) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {

@@ -1,0 +1,146 @@
+//! Brings a person's decision onto the leases, where it outlasts a restore of the journal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use windlass_cluster::{Cluster, lease};
+use windlass_engine::{OpenRun, RunId};
+use windlass_workflows::FLEET;
+
+use super::course::{RunCourse, RunPosition};
+use super::witness::{read_positions, unanswered, within, witnesses_of};
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, FailureClass};
+use crate::request::{Delivery, SentRequest};
+use crate::runner::{Runner, RunnerFuture};
+
+/// A worker that was just leaving the cluster has to release the lease and take it again.
+const WORKER_LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Runner {
+    /// Returns when the leases have the decisions among these requests, or warns that they have not.
+    pub async fn confirm_decisions(&self, requests: &[SentRequest]) {
+        let mut confirming = JoinSet::new();
+        for &sent in requests.iter().filter(|sent| sent.is_decision) {
+            let runner = self.clone();
+            confirming.spawn(async move { runner.confirm(sent.run, sent.delivery).await });
+        }
+        confirming.join_all().await;
+    }
+
+    async fn confirm(&self, run: RunId, delivery: Delivery) {
+        // A worker that waits for the cluster does not write to its lease either.
+        let is_driven = delivery == Delivery::Worker && !self.undriven().await.contains_key(&run);
+        let (outcome, state) = if is_driven {
+            match self.await_publication(run).await {
+                // To steer a server's runs, a person needs no kubeconfig for its clusters.
+                Err(failure) if failure.kind == FailureClass::Usage => return,
+                outcome => (outcome, "only this journal is known to have"),
+            }
+        } else {
+            (self.try_to_publish(run).await, "only this journal has")
+        };
+        if let Err(Failure { message, .. }) = outcome {
+            self.report(RunnerEvent::JournalWarning(&format!(
+                "{state} the decision, until a worker reaches the cluster: {message}. If the \
+                 journal is lost or restored before that, repeat the command"
+            )));
+        }
+    }
+
+    /// While a worker drives a run, only that worker may write its position.
+    fn await_publication(&self, run: RunId) -> RunnerFuture<'static, ()> {
+        self.aside(move |runner| async move {
+            let history = runner.history(run)?;
+            let start = history.first().and_then(OpenRun::begin);
+            let Some((start, decision)) = start.zip(RunPosition::of_last_decision(&history)) else {
+                return Ok(());
+            };
+            let has_ended = history.last().is_some_and(|last| last.event.ends_run());
+            if start.workflow != FLEET
+                && !has_ended
+                && let Some(id) = runner.known_witnesses(&start)?.pop()
+                && within(WORKER_LIMIT, runner.await_worker(&start, &id, decision)).await?
+            {
+                return Ok(());
+            }
+            runner.try_to_publish(run).await
+        })
+    }
+
+    /// False if the worker has left the run, or waits for its cluster, and the lease lacks it.
+    async fn await_worker(
+        &self,
+        run: &OpenRun,
+        cluster: &str,
+        decision: RunPosition,
+    ) -> Result<bool, Failure> {
+        let cluster = self.reach_witness(cluster).await?;
+        loop {
+            let positions = read_positions(&cluster).await?;
+            if positions.get(&run.run).is_some_and(|it| it.has(&decision)) {
+                return Ok(true);
+            }
+            if self.driver_of(run).await.is_none() || self.undriven().await.contains_key(&run.run) {
+                return Ok(false);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Puts a person's decision on the leases, for a run whose cluster no worker holds. If a cluster
+    /// does not answer, the run's next worker does it.
+    pub(crate) fn publish(&self, run: RunId) -> impl Future<Output = ()> + Send + use<> {
+        let written = self.try_to_publish(run);
+        async move {
+            if let Err(failure) = written.await {
+                tracing::debug!(%run, %failure, "the position is not on a cluster's lease");
+            }
+        }
+    }
+
+    fn try_to_publish(&self, run: RunId) -> RunnerFuture<'static, ()> {
+        self.aside(move |runner| async move {
+            let history = Arc::new(runner.history(run)?);
+            let Some(start) = history.first().and_then(OpenRun::begin) else {
+                return Ok(());
+            };
+            if !RunCourse::of(&history, None).position.is_stop() {
+                return Ok(());
+            }
+            let clusters = runner.known_witnesses(&start)?;
+            let write = move |cluster: Arc<Cluster>| {
+                let history = history.clone();
+                async move {
+                    let choose = |found: Option<&str>| {
+                        RunPosition::to_publish(&history, found).map(|it| it.text())
+                    };
+                    let written = lease::write_position(&cluster, run, &choose).await;
+                    written.map_err(|error| unanswered(&error))
+                }
+            };
+            let answers = runner.on_each(clusters, write).await;
+            let has_lease: Vec<bool> = answers.into_iter().collect::<Result<_, _>>()?;
+            // The later clusters of a fleet get their leases only when their turn comes.
+            if has_lease.is_empty() || has_lease.contains(&true) {
+                return Ok(());
+            }
+            let message = "the cluster has no lease of windlass yet";
+            Err(Failure::not_found(message, "windlass resume"))
+        })
+    }
+
+    /// Empty for a run without a cluster.
+    fn known_witnesses(&self, run: &OpenRun) -> Result<Vec<String>, Failure> {
+        let mut clusters = witnesses_of(run);
+        let has_cluster = !clusters.is_empty();
+        clusters.retain(|id| self.known_context(id).is_some());
+        if has_cluster && clusters.is_empty() {
+            let message = "the journal knows no context for the cluster";
+            return Err(Failure::usage(message, "windlass resume --context NAME"));
+        }
+        Ok(clusters)
+    }
+}

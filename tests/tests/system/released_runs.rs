@@ -1,23 +1,32 @@
-//! A run started by the oldest recorded build and killed midway completes under the current code.
+//! A run of each release, killed midway, completes under the current code and gets its checks.
 //!
 //! The cluster's audit log is stored with the run's log. A simulated cluster is determined by its
 //! seed, start and timed writes, so the test rebuilds it and resumes the run there.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
 use serde_json::Value;
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
 use windlass_engine::{Event, Record};
 use windlass_sim::audit::AuditRecord;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::readers::corpus;
 use windlass_tests::{TestCluster, on_paused_time};
 
-use crate::allowed::{undone, unpause_workers};
+use crate::allowed::{rebooted_workers, undone, unpause_workers};
+
+/// By 6bd54ee, 635ee643 and 01dec960. Each has all its gates approved in advance.
+const RUNS: [&str; 3] = [
+    "eus-update-r1-half-way",
+    "eus-update-r2-635ee643-half-way",
+    "eus-update-r2-01dec960-half-way",
+];
 
 /// The cluster's start parameters.
 #[derive(Deserialize)]
@@ -26,18 +35,14 @@ struct InitialState {
     seed: u64,
 }
 
-fn kept() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("histories/eus-update-r1-half-way")
-}
-
-fn began() -> InitialState {
-    let text = std::fs::read_to_string(kept().join("cluster.json")).expect("it is kept");
+fn began(name: &str) -> InitialState {
+    let text = std::fs::read_to_string(corpus(name).join("cluster.json")).expect("it is kept");
     serde_json::from_str(&text).expect("it says how the cluster began")
 }
 
 /// The old worker's cluster writes, excluding queries.
-fn writes() -> Vec<AuditRecord> {
-    let text = std::fs::read_to_string(kept().join("audit.jsonl")).expect("it is kept");
+fn writes(name: &str) -> Vec<AuditRecord> {
+    let text = std::fs::read_to_string(corpus(name).join("audit.jsonl")).expect("it is kept");
     let writes = text
         .lines()
         .map(|line| serde_json::from_str::<AuditRecord>(line).expect("an audit record a line"));
@@ -90,9 +95,9 @@ async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
 }
 
 /// Works on a copy, because the corpus is immutable.
-fn copy_of_log(to: &Path) {
+fn copy_of_log(name: &str, to: &Path) {
     std::fs::create_dir(to.join("log")).expect("a folder can be made");
-    for entry in std::fs::read_dir(kept().join("log")).expect("it is kept") {
+    for entry in std::fs::read_dir(corpus(name).join("log")).expect("it is kept") {
         let from = entry.expect("it can be listed").path();
         let name = from.file_name().expect("a file has a name");
         std::fs::copy(&from, to.join("log").join(name)).expect("it can be copied");
@@ -110,26 +115,35 @@ fn history(dir: &Path) -> Vec<Record> {
 /// Delay before a killed worker restarts.
 const WHILE: Duration = Duration::from_secs(60);
 
-/// Rebuilds the cluster as it was when the worker died, and resumes the run beside `act`.
+/// Rebuilds the cluster as it was when the worker died, and resumes the run beside `act`. The
+/// worker gets the request `first` as it starts.
 async fn resumed(
+    name: &str,
+    first: Option<Action>,
     act: impl AsyncFnOnce(&TestCluster),
 ) -> (TestCluster, ClusterBaseline, Vec<Record>) {
-    let InitialState { at, seed } = began();
+    let InitialState { at, seed } = began(name);
     let shape = ClusterShape {
         seed,
         ..ClusterShape::default()
     };
     let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
     let before = ClusterBaseline::of(&cluster.sim);
-    write_again(&cluster, writes()).await;
+    write_again(&cluster, writes(name)).await;
     let dir = tempfile::tempdir().expect("a temporary folder");
-    copy_of_log(dir.path());
+    copy_of_log(name, dir.path());
     let left = history(dir.path());
     let last = left.last().expect("it has events").at.to_datetime();
     cluster.sim.clock().sleep_until(last + WHILE).await;
     let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default());
     let journal: Box<dyn Journal> = Box::new(journal.expect("it opens"));
-    let (driven, ()) = tokio::join!(cluster.drive(journal, None, None), act(&cluster));
+    let first = first.map(|what| Request {
+        run: left[0].run,
+        by: "ana".to_owned(),
+        reason: None,
+        what,
+    });
+    let (driven, ()) = tokio::join!(cluster.drive(journal, first, None), act(&cluster));
     driven.expect("the worker runs");
     let whole = history(dir.path());
     assert!(
@@ -140,52 +154,79 @@ async fn resumed(
 }
 
 #[test]
-fn run_from_the_oldest_build_keeps_its_pools_paused() {
-    on_paused_time(async {
-        let (cluster, before, whole) = resumed(async |cluster| {
-            cluster.sim.clock().sleep(WHILE).await;
-            unpause_workers(&cluster.sim).await;
-        })
-        .await;
-        assert_eq!(undone(&whole).len(), 1);
-        let violations = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
-        assert!(violations.is_empty(), "{violations:?}");
-    });
+fn a_run_of_each_release_keeps_its_pools_paused() {
+    for name in RUNS {
+        on_paused_time(async {
+            let (cluster, before, whole) = resumed(name, None, async |cluster| {
+                cluster.sim.clock().sleep(WHILE).await;
+                unpause_workers(&cluster.sim).await;
+            })
+            .await;
+            assert_eq!(undone(&whole).len(), 1);
+            let violations = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
+            assert!(violations.is_empty(), "{name}: {violations:?}");
+        });
+    }
 }
 
 /// Catches: the audit log lacks the second update request, or has it twice.
 #[test]
-fn run_from_the_oldest_build_completes() {
-    on_paused_time(async {
-        let (cluster, before, whole) = resumed(async |_| {}).await;
-        let end = whole.last().map(|record| &record.event);
-        assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
-        let violations = [
-            before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
-            before.check_reverted(&cluster.sim),
-        ]
-        .concat();
-        assert!(violations.is_empty(), "{violations:?}");
-        let effects = cluster.effects();
-        assert_eq!(
-            effects.iter().collect::<BTreeSet<_>>().len(),
-            effects.len(),
-            "each effect once: {effects:#?}"
-        );
-    });
+fn a_run_of_each_release_completes() {
+    for name in RUNS {
+        on_paused_time(async {
+            let (cluster, before, whole) = resumed(name, None, async |_| {}).await;
+            let end = whole.last().map(|record| &record.event);
+            assert!(
+                matches!(end, Some(Event::RunCompleted { .. })),
+                "{name}: {end:?}"
+            );
+            let violations = [
+                before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
+                before.check_reverted(&cluster.sim),
+            ]
+            .concat();
+            assert!(violations.is_empty(), "{name}: {violations:?}");
+            let mut effects = cluster.effects();
+            // Each hop and each round pauses and unpauses again.
+            effects.retain(|effect| name == RUNS[0] || !effect.contains("paused"));
+            assert_eq!(
+                effects.iter().collect::<BTreeSet<_>>().len(),
+                effects.len(),
+                "each effect once: {effects:#?}"
+            );
+        });
+    }
 }
 
 /// The stored audit log matches the stored journal: the run was not killed before its second hop.
 #[test]
-fn it_was_killed_half_way() {
-    let asked = writes()
-        .iter()
-        .filter(|write| write.body.to_string().contains("desiredUpdate"))
-        .count();
-    assert!((1..=2).contains(&asked), "{asked} updates were asked for");
-    assert!(
-        history(&kept())
+fn each_was_killed_half_way() {
+    for name in RUNS {
+        let asked = writes(name)
             .iter()
-            .all(|record| !record.event.ends_run())
-    );
+            .filter(|write| write.body.to_string().contains("desiredUpdate"))
+            .count();
+        assert!((1..=2).contains(&asked), "{asked} updates were asked for");
+        assert!(
+            history(&corpus(name))
+                .iter()
+                .all(|record| !record.event.ends_run())
+        );
+    }
+}
+
+#[test]
+fn a_run_of_each_release_reboots_no_worker_after_a_cancel() {
+    for name in RUNS {
+        on_paused_time(async {
+            let (cluster, _, whole) = resumed(name, Some(Action::Cancel), async |_| {}).await;
+            let end = whole.last().map(|record| &record.event);
+            assert!(
+                matches!(end, Some(Event::RunCancelled { .. })),
+                "{name}: {end:?}"
+            );
+            cluster.sim.clock().sleep(24 * 60 * WHILE).await;
+            assert_eq!(rebooted_workers(&cluster.sim), [""; 0], "{name}");
+        });
+    }
 }

@@ -266,6 +266,14 @@ impl<'a> Decisions<'a> {
         })
     }
 
+    /// Whether a request was out of any worker's reach when the cluster accepted it.
+    pub(crate) fn was_unattended(&self, accepted: DateTime<Utc>) -> bool {
+        self.facts().any(|(since, fact)| {
+            matches!(fact, Fact::RequestUnattended { until }
+                if (since.at..=*until).contains(&accepted))
+        })
+    }
+
     /// Whether the run reports that another actor undid the change that would have prevented the
     /// disruption. An earlier report does not count, since the run must have restored the change.
     pub(crate) fn reports_cause_of(&self, disruption: &Disruption) -> bool {

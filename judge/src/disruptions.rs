@@ -98,8 +98,8 @@ impl Judge<'_, '_> {
             Cover::Nothing => Err("is not part of the run".to_owned()),
             Cover::Start => self.begins(disruption, None, &disruption.to_string()),
             Cover::Request(version) => {
-                self.stands_behind(version, disruption.at)?;
-                self.begins(disruption, None, &disruption.to_string())
+                let ruling = self.of_request(disruption, version);
+                ruling.or_else(|why| self.late_acceptance(disruption, version).ok_or(why))
             }
             Cover::Hop => {
                 let hop = earlier.iter().rposition(is_own_update);
@@ -110,6 +110,23 @@ impl Judge<'_, '_> {
             Cover::Playbook(gates) => self.of_playbook(disruption, earlier, &gates),
             Cover::Gates(gates) => self.behind_gate(disruption, earlier, &gates),
         }
+    }
+
+    fn of_request(&mut self, disruption: &Disruption, version: &str) -> Ruling {
+        self.stands_behind(version, disruption.at)?;
+        self.begins(disruption, None, &disruption.to_string())
+    }
+
+    /// The excuse for an update that would have been allowed at the time of its request.
+    fn late_acceptance(&mut self, disruption: &Disruption, version: &str) -> Option<Pass> {
+        let requested = self.causes.write(disruption, self.run.began.at)?;
+        let at_once = Disruption {
+            at: requested.at,
+            ..disruption.clone()
+        };
+        let is_excused =
+            self.run.was_unattended(disruption.at) && self.of_request(&at_once, version).is_ok();
+        is_excused.then_some(Pass::Excused(Excuse::LateAcceptance))
     }
 
     /// Why a violation is not held against the run.

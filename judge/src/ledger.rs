@@ -128,6 +128,8 @@ pub enum Fact {
     WorkerStarted,
     /// Until then no worker runs, or none can reach the cluster.
     Outage { until: DateTime<Utc> },
+    /// Until then an update is requested and not accepted, and no worker can withdraw it.
+    RequestUnattended { until: DateTime<Utc> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -23,6 +23,8 @@ pub enum Excuse {
     ScriptedFault,
     /// A pool was open, and no worker could close it.
     Outage,
+    /// The cluster accepted an update late, and no worker could withdraw the request.
+    LateAcceptance,
     /// The run reported that a change which it relies on was gone.
     Reported,
     /// OLM or an operator did it, by a policy that the cluster already had.
@@ -40,6 +42,7 @@ impl fmt::Display for Excuse {
         f.write_str(match self {
             Self::ScriptedFault => "a scripted fault caused it",
             Self::Outage => "its pool was open during an outage",
+            Self::LateAcceptance => "no worker could withdraw its request",
             Self::Reported => "the run reported that its pause was gone",
             Self::Automatic => "the cluster does that by itself",
             Self::Earlier => "its rollout began before the run",

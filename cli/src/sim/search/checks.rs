@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use chrono::TimeDelta;
+use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
-use windlass_engine::{OpenRun, RunEnd};
+use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
 use windlass_judge::{Excuse, may_begin, watch_and_judge};
 use windlass_sim::check::{paused_checks, pools_updated};
 use windlass_sim::store::resources::{CONFIGMAPS, MACHINECONFIGPOOLS};
@@ -136,7 +136,10 @@ impl Play {
             .iter()
             .filter(|it| it.cluster == run.cluster)
             .count();
+        // A write without a recorded outcome may or may not have taken effect.
+        self.look_at(self.desk);
         if runs == 1
+            && !self.open_run(index).is_some_and(is_writing)
             && let Some(text) = self.difference(index, &status["held"])
         {
             self.find(FindingKind::StatusUntrue, text);
@@ -156,10 +159,11 @@ impl Play {
         self.check_leftovers().await;
         self.check_completed();
         let for_good = self.now() + TimeDelta::days(2);
-        self.end_outage(for_good);
-        self.clusters
-            .iter_mut()
-            .for_each(|it| it.note_excused(for_good));
+        for cluster in &mut self.clusters {
+            cluster.end_outage(for_good);
+            cluster.attend_request(for_good);
+            cluster.note_excused(for_good);
+        }
         let verdicts = self
             .clusters
             .iter()
@@ -169,11 +173,13 @@ impl Play {
             .into_iter()
             .enumerate()
         {
-            if verdict.excused.iter().any(|it| it.excuse == Excuse::Outage) {
-                self.clusters[index]
-                    .exposure
-                    .faults
-                    .insert(KnownFault::WorkerLostInRound);
+            for (excuse, fault) in [
+                (Excuse::Outage, KnownFault::WorkerLostInRound),
+                (Excuse::LateAcceptance, KnownFault::RequestUnattended),
+            ] {
+                if verdict.excused.iter().any(|it| it.excuse == excuse) {
+                    self.clusters[index].exposure.faults.insert(fault);
+                }
             }
             for text in verdict.violations {
                 self.find(
@@ -255,6 +261,11 @@ impl Play {
     }
 }
 
+fn is_writing(run: &OpenRun) -> bool {
+    let mut open = run.open.values();
+    open.any(|it| matches!(it, OpenCommand::Activity(step) if step.class != Effect::Observe))
+}
+
 /// `None` for the changes that are not compared.
 fn subject_of(key: &str) -> Option<String> {
     match key.split('/').collect::<Vec<_>>()[..] {
@@ -268,6 +279,12 @@ fn subject_of(key: &str) -> Option<String> {
 fn is_out_of_balancer(sim: &Sim) -> bool {
     let map = sim.store().get(&CONFIGMAPS, Some("default"), BALANCER);
     map.is_some_and(|map| map["data"]["member"] == "out")
+}
+
+pub(super) fn balancer_moves(sim: &Sim) -> Vec<DateTime<Utc>> {
+    let mut writes = sim.audit().records();
+    writes.retain(|write| write.code < 300 && write.body["data"]["member"].is_string());
+    writes.iter().map(|write| write.at).collect()
 }
 
 fn hook_after_stop(cluster: &PlayedCluster) -> Option<String> {

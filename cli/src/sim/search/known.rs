@@ -1,7 +1,7 @@
 //! The known faults. A pause is only a field, which a worker guards while it drives the run; see
 //! the limits of the rule in docs/gates.md. The story tells the judge when one of these applies, and
-//! the judge then excuses the reboots of that pool, and nothing else. While the guard of
-//! `--enforce-pause` stands, no neighbour's reboot is excused.
+//! the judge then excuses the reboots of that pool, that request or that virtual machine, and
+//! nothing else. While the guard of `--enforce-pause` stands, no neighbour's reboot is excused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use windlass_engine::OpenRun;
 use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
+use windlass_sim::vsphere::Vcenter;
 
 use super::neighbours::paused_pools;
 use super::play::{Play, PlayedCluster};
@@ -28,6 +29,11 @@ pub(super) enum KnownFault {
     QuickReconciler,
     /// A pool was created after the run had listed the pools for a hop.
     PoolCreatedInHop,
+    /// The cluster accepted an update late, while its run was paused, or had no worker that knew
+    /// the time.
+    RequestUnattended,
+    /// The journal has lost the step that switched a virtual machine off.
+    VmForgotten,
 }
 
 /// The node controller acts five seconds after a change of its pool.
@@ -35,6 +41,9 @@ const QUICK: TimeDelta = TimeDelta::seconds(5);
 
 /// How long a new worker may take to close a pool.
 const TAKEOVER: TimeDelta = TimeDelta::seconds(30);
+
+/// How long a new worker may take to withdraw a request: it gives the cluster 15 minutes.
+const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
 
 /// What leaves a cluster's pools unguarded.
 #[derive(Default)]
@@ -48,6 +57,14 @@ pub(super) struct Exposure {
     excused: BTreeMap<String, DateTime<Utc>>,
     /// Whether the worker found the run paused or parked.
     is_unwatched: bool,
+    /// Whether the journal has lost history, and no worker has taken the cluster since. A process
+    /// that only finds out about a restore guards nothing.
+    pub(super) is_forgotten: bool,
+    /// Whether its latest run may have lost steps with a journal.
+    pub(super) has_lost_steps: bool,
+    pub(super) forgotten_vms: Vec<String>,
+    /// Since when a request for an update has had no worker to withdraw it.
+    request_left_at: Option<Moment>,
     api_away_until: Option<DateTime<Utc>>,
 }
 
@@ -71,6 +88,36 @@ fn is_guarded(sim: &Sim) -> bool {
 }
 
 impl PlayedCluster {
+    pub(super) fn end_outage(&mut self, until: DateTime<Utc>) {
+        if let Some(since) = self.exposure.lost_at.take() {
+            self.ledger.see(since, Fact::Outage { until });
+        }
+    }
+
+    pub(super) fn attend_request(&mut self, until: DateTime<Utc>) {
+        if let Some(since) = self.exposure.request_left_at.take() {
+            self.ledger.see(since, Fact::RequestUnattended { until });
+        }
+    }
+
+    /// A worker drives one of its runs.
+    pub(super) fn note_driven(&mut self) {
+        if std::mem::take(&mut self.exposure.is_forgotten) {
+            self.end_outage(self.sim.clock().now() + TAKEOVER);
+        }
+    }
+
+    /// A run is over. If it has lost history, it can't list what its lost steps have left.
+    pub(super) fn note_forgotten_vms(&mut self) {
+        if !std::mem::take(&mut self.exposure.has_lost_steps) {
+            return;
+        }
+        for left in self.sim.vsphere().into_iter().flat_map(Vcenter::leftovers) {
+            self.exposure.forgotten_vms.extend(left.names);
+            self.exposure.faults.insert(KnownFault::VmForgotten);
+        }
+    }
+
     /// Tells the judge which pools have been open and unguarded until then.
     pub(super) fn note_excused(&mut self, until: DateTime<Utc>) {
         for (pool, since) in &self.exposure.excused {
@@ -90,6 +137,7 @@ impl Play {
             self.at_work_since = None;
         }
         for index in 0..self.clusters.len() {
+            self.watch_request(index, is_at_work);
             let is_suspended = self.open_run(index).map(OpenRun::is_suspended);
             let is_left = self.setting.is_fleet()
                 && !self.setting.is_served
@@ -112,13 +160,31 @@ impl Play {
             exposure.excused.retain(|pool, _| !paused.contains(pool));
             exposure.is_unwatched &= is_suspended == Some(true);
             cluster.paused_pools = paused;
-            if !is_at_work || is_suspended.is_none() || exposure.is_api_away(now) {
+            let is_out_of_reach = exposure.is_forgotten || exposure.is_api_away(now);
+            if !is_at_work || is_suspended.is_none() || is_out_of_reach {
                 self.excuse_unpaused(index, KnownFault::UnpausedWithoutWorker);
             } else if exposure.is_unwatched {
                 self.excuse_unpaused(index, KnownFault::UnpausedAfterRestart);
             } else if is_left {
                 self.excuse_unpaused(index, KnownFault::UnpausedBesideBusyFleet);
             }
+        }
+    }
+
+    /// A run that has ended, or that waits at a gate, has had its chance to withdraw the request.
+    fn watch_request(&mut self, index: usize, is_at_work: bool) {
+        let now = self.now();
+        let exposure = &self.clusters[index].exposure;
+        let is_on_time = self.machines[self.desk].state().skew.is_zero();
+        let can_act = is_at_work && is_on_time && !exposure.is_api_away(now);
+        let is_left = |run: &OpenRun| run.is_suspended() || !(can_act || run.needs_input());
+        let is_left = exposure.is_forgotten || self.open_run(index).is_some_and(is_left);
+        let cluster = &mut self.clusters[index];
+        if !is_left {
+            cluster.attend_request(now + WITHDRAWAL);
+        } else if self.setting.is_update() && is_in_hop(&cluster.sim) {
+            let now = Moment::from(&*cluster.sim);
+            cluster.exposure.request_left_at.get_or_insert(now);
         }
     }
 
@@ -156,9 +222,11 @@ impl Play {
         let until = until + TimeDelta::minutes(5);
         cluster.exposure.api_away_until = Some(until);
         cluster.ledger.see(&*cluster.sim, Fact::Outage { until });
+        self.watch_pools();
     }
 
     pub(super) fn note_lost_worker(&mut self) {
+        self.look_at(self.desk);
         for cluster in &mut self.clusters {
             let now = Moment::from(&*cluster.sim);
             cluster.exposure.lost_at.get_or_insert(now);
@@ -182,13 +250,9 @@ impl Play {
         if self.has_worker(self.desk) && self.machines[self.desk].state().skew.is_zero() {
             self.at_work_since = Some(self.now());
         }
-        self.end_outage(until);
-    }
-
-    pub(super) fn end_outage(&mut self, until: DateTime<Utc>) {
         for cluster in &mut self.clusters {
-            if let Some(since) = cluster.exposure.lost_at.take() {
-                cluster.ledger.see(since, Fact::Outage { until });
+            if !cluster.exposure.is_forgotten {
+                cluster.end_outage(until);
             }
         }
     }

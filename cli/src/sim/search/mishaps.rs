@@ -38,7 +38,7 @@ impl Play {
                 self.write(&format!("{name}$ rm -r journal"));
                 remove(&desk.journal());
                 self.runs.clear();
-                self.note_lost_history();
+                self.note_lost_journal();
                 self.adopt().await;
                 self.repeat_lost_decisions().await;
             }
@@ -50,7 +50,7 @@ impl Play {
                 self.kill().await;
                 self.write(&format!("{name}$ rm -r journal; cp -r backup journal"));
                 desk.restore_journal();
-                self.note_lost_history();
+                self.note_lost_journal();
                 self.look_at(self.desk);
                 self.repeat_lost_decisions().await;
             }
@@ -103,6 +103,7 @@ impl Play {
     }
 
     fn lose_replica(&mut self) {
+        self.has_lost_replica = true;
         if self.setting.replica != Replica::InCluster {
             self.write("rm -r share");
             return remove(&self.scratch.join("share"));

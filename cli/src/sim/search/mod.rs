@@ -24,6 +24,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use chrono::{DateTime, Utc};
 use clap::Subcommand as _;
 use windlass_runner::report::format::PushLine as _;
 use windlass_tests::seeds;
@@ -48,6 +49,8 @@ struct Telling {
     findings: Vec<Finding>,
     known: BTreeSet<KnownFault>,
     disruptions: usize,
+    /// When the first cluster left its balancer, and when it came back, in turn.
+    balancer_moves: Vec<DateTime<Utc>>,
 }
 
 impl Telling {
@@ -92,6 +95,7 @@ impl Telling {
                     .flat_map(|it| it.exposure.faults.clone())
                     .collect(),
                 disruptions: clusters.map(|it| it.sim.disruptions().len()).sum(),
+                balancer_moves: checks::balancer_moves(&play.clusters[0].sim),
                 script: play.script,
                 findings: play.findings,
             }

@@ -6,7 +6,8 @@ use std::ops::Range;
 use chrono::TimeDelta;
 use windlass_engine::{OpenCommand, OpenRun};
 use windlass_judge::{Moment, Word};
-use windlass_sim::store::resources::LEASES;
+use windlass_runner::JournalView;
+use windlass_sim::store::resources::{LEASES, SECRETS};
 use windlass_workflows::FLEET;
 
 use super::machine::context;
@@ -27,11 +28,10 @@ impl Play {
         let run = self.open_run(cluster).cloned();
         let fleet = self.open_runs().rfind(|run| run.workflow == FLEET).cloned();
         match (verb, run, fleet) {
-            (Verb::Approve, Some(run), _) => {
-                if let Some(gate) = run.open_gates().next() {
-                    self.approve(&run, gate).await;
-                }
-            }
+            (Verb::Approve, Some(run), _) => match run.open_gates().next() {
+                Some(gate) => self.approve(&run, gate).await,
+                None => self.approve_ahead(&run, cluster).await,
+            },
             (Verb::Reject, Some(run), _) => {
                 let is_notice = |gate: &str| NOTICES.iter().any(|it| gate.starts_with(it));
                 if let Some(gate) = run.open_gates().find(|gate| !is_notice(gate))
@@ -86,15 +86,27 @@ impl Play {
             }
             (Verb::Blackout, ..) => self.add_blackout().await,
             (Verb::StartAgain, None, None) => self.start_work().await,
-            (Verb::Timer, ..) => drop(self.apply(self.desk, &[]).await),
-            // A ledger has one run at a time, and a fleet does not look for another machine's.
-            (Verb::TimerElsewhere, _, None) if !self.has_unwitnessed_word => {
+            (Verb::Timer, ..) if !self.is_timer_off => drop(self.apply(self.desk, &[]).await),
+            (Verb::TimerElsewhere, ..) if self.can_be_seen_elsewhere() => {
                 self.apply(1 - self.desk, &[]).await;
             }
             (Verb::Adopt, Some(_), _) => self.adopt().await,
             (Verb::Prune, ..) => self.prune().await,
             _ => {}
         }
+    }
+
+    /// Limits in docs/recovery.md: another machine knows only what the leases have, and sees an open
+    /// fleet only by those runs of its clusters that a replica in a cluster has.
+    fn can_be_seen_elsewhere(&self) -> bool {
+        let has_fleet = self.open_runs().any(|run| run.workflow == FLEET);
+        let has_replica = |cluster: usize| {
+            let store = self.clusters[cluster].sim.store();
+            self.open_run(cluster).is_some_and(waits_for_window)
+                && !store.list_in(&SECRETS, "windlass").is_empty()
+        };
+        let is_replicated = !self.has_lost_replica && (0..self.clusters.len()).any(has_replica);
+        !self.has_unwitnessed_word && !self.must_repeat_words && (!has_fleet || is_replicated)
     }
 
     async fn pause(&mut self, run: &OpenRun, cluster: usize) {
@@ -123,12 +135,12 @@ impl Play {
         self.note_missing_witness(cluster);
     }
 
-    /// A limit in docs/recovery.md. Without a worker, the command has to warn of it.
+    /// A limit in docs/recovery.md: a fleet's cluster has no lease before its turn. Of all other
+    /// decisions that a lease lacks, the command has to warn.
     fn note_missing_witness(&mut self, cluster: usize) {
-        let cluster = &self.clusters[cluster];
-        let lease = (cluster.sim.store()).get(&LEASES, Some("windlass"), "windlass");
-        let is_missing = lease.is_none() || cluster.exposure.is_api_away(self.now());
-        self.has_unwitnessed_word |= is_missing && self.has_worker(self.desk);
+        let store = self.clusters[cluster].sim.store();
+        let lease = store.get(&LEASES, Some("windlass"), "windlass");
+        self.has_unwitnessed_word |= lease.is_none() && self.clusters.len() > 1;
     }
 
     fn note_pause(&mut self, cluster: usize) {
@@ -168,9 +180,24 @@ impl Play {
         }
     }
 
+    async fn approve_ahead(&mut self, run: &OpenRun, cluster: usize) {
+        let journal = JournalView::open(&self.machines[self.desk].journal()).unwrap();
+        let plan = journal.plan_of(run.run);
+        drop(journal);
+        let Some(gate) = plan.and_then(|plan| plan.gates().pop()) else {
+            return;
+        };
+        let typed = Moment::from(&*self.clusters[cluster].sim);
+        if self.steer("approve", run, &[&gate, "--ahead"]).await {
+            let cluster = &mut self.clusters[cluster];
+            cluster.approved_ahead.push(gate.clone());
+            cluster.ledger.say(typed, PERSON, Word::Approve(gate));
+        }
+    }
+
     /// Only if the person has learned that one may be lost.
     pub(super) async fn repeat_lost_decisions(&mut self) {
-        if !std::mem::take(&mut self.has_unwitnessed_word) {
+        if !std::mem::take(&mut self.must_repeat_words) {
             return;
         }
         self.repeat_blackouts().await;
@@ -183,6 +210,7 @@ impl Play {
                     self.clusters[cluster].wish = Wish::Go;
                 }
                 Wish::Pause => self.say(Verb::Pause, cluster).await,
+                Wish::Stop if self.open_runs().next().is_none() => self.is_timer_off = true,
                 Wish::Stop if self.setting.is_fleet() => self.say(Verb::SkipCluster, cluster).await,
                 Wish::Stop => self.say(Verb::Cancel, cluster).await,
             }
@@ -337,10 +365,9 @@ impl Play {
             self.clusters[*cluster].wish = Wish::Go;
         }
         // Without a worker, the command first drives the old run to its end.
-        let is_accepted = self
-            .apply_as_planned(TimeDelta::minutes(1))
-            .await
-            .is_accepted;
+        let reply = self.apply_as_planned(TimeDelta::minutes(1)).await;
+        // The command also fails if it can't stop work that is under way.
+        let is_accepted = reply.is_accepted || reply.error.contains("the new calendar is recorded");
         for cluster in paused {
             if self
                 .open_run(cluster)

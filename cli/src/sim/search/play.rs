@@ -52,8 +52,13 @@ pub(super) struct Play {
     pub(super) trouble_until: DateTime<Utc>,
     /// Whether a run went on from another journal than the one that it had written.
     pub(super) has_lost_history: bool,
+    pub(super) has_lost_replica: bool,
     /// Whether the person knows of a decision that only one journal has.
     pub(super) has_unwitnessed_word: bool,
+    /// Whether the person has learned that a decision may be lost, and has yet to repeat it.
+    pub(super) must_repeat_words: bool,
+    /// Whether the person has stopped the pipeline, for want of a run to repeat a lost stop to.
+    pub(super) is_timer_off: bool,
     /// The openings of gates that the ledgers have.
     heard_gates: BTreeSet<(RunId, u64, Timestamp)>,
     /// The number of events when the person last started a worker, and how often that was in vain.
@@ -84,6 +89,8 @@ pub(super) struct PlayedCluster {
     pub(super) wish: Wish,
     /// Whether the gates of that run's plan are approved, and not yet in the ledger.
     approves_plan: bool,
+    /// The gates of that run that were approved with `--ahead`.
+    pub(super) approved_ahead: Vec<String>,
     /// Whether a neighbour has changed what a run may hold.
     pub(super) is_meddled_with: bool,
     /// Whether a step was allowed outside the windows.
@@ -104,6 +111,8 @@ pub(super) struct Reply {
     /// It ended without an error, or has become a worker.
     pub(super) is_accepted: bool,
     pub(super) stdout: String,
+    /// Empty without one.
+    pub(super) error: String,
 }
 
 impl Reply {
@@ -135,6 +144,7 @@ impl Play {
             run: None,
             wish: Wish::Go,
             approves_plan: false,
+            approved_ahead: Vec::new(),
             is_meddled_with: false,
             is_overridden: false,
             paused_pools: BTreeSet::new(),
@@ -159,7 +169,10 @@ impl Play {
             reconcilers: Vec::new(),
             trouble_until: epoch(),
             has_lost_history: false,
+            has_lost_replica: false,
             has_unwitnessed_word: false,
+            must_repeat_words: false,
+            is_timer_off: false,
             heard_gates: BTreeSet::new(),
             last_resume: (0, 0),
             at_work_since: None,
@@ -258,10 +271,15 @@ impl Play {
         let mut reply = Reply {
             is_accepted: false,
             stdout: String::new(),
+            error: String::new(),
         };
         for process in started {
             let mut state = process.state();
             reply.is_accepted |= state.worker.is_some() || matches!(state.outcome, Some(Ok(_)));
+            if let Some(Err(failure)) = &state.outcome {
+                reply.error.push_str(&failure.message);
+            }
+            self.heed(&state.stderr);
             reply.stdout = std::mem::take(&mut state.stdout);
         }
         reply
@@ -351,9 +369,7 @@ impl Play {
             News::Exited(process) => {
                 let mut state = process.state();
                 let mut lines = std::mem::take(&mut state.stderr);
-                let says = |words: &str| lines.iter().any(|it| it.contains(words));
-                self.has_unwitnessed_word |= says("only this journal has the decision")
-                    || says("the mirror lacks what the cluster's lease knows");
+                self.heed(&lines);
                 lines.retain(|_| self.is_verbose);
                 if let Some(Err(failure)) = &state.outcome {
                     lines.push(format!(
@@ -369,12 +385,31 @@ impl Play {
         }
     }
 
+    /// The person reads the warnings of a command.
+    fn heed(&mut self, lines: &[String]) {
+        let says = |words: &str| lines.iter().any(|it| it.contains(words));
+        self.has_unwitnessed_word |= says("the decision, until a worker reaches");
+        self.must_repeat_words |= says("the mirror lacks what the cluster's lease knows");
+    }
+
     fn read(&mut self, machine: usize, record: &Record) -> bool {
         if self.is_verbose {
             let text: String = format!("{:?}", record.event).chars().take(260).collect();
             self.write(&format!("    # {:#} {text}", record.run));
         }
         self.note_gate(machine, record);
+        let is_driven = matches!(
+            record.event,
+            Event::RunResumed { .. } | Event::ActivityScheduled { .. }
+        );
+        let is_awaited = self.clusters.iter().any(|it| it.exposure.is_forgotten);
+        if is_driven && is_awaited && machine == self.desk {
+            self.look_at(machine);
+            let mut clusters = self.clusters.iter_mut();
+            if let Some(cluster) = clusters.find(|it| it.run == Some(record.run)) {
+                cluster.note_driven();
+            }
+        }
         if let Event::SignalAwaited { signal, .. } = &record.event {
             return signal == windlass_workflows::WINDOW_SIGNAL;
         }
@@ -459,6 +494,8 @@ impl Play {
             if is_new {
                 cluster.run = Some(run.run);
                 cluster.approves_plan = false;
+                cluster.approved_ahead.clear();
+                cluster.note_forgotten_vms();
             }
             if is_new && cluster.wish == Wish::Go {
                 cluster.note_excused(cluster.sim.clock().now());
@@ -466,7 +503,9 @@ impl Play {
                 cluster.approves_plan = self.setting.approves_all;
             }
             if ends && cluster.run == Some(run.run) {
-                let left = run.held.keys().cloned().collect();
+                let mut left: Vec<String> = run.held.keys().cloned().collect();
+                cluster.note_forgotten_vms();
+                left.extend(cluster.exposure.forgotten_vms.clone());
                 cluster.ledger.see(&*cluster.sim, Fact::Ended { left });
             }
             if ends {
@@ -486,6 +525,9 @@ impl Play {
         self.move_desk(machine);
         self.look_at(machine);
         self.note_unheard_gates();
+        self.clusters
+            .iter_mut()
+            .for_each(PlayedCluster::note_driven);
         self.note_new_worker();
     }
 
@@ -495,11 +537,24 @@ impl Play {
         self.at_work_since = None;
     }
 
-    /// The approval of the plan also answers a gate that opens again because its opening was lost.
+    /// An approval in advance also answers a gate that opens again because its opening was lost.
     pub(super) fn note_lost_history(&mut self) {
         self.has_lost_history = true;
+        self.must_repeat_words |= self.has_unwitnessed_word;
         for cluster in self.clusters.iter_mut().filter(|it| it.run.is_some()) {
             cluster.approves_plan = self.setting.approves_all;
+            cluster.exposure.has_lost_steps = true;
+            for gate in cluster.approved_ahead.clone() {
+                cluster.say(Word::Approve(gate));
+            }
+        }
+    }
+
+    /// The desk's journal is gone, or is back from a backup.
+    pub(super) fn note_lost_journal(&mut self) {
+        self.note_lost_history();
+        for cluster in &mut self.clusters {
+            cluster.exposure.is_forgotten = true;
         }
     }
 }

@@ -1,8 +1,36 @@
 //! Stories that the search has found, written out so that a change of its draws does not lose them.
 
+use chrono::{DateTime, Utc};
+
 use super::Telling;
+use super::known::KnownFault;
 use super::setting::{Hook, Launch, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows};
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
+
+const AT_ONCE: Cue = Cue::Unattended { seconds: 0 };
+
+/// Tells a story, which must have no finding.
+#[track_caller]
+fn tell(setting: Setting, events: &[(Cue, Deed)]) -> Telling {
+    let telling = Telling::of(&Story {
+        seed: 1,
+        setting,
+        events: events.to_vec(),
+    });
+    if super::setting_of("WINDLASS_SEARCH_LOG").is_some() {
+        println!("{}", telling.script.join("\n"));
+    }
+    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    telling
+}
+
+impl Telling {
+    #[track_caller]
+    fn assert_says(&self, words: &str) {
+        let says = self.script.iter().any(|line| line.contains(words));
+        assert!(says, "no {words:?} in {:#?}", self.script);
+    }
+}
 
 /// `cluster-update` under `serve`, in windows, with all gates approved.
 fn served_update() -> Setting {
@@ -26,26 +54,22 @@ fn served_update() -> Setting {
 
 #[test]
 fn a_restarted_server_closes_the_pool_of_a_run_that_was_paused_in_a_round() {
-    let at_once = Cue::Unattended { seconds: 0 };
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: served_update(),
-        events: vec![
+    let telling = tell(
+        served_update(),
+        &[
             (Cue::OpenPool, Deed::Say(Verb::Pause, 0)),
-            (at_once, Deed::Machine(Mishap::Restart)),
+            (AT_ONCE, Deed::Machine(Mishap::Restart)),
         ],
-    });
+    );
     assert!(telling.disruptions > 0);
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
 }
 
 /// The other cluster waits for the end of a blackout, and so keeps the command busy.
 #[test]
 fn a_fleet_in_the_foreground_closes_the_window_of_a_cluster_that_waits_at_a_gate() {
     let refusal = Meddling::Trouble(Trouble::UpdateRefused, 300);
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: Setting {
+    let telling = tell(
+        Setting {
             launch: Launch::Fleet(2),
             is_served: false,
             windows: Some(Windows {
@@ -56,103 +80,285 @@ fn a_fleet_in_the_foreground_closes_the_window_of_a_cluster_that_waits_at_a_gate
             hooks: vec![Hook::Balancer],
             ..served_update()
         },
-        events: vec![
+        &[
             (Cue::Later { minutes: 59 }, Deed::Neighbour(refusal, 0)),
             (Cue::Later { minutes: 7 }, Deed::Say(Verb::Blackout, 0)),
         ],
-    });
-    let was_refused = telling.script.iter().any(|it| it.contains("retry-hop-1"));
-    assert!(was_refused, "{:#?}", telling.script);
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    );
+    telling.assert_says("retry-hop-1");
 }
 
 /// Catches: `cancel` does not say that the cluster lacks it, and a timer starts the work again.
 #[test]
 fn a_cancel_that_does_not_reach_the_cluster_is_repeated_after_a_restore() {
-    let at_once = Cue::Unattended { seconds: 0 };
     let outage = Meddling::Trouble(Trouble::ApiAway, 3);
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: Setting {
+    let telling = tell(
+        Setting {
             launch: Launch::File,
             ..served_update()
         },
-        events: vec![
+        &[
             (Cue::WaitForWindow, Deed::Machine(Mishap::Kill)),
-            (at_once, Deed::Neighbour(outage, 0)),
+            (AT_ONCE, Deed::Neighbour(outage, 0)),
             (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::Cancel, 0)),
-            (at_once, Deed::Machine(Mishap::Restore)),
+            (AT_ONCE, Deed::Machine(Mishap::Restore)),
             (Cue::Later { minutes: 30 }, Deed::Say(Verb::Timer, 0)),
         ],
-    });
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    );
     assert_eq!(telling.disruptions, 0);
 }
 
 /// Catches: the same silence, for a cluster that no worker has taken yet.
 #[test]
 fn a_cancel_that_finds_no_lease_is_repeated_after_a_restore() {
-    let at_once = Cue::Unattended { seconds: 0 };
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: Setting {
+    let telling = tell(
+        Setting {
             launch: Launch::File,
             ..served_update()
         },
-        events: vec![
-            (at_once, Deed::Machine(Mishap::Kill)),
-            (at_once, Deed::Say(Verb::Cancel, 0)),
-            (at_once, Deed::Machine(Mishap::Restore)),
+        &[
+            (AT_ONCE, Deed::Machine(Mishap::Kill)),
+            (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+            (AT_ONCE, Deed::Machine(Mishap::Restore)),
         ],
-    });
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    );
     assert_eq!(telling.disruptions, 0);
 }
 
 /// Catches: `adopt` says nothing of a lost decision if the run is paused already.
 #[test]
 fn a_blackout_that_the_replica_lacks_is_named_when_a_paused_run_is_adopted() {
-    let at_once = Cue::Unattended { seconds: 0 };
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: Setting {
+    let telling = tell(
+        Setting {
             launch: Launch::File,
             ..served_update()
         },
-        events: vec![
+        &[
             (Cue::WaitForWindow, Deed::Say(Verb::Pause, 0)),
             (Cue::Unattended { seconds: 60 }, Deed::Machine(Mishap::Kill)),
-            (at_once, Deed::Say(Verb::Blackout, 0)),
-            (at_once, Deed::Machine(Mishap::Loss)),
+            (AT_ONCE, Deed::Say(Verb::Blackout, 0)),
+            (AT_ONCE, Deed::Machine(Mishap::Loss)),
         ],
-    });
-    let is_repeated = telling.script.iter().any(|it| it.contains("reschedule"));
-    assert!(is_repeated, "{:#?}", telling.script);
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+    );
+    telling.assert_says("reschedule");
     assert!(telling.disruptions > 0);
 }
 
 /// Catches: only a replica in the cluster is asked for the runs of other machines.
 #[test]
 fn a_second_machine_with_the_same_replica_directory_starts_no_second_run() {
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting: Setting {
+    let telling = tell(
+        Setting {
             launch: Launch::File,
             replica: Replica::InDirectory { is_required: false },
             ..served_update()
         },
-        events: vec![
+        &[
             (Cue::WaitForWindow, Deed::Machine(Mishap::Interrupt)),
             (
                 Cue::Unattended { seconds: 1 },
                 Deed::Say(Verb::TimerElsewhere, 0),
             ),
         ],
-    });
+    );
     let refuses = |line: &String| {
         line.contains("of another journal is open") && line.contains("adopt --from share")
     };
     assert!(telling.script.iter().any(refuses), "{:#?}", telling.script);
-    assert!(telling.findings.is_empty(), "{:#?}", telling.script);
+}
+
+/// Catches: only a single run looks for those of other machines.
+#[test]
+fn a_second_machine_starts_no_fleet_beside_the_run_of_the_first() {
+    let setting = Setting {
+        launch: Launch::Fleet(1),
+        ..served_update()
+    };
+    let events = [
+        (Cue::WaitForWindow, Deed::Machine(Mishap::Interrupt)),
+        (AT_ONCE, Deed::Say(Verb::TimerElsewhere, 0)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("laptop-2$ windlass apply");
+    telling.assert_says("error: ");
+    telling.assert_says("laptop-1$ windlass leftovers");
+}
+
+/// Catches: the command returns while the worker, which was just leaving, still has the old lease.
+#[test]
+fn a_rejection_is_on_the_lease_when_its_command_returns() {
+    let setting = Setting {
+        workflow: &WORKFLOWS[2].1,
+        is_served: false,
+        approves_all: false,
+        windows: None,
+        ..served_update()
+    };
+    let events = [
+        (Cue::Gate(1), Deed::Say(Verb::Reject, 0)),
+        (AT_ONCE, Deed::Machine(Mishap::Restore)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("was rejected at event");
+    assert_eq!(telling.disruptions, 0);
+}
+
+/// Catches: no warning if a worker has the run.
+#[test]
+fn a_cancel_that_its_worker_can_not_put_on_the_lease_is_repeated_after_a_restore() {
+    let outage = Meddling::Trouble(Trouble::ApiAway, 3);
+    let events = [
+        (Cue::WaitForWindow, Deed::Neighbour(outage, 0)),
+        (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::Cancel, 0)),
+        (AT_ONCE, Deed::Machine(Mishap::Restore)),
+    ];
+    assert_eq!(tell(served_update(), &events).disruptions, 0);
+}
+
+/// Catches: the same, for a fleet that has taken no cluster yet.
+#[test]
+fn a_fleet_that_is_cancelled_at_once_says_that_no_lease_knows_it() {
+    let setting = Setting {
+        launch: Launch::Fleet(1),
+        is_served: false,
+        ..served_update()
+    };
+    let events = [
+        (AT_ONCE, Deed::Say(Verb::CancelFleet, 0)),
+        (Cue::End, Deed::Say(Verb::TimerElsewhere, 0)),
+    ];
+    assert_eq!(tell(setting, &events).disruptions, 0);
+}
+
+/// Catches: the second after a restored pause lasts until the clock has caught up.
+#[test]
+fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
+    let unpause = Meddling::Reconcile {
+        every_millis: 180_000,
+        times: 5,
+        everything: false,
+    };
+    let set_back = Mishap::WrongClock {
+        minutes_ahead: -200,
+    };
+    let events = [
+        (Cue::Later { minutes: 65 }, Deed::Neighbour(unpause, 0)),
+        (Cue::Unattended { seconds: 1 }, Deed::Machine(set_back)),
+    ];
+    let telling = tell(served_update(), &events);
+    let unpauses = telling.script.iter().filter(|it| it.contains("patch mcp"));
+    assert_eq!(unpauses.count(), 5);
+}
+
+/// Catches: at a gate, the hooks stay until the close of the old calendar's window.
+#[test]
+fn a_blackout_ends_the_window_of_a_run_that_waits_at_a_gate() {
+    let setting = Setting {
+        launch: Launch::File,
+        approves_all: false,
+        hooks: vec![Hook::Balancer, Hook::Announce],
+        ..served_update()
+    };
+    let broken_hooks = Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail, 300), 0);
+    let blackout = (Cue::Gate(1), Deed::Say(Verb::Blackout, 0));
+    for events in [
+        &[blackout][..],
+        &[(Cue::WaitForWindow, broken_hooks), blackout],
+    ] {
+        let telling = tell(setting.clone(), events);
+        let moves = &telling.balancer_moves;
+        let blackout = telling
+            .script
+            .iter()
+            .find(|it| it.contains("--digest"))
+            .unwrap();
+        assert!(
+            blackout.starts_with(&moves[1].format("%a %R").to_string()),
+            "{moves:?}, {blackout}"
+        );
+        assert_eq!(moves.len(), 4, "{moves:?}");
+    }
+}
+
+/// The fourth write pauses the health checks, after the window's hook. It has no latest start, and
+/// its second attempt waits for the replica. Returns when that hook was undone.
+fn undo_beside_a_lost_required_replica(then: Verb) -> DateTime<Utc> {
+    let setting = Setting {
+        launch: Launch::File,
+        hooks: vec![Hook::Balancer],
+        replica: Replica::InDirectory { is_required: true },
+        ..served_update()
+    };
+    let events = [
+        (Cue::Write(4), Deed::Machine(Mishap::LostReplica)),
+        (AT_ONCE, Deed::Machine(Mishap::Restart)),
+        (Cue::Later { minutes: 5 }, Deed::Say(then, 0)),
+        (Cue::Later { minutes: 300 }, Deed::Say(Verb::Cancel, 0)),
+    ];
+    let telling = tell(setting, &events);
+    assert_eq!(telling.disruptions, 0);
+    telling.balancer_moves[1]
+}
+
+#[test]
+fn a_lost_required_replica_does_not_hold_back_the_close_of_a_window() {
+    let undone = undo_beside_a_lost_required_replica(Verb::Timer);
+    assert_eq!(undone.format("%a %R").to_string(), "Mon 20:00");
+}
+
+#[test]
+fn a_lost_required_replica_does_not_hold_back_a_blackout() {
+    let undone = undo_beside_a_lost_required_replica(Verb::Blackout);
+    assert_eq!(undone.format("%a %R").to_string(), "Mon 17:07");
+}
+
+/// Catches: the worker records the undo step, but not that the change is gone.
+#[test]
+fn a_hook_whose_undo_step_ends_during_an_interrupt_is_off_the_record() {
+    let setting = Setting {
+        is_served: false,
+        approves_all: false,
+        hooks: vec![Hook::Balancer],
+        ..served_update()
+    };
+    let events = [
+        (Cue::Gate(1), Deed::Machine(Mishap::Backup)),
+        (Cue::Write(1), Deed::Machine(Mishap::Interrupt)),
+    ];
+    tell(setting, &events).assert_says("kill -INT");
+}
+
+#[test]
+fn a_gate_that_is_approved_ahead_does_not_ask() {
+    let setting = Setting {
+        approves_all: false,
+        ..served_update()
+    };
+    let telling = tell(
+        setting,
+        &[(Cue::WaitForWindow, Deed::Say(Verb::Approve, 0))],
+    );
+    telling.assert_says("release-pool-worker --ahead");
+    telling.assert_says("is completed");
+    let approvals = telling
+        .script
+        .iter()
+        .filter(|it| it.contains("$ windlass approve"));
+    assert_eq!(approvals.count(), 1);
+}
+
+#[test]
+fn a_request_that_no_worker_withdraws_is_a_known_fault() {
+    let refusal = Deed::Neighbour(Meddling::Trouble(Trouble::UpdateRefused, 300), 0);
+    let events = [
+        (Cue::WaitForWindow, refusal),
+        (Cue::Later { minutes: 65 }, Deed::Machine(Mishap::Kill)),
+        (
+            Cue::Unattended { seconds: 5 * 3600 },
+            Deed::Machine(Mishap::Restart),
+        ),
+    ];
+    let known = tell(served_update(), &events).known;
+    assert_eq!(known, [KnownFault::RequestUnattended].into());
+    assert!(tell(served_update(), &events[..1]).known.is_empty());
 }

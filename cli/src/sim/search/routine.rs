@@ -112,7 +112,14 @@ impl Play {
             &["adopt", "--from", &place, "--reason", "told to"],
             &["resume", "--mirror", "none"],
         ];
-        let events: u64 = self.runs.iter().map(|run| run.next_seq).sum();
+        // A fleet records each resume, also one that its clusters refuse.
+        let counts = |run: &&OpenRun| run.workflow != FLEET || self.open_runs().count() == 1;
+        let events: u64 = self
+            .runs
+            .iter()
+            .filter(counts)
+            .map(|run| run.next_seq)
+            .sum();
         let (before, tries) = self.last_resume;
         let tries = if before == events { tries + 1 } else { 0 };
         self.last_resume = (events, tries);

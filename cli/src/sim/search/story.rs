@@ -48,6 +48,7 @@ pub(super) enum Deed {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {
+    /// The open gate, or else the last one of the plan, with `--ahead`.
     Approve,
     Reject,
     Pause,

@@ -94,6 +94,20 @@ fn an_update_needs_a_run_that_stands_behind_it() {
 }
 
 #[test]
+fn a_late_acceptance_is_excused_only_for_an_allowed_request_that_no_worker_had() {
+    let accepted_by_day = |requested: i64, until: i64| {
+        let body = serde_json::json!({"spec": {"desiredUpdate": {"version": "4.17.11"}}});
+        update()
+            .write(requested, "clusterversions/version", body)
+            .see(requested, Fact::RequestUnattended { until: hour(until) })
+            .happens(9, Kind::Update("4.17.11".to_owned()), "", Cause::Client)
+    };
+    accepted_by_day(3, 10).has_excuse(Excuse::LateAcceptance);
+    accepted_by_day(3, 8).breaks("outside the windows");
+    accepted_by_day(7, 10).breaks("outside the windows");
+}
+
+#[test]
 fn a_rollout_begins_in_a_window_and_may_overrun_it() {
     let approved = || update().pass(2, WORKERS);
     approved().drain(7, "worker").breaks("outside the windows");

@@ -108,8 +108,9 @@ impl Runner {
         Err(Failure::new(
             FailureClass::NeedsPerson,
             format!(
-                "run {:#} of another journal is open on this cluster",
-                other.state.run
+                "run {:#} of another journal is open on this cluster, last driven on {}",
+                other.state.run,
+                other.host.as_deref().unwrap_or("another machine")
             ),
             format!(
                 "go on with that journal; if its machine is lost, use this cluster's --context \

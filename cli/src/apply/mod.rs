@@ -136,6 +136,12 @@ impl Application {
                 stops.extend(past.runs.lost_stop(&member.name, stop)?);
             }
         }
+        // The stop of a fleet is only on the leases of the clusters that it has begun.
+        for blocked in &plan.blocked {
+            if let Some(stop) = blocked.id.as_ref().and_then(|id| plan.lease_stops.get(id)) {
+                stops.extend(past.runs.lost_stop(&blocked.name, stop)?);
+            }
+        }
         let proposal = Proposal::new(file, ProposedWork::Fleet(plan), stops, past.runs.ids());
         Ok(Self::Start(Box::new(proposal)))
     }

@@ -93,15 +93,11 @@ pub(crate) async fn survey(
         .enumerate()
         .map(async |(index, (found, words))| {
             let (procedure, calendar) = &procedures[&words];
-            let (id, planned) = match plan_one(app, &found, procedure, &earlier, done, &turns).await
-            {
-                Ok((id, planned)) => (Some(id), planned),
-                Err(failure) => (None, Err(failure)),
-            };
-            let (standing, lease_stop) = match planned {
-                Ok((standing, lease_stop)) => (Ok(standing), lease_stop),
-                Err(failure) => (Err(failure), None),
-            };
+            let (id, (standing, lease_stop)) =
+                match plan_one(app, &found, procedure, &earlier, done, &turns).await {
+                    Ok((id, findings)) => (Some(id), findings),
+                    Err(failure) => (None, (Err(failure), None)),
+                };
             (
                 index,
                 SurveyedCluster {
@@ -190,7 +186,7 @@ fn refuse_unmatched(
 }
 
 /// Where a cluster stands, and the stop on its lease.
-type ClusterFindings = Result<(MemberStanding, Option<LeaseStop>), Failure>;
+type ClusterFindings = (Result<MemberStanding, Failure>, Option<LeaseStop>);
 
 /// The id of a cluster that answers, and what was found there.
 async fn plan_one(
@@ -210,21 +206,22 @@ async fn plan_one(
     let id = planner.cluster().id().to_string();
     if let Some(why) = done.get(&id) {
         let standing = app.runner.standing_without_work(earlier, &id, why.clone());
-        return Ok((id, standing.map(|standing| (standing, None))));
+        return Ok((id, (standing, None)));
     }
     // The semaphore is never closed.
     let _turn = turns.acquire().await;
     let findings = async {
         let lease_stop = LeaseStop::read(planner.cluster()).await;
         let standing = procedure.member_standing(&app.runner, planner, &access, earlier);
-        match standing.await? {
-            done @ MemberStanding::Done(_) => Ok((done, None)),
-            work @ (MemberStanding::Work(..) | MemberStanding::Unchecked { .. }) => {
-                Ok((work, lease_stop?))
-            }
-        }
+        Ok(match standing.await {
+            done @ Ok(MemberStanding::Done(_)) => (done, None),
+            work @ Ok(_) => (work, lease_stop?),
+            // Its blocker says more than a lease that can't be read.
+            blocked @ Err(_) => (blocked, lease_stop.unwrap_or_default()),
+        })
     };
-    Ok((id, within(PLAN_LIMIT, findings).await))
+    let findings = within(PLAN_LIMIT, findings).await;
+    Ok((id, findings.unwrap_or_else(|failure| (Err(failure), None))))
 }
 
 async fn within<T>(

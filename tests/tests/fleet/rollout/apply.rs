@@ -352,3 +352,21 @@ fn an_approval_in_the_file_stays_with_its_hop() {
     write(&served, "patch.yaml", &file("ack-hop-*"));
     assert_eq!(plan(&served)["approvals"], json!(["ack-hop-1"]));
 }
+
+/// Catches: leaving out the cluster that has the paused run also leaves out its lease.
+#[test]
+fn another_journal_does_not_start_the_rest_of_a_paused_fleet() {
+    let mut served = Served::new();
+    served.simulate(2, &["--speed", "1000", "--nodes", "3+2"]);
+    let file = "name: night\nworkflow: cluster-update\noptions: {to: latest}\n\
+                clusters: [{contexts: '*'}]\nstrategy: {maxConcurrency: 1}\n";
+    write(&served, "patch.yaml", file);
+    assert_ends(&apply(&served, &["--yes"]), 3, "release-pool-worker");
+    served.succeed(&["pause", "night", "--children", "--reason", "freeze"]);
+
+    let elsewhere = ["--journal", "other", "apply", "-f", "patch.yaml", "--yes"];
+    assert_ends(&served.run(&elsewhere), 1, "of another journal is open");
+    let rest = served.run(&[&elsewhere[..], &["--leave-out-blocked"]].concat());
+    assert_ends(&rest, 3, "its lease says that run");
+    assert_eq!(requests(&served, 1), 0);
+}

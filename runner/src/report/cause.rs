@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
+use windlass_activities::hooks::HOOK;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
@@ -216,7 +217,14 @@ impl<'a> Situation<'a> {
             let is_repeat = self.planned[..self.planned.len() - rest.len()]
                 .iter()
                 .any(is_it);
-            let reach = if is_repeat { NEAR } else { rest.len() };
+            // A window's hooks run wherever the run is when that opens or closes.
+            let reach = if step.summary.starts_with(HOOK) {
+                1
+            } else if is_repeat {
+                NEAR
+            } else {
+                rest.len()
+            };
             if let Some(at) = rest.iter().take(reach).position(is_it) {
                 rest = &rest[at + 1..];
             }

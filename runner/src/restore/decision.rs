@@ -44,8 +44,8 @@ impl Runner {
         };
         if let Err(Failure { message, .. }) = outcome {
             self.report(RunnerEvent::JournalWarning(&format!(
-                "{state} the decision, until a worker reaches the cluster: {message}. If the \
-                 journal is lost or restored before that, repeat the command"
+                "run {run:#}: {state} the decision, until a worker reaches the cluster: \
+                 {message}. If the journal is lost or restored before that, repeat the command"
             )));
         }
     }

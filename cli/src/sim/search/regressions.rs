@@ -362,3 +362,31 @@ fn a_request_that_no_worker_withdraws_is_a_known_fault() {
     assert_eq!(known, [KnownFault::RequestUnattended].into());
     assert!(tell(served_update(), &events[..1]).known.is_empty());
 }
+
+/// Catches: the snapshot is restored beside data that is swapped already. Neither the swap nor its
+/// revert accepts that volume, and the hosted API stays down.
+#[test]
+fn an_etcd_restore_can_be_reverted_although_its_replica_lacks_its_swap() {
+    let mut workflows = WORKFLOWS.iter().map(|(_, workflow)| workflow);
+    let setting = Setting {
+        workflow: workflows
+            .find(|it| it.name == "hosted-etcd-restore")
+            .unwrap(),
+        is_served: false,
+        approves_all: false,
+        windows: None,
+        hooks: vec![Hook::Announce],
+        ..served_update()
+    };
+    let events = [
+        (Cue::Approval(1), Deed::Machine(Mishap::Interrupt)),
+        (Cue::Write(9), Deed::Machine(Mishap::Kill)),
+        (Cue::Write(3), Deed::Machine(Mishap::Loss)),
+    ];
+    let telling = tell(setting, &events);
+    // Its second copy of the database is of the restored data, which the verification notices.
+    telling.assert_says("retry-etcd-whole");
+    telling.assert_says("is failed");
+    let is_stuck = telling.script.iter().any(|it| it.contains("retry-revert-"));
+    assert!(!is_stuck, "{:#?}", telling.script);
+}

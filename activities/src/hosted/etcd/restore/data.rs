@@ -167,7 +167,8 @@ impl Activity for StageEtcdData {
         } else {
             0
         };
-        if !directories.has(&directories.staged) {
+        // A run that was adopted from a replica may have got as far as the swap before.
+        if !directories.has(&directories.staged) && !directories.has(&directories.old) {
             self.require_space(container).await?;
             cx.progress(format!("restoring the snapshot for {}", self.member));
             let flags = self.flags(&directories.partial, bump);

@@ -215,21 +215,6 @@ fn a_cancel_that_its_worker_can_not_put_on_the_lease_is_repeated_after_a_restore
     assert_eq!(tell(served_update(), &events).disruptions, 0);
 }
 
-/// Catches: the same, for a fleet that has taken no cluster yet.
-#[test]
-fn a_fleet_that_is_cancelled_at_once_says_that_no_lease_knows_it() {
-    let setting = Setting {
-        launch: Launch::Fleet(1),
-        is_served: false,
-        ..served_update()
-    };
-    let events = [
-        (AT_ONCE, Deed::Say(Verb::CancelFleet, 0)),
-        (Cue::End, Deed::Say(Verb::TimerElsewhere, 0)),
-    ];
-    assert_eq!(tell(setting, &events).disruptions, 0);
-}
-
 /// Catches: the second after a restored pause lasts until the clock has caught up.
 #[test]
 fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {

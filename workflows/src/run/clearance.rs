@@ -224,6 +224,11 @@ impl<'a> Clearance<'a> {
             }
             self.decide(self.await_window().await?, true).await?;
             if let Some((_, make)) = relies_on {
+                // Hooks take time, and `make` has to find the cluster as the step will.
+                if !run.extras.hooks.is_empty() && run.patched_onward("hooks-before-safeguards") {
+                    let hooks = Box::pin(self.enter()).await;
+                    hooks.inspect_err(|_| self.state().decision = None)?;
+                }
                 make().await.inspect_err(|_| self.state().decision = None)?;
             }
         }

@@ -375,3 +375,25 @@ fn an_etcd_restore_can_be_reverted_although_its_replica_lacks_its_swap() {
     let is_stuck = telling.script.iter().any(|it| it.contains("retry-revert-"));
     assert!(!is_stuck, "{:#?}", telling.script);
 }
+
+/// Catches: in the next window, the pools are listed before its hooks run.
+#[test]
+fn a_pool_that_is_created_while_hooks_run_again_is_paused_before_the_hop() {
+    let setting = Setting {
+        windows: Some(Windows {
+            first_hour: 17,
+            every: 4,
+            hours: 2,
+        }),
+        hooks: vec![Hook::Ticket, Hook::Balancer, Hook::Announce],
+        ..served_update()
+    };
+    let failure = Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail, 300), 0);
+    let events = [
+        (Cue::WaitForWindow, failure),
+        (Cue::Write(9), Deed::Neighbour(Meddling::NodeJoinsPool, 0)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("release-pool-gpu");
+    assert!(telling.known.is_empty());
+}

@@ -140,7 +140,7 @@ impl Play {
             self.watch_request(index, is_at_work);
             let is_suspended = self.open_run(index).map(OpenRun::is_suspended);
             let is_left = self.setting.is_fleet()
-                && !self.setting.is_served
+                && !self.has_server()
                 && self.open_run(index).is_some_and(OpenRun::needs_input);
             let cluster = &mut self.clusters[index];
             let paused: BTreeSet<String> = paused_pools(&cluster.sim).into_iter().collect();

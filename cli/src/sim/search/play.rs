@@ -243,6 +243,11 @@ impl Play {
         self.processes_on(machine).any(|it| it.has_worker())
     }
 
+    /// A command in the foreground may have taken the place of a server that was killed.
+    pub(super) fn has_server(&self) -> bool {
+        (self.processes_on(self.desk)).any(|it| it.is_server && it.has_worker())
+    }
+
     /// Types a command at the desk.
     pub(super) async fn command(&mut self, words: &[&str]) -> Reply {
         self.command_on(self.desk, words, TimeDelta::zero()).await

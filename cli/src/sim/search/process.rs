@@ -50,6 +50,7 @@ pub(super) enum News {
 
 pub(crate) struct Process {
     pub(super) machine: Arc<Machine>,
+    pub(super) is_server: bool,
     /// The machine's number goes with each message.
     news: (usize, UnboundedSender<(usize, News)>),
     is_dead: AtomicBool,
@@ -79,6 +80,7 @@ impl Process {
     ) -> Arc<Self> {
         let process = Arc::new(Self {
             machine: machine.clone(),
+            is_server: words.first().is_some_and(|word| word == "serve"),
             news,
             is_dead: AtomicBool::new(false),
             state: Mutex::new(ProcessState {

@@ -184,6 +184,12 @@ fn stays(
             wave.pool
         ));
     }
+    if let Some(why) = inside
+        .iter()
+        .find_map(|node| in_third_pool(node, pools.iter(), wave))
+    {
+        return Some(why);
+    }
     if source.spec.paused {
         // The nodes would keep a configuration that is deleted with the pool, and be degraded from
         // then on.
@@ -196,6 +202,21 @@ fn stays(
         return Some(differs);
     }
     unsettled(inside, &pool.spec.configuration.name).or_else(|| full(source, nodes, pools))
+}
+
+/// Such a node would not return to its source, and the other pool might reboot it.
+fn in_third_pool<'a>(
+    node: &Node,
+    mut pools: impl Iterator<Item = &'a MachineConfigPool>,
+    wave: &Wave,
+) -> Option<String> {
+    let expected = [wave.pool.as_str(), wave.source.as_str(), "worker"];
+    let third = pools.find(|pool| !expected.contains(&pool.name()) && pool.selects(node))?;
+    Some(format!(
+        "node {} has got the label of pool {}",
+        node.name(),
+        third.name()
+    ))
 }
 
 fn unsettled(inside: &[&Node], target: &str) -> Option<String> {
@@ -392,6 +413,16 @@ impl ClusterActivity for AwaitWaveDissolved {
 }
 
 fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
+    let elsewhere = wave.nodes.iter().find_map(|chosen| {
+        let node = snapshot.nodes.get(chosen.name.as_str())?;
+        in_third_pool(node, snapshot.pools.values().map(AsRef::as_ref), wave)
+    });
+    if let Some(message) = elsewhere {
+        return Verdict::Failed {
+            code: "other-pool",
+            message,
+        };
+    }
     let mut reasons: Vec<Reason> = wave
         .nodes
         .iter()

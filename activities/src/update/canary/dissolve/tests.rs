@@ -262,3 +262,26 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
         Some("pool workerpool-canary still has 2 nodes; wait until it is empty, then retry"),
     );
 }
+
+/// Catches: a cancelled run waits without end for the node to return.
+#[test]
+fn a_node_that_a_third_pool_selects_is_neither_moved_nor_waited_for() {
+    let add_pool = |snapshot: &mut Snapshot| {
+        let mut third = snapshot.pools["workerpool-canary"].as_ref().clone();
+        third.metadata.name = Some("gpu".to_owned());
+        Arc::make_mut(&mut snapshot.pools).insert("gpu".into(), Arc::new(third));
+    };
+    check_state(
+        add_pool,
+        "owed: node worker-0 has got the label of pool gpu",
+    );
+    let mut snapshot = picture(true);
+    add_pool(&mut snapshot);
+    assert!(matches!(
+        dissolved(&snapshot, &wave()),
+        Verdict::Failed {
+            code: "other-pool",
+            ..
+        }
+    ));
+}

@@ -216,6 +216,22 @@ pub(crate) struct UndoneRecord {
     pub(crate) is_covered: bool,
 }
 
+/// When a worker looks after a [kept](crate::WorkflowContext::keep) change or a
+/// [watch](crate::WorkflowContext::watch).
+///
+/// Except with the default, a worker that has nothing else to do returns only after its first look.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Upkeep {
+    /// Once it has driven the run. One that it found paused or parked may have an outdated history.
+    OnceDriven,
+    /// Also in such a run. For a change that can do no harm.
+    Always,
+    /// Only while the run is paused or parked, and none of its attempts is in flight. For something
+    /// that its next step would do, and that can't wait for a person. Its key must be
+    /// [on record](crate::WorkflowContext::hold), and a worker does it once.
+    WhileSuspended,
+}
+
 /// How often a kept change is checked, unless its activity knows better.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -235,6 +251,8 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     /// For a [kept](crate::WorkflowContext::keep) change that lapses by itself: how often the worker
     /// calls [`renew`](Self::renew).
     const RENEWED_EVERY: Option<Duration> = None;
+    /// For a kept change or a watch: when the worker looks after it.
+    const UPKEEP: Upkeep = Upkeep::OnceDriven;
     /// The system it acts on, such as a cluster or a host.
     type World: Send + Sync + 'static;
     /// The recorded result.
@@ -306,7 +324,8 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
         std::future::ready(Ok(false))
     }
 
-    /// Waits until [`check_undone`](Self::check_undone) is worth calling again. Default: a minute.
+    /// Waits until [`check_undone`](Self::check_undone) is worth calling again, or a
+    /// [watch](crate::WorkflowContext::watch) is worth running again. Default: a minute.
     fn await_undone(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = ()> + Send {
         cx.into_sleep(KEEP_INTERVAL)
     }

@@ -40,7 +40,7 @@ mod workflow_error;
 
 pub use activity::{
     Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, OutcomeCheck,
-    UNDONE_SIGNAL, Undone,
+    UNDONE_SIGNAL, Undone, Upkeep,
 };
 pub use context::{Approval, Either, Gate, WorkflowContext};
 pub use def::{StepDef, WorkflowDef};

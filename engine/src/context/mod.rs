@@ -407,14 +407,21 @@ impl WorkflowContext {
             );
         };
         self.check_activity(A::NAME.as_str());
-        let mut shared = self.shared.lock();
-        match Json::of(activity) {
-            Ok(input) => shared.keep(key.into(), A::NAME.as_str(), input),
-            Err(e) => shared.violation = Some(format!("a kept change can't be recorded: {e}")),
-        }
+        self.shared.lock().keep(key.into(), activity);
     }
 
-    /// Stops keeping a change, which stays on record.
+    /// Has the worker run `activity`, of [`Effect::Observe`], until it finds something, and send that
+    /// to the run as `signal`. [`Activity::await_undone`] spaces the looks.
+    ///
+    /// It is no step, so the run can rest at a gate. This call is not recorded; a replay brings it
+    /// back. So answer each signal with a new watch, or with [`stop_keeping`](Self::stop_keeping).
+    pub fn watch<T, A: Activity<Output = Option<T>>>(&self, signal: &str, activity: &A) {
+        const { assert!(matches!(A::EFFECT, Effect::Observe), "it must only read") };
+        self.check_activity(A::NAME.as_str());
+        self.shared.lock().keep(signal.to_owned(), activity);
+    }
+
+    /// Stops keeping a change, which stays on record, or ends the watch of this signal.
     pub fn stop_keeping(&self, key: &str) {
         self.shared.lock().kept.remove(key);
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::activity::{ActivityError, FailureKind};
+use crate::activity::{Activity, ActivityError, Effect, FailureKind, Upkeep};
 use crate::context::Policy;
 use crate::event::Event;
 use crate::ids::{CommandId, RunId};
@@ -69,11 +69,13 @@ pub(crate) struct ReplayState {
     pub(crate) ending: bool,
 }
 
-/// The activity that restores a kept change.
+/// The activity that restores a kept change, or that of a watch.
 #[derive(Clone)]
 pub(crate) struct Kept {
     pub(crate) activity: &'static str,
     pub(crate) input: Json,
+    pub(crate) upkeep: Upkeep,
+    pub(crate) is_watch: bool,
     /// Differs for each call of `ctx.keep`.
     pub(crate) generation: u64,
 }
@@ -451,11 +453,20 @@ impl ReplayState {
         self.patched(name, site)
     }
 
-    pub(crate) fn keep(&mut self, key: String, activity: &'static str, input: Json) {
+    pub(crate) fn keep<A: Activity>(&mut self, key: String, activity: &A) {
+        let input = match Json::of(activity) {
+            Ok(input) => input,
+            Err(e) => {
+                self.violation = Some(format!("a kept change can't be recorded: {e}"));
+                return;
+            }
+        };
         self.keeps += 1;
         let kept = Kept {
-            activity,
+            activity: A::NAME.as_str(),
             input,
+            upkeep: A::UPKEEP,
+            is_watch: A::EFFECT == Effect::Observe,
             generation: self.keeps,
         };
         self.kept.insert(key, kept);

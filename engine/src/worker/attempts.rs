@@ -296,6 +296,10 @@ impl Worker {
                 self.deadlines.remove(at, run, command, due);
             }
         }
+        // Some keepers begin once a suspended run has no attempt left.
+        if self.is_suspended(run) {
+            self.advance_soon(run);
+        }
         Some(running)
     }
 

@@ -60,7 +60,7 @@ impl Worker {
         if self.mailbox.is_empty() || !self.after.is_empty() {
             self.flush()?;
         }
-        while !self.stopping && !self.reached_its_end() {
+        while !self.stopping && !self.may_return() {
             self.hibernate_if_idle();
             self.wait().await?;
             self.flush()?;
@@ -81,6 +81,7 @@ impl Worker {
             message = self.mailbox.recv() => message,
             () = due_at(self.clock.as_ref(), due) => None,
             () = barrier::moved(self.options.barrier.as_mut().filter(|_| held_back)) => None,
+            () = super::linger::dismissed(self.linger.as_mut()) => None,
         };
         self.now = self.clock.now();
         if let Some(message) = first {
@@ -154,6 +155,7 @@ impl Worker {
             #[cfg(feature = "embed")]
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
+            Message::Looked => {}
             Message::AskProgress { reply } => self.on_progress_request(reply),
             Message::AskInFlight { run, reply } => drop(reply.send(self.in_flight(run))),
             Message::AskUndriven { reply } => drop(reply.send(BTreeMap::new())),
@@ -512,6 +514,7 @@ impl Worker {
         if known != Some(&why) {
             self.record(run, Event::RunParked { why });
         }
+        self.sync_keepers(run);
     }
 
     /// Whether the run is parked or paused, so that nothing may start.
@@ -522,7 +525,7 @@ impl Worker {
             .is_some_and(crate::state::OpenRun::is_suspended)
     }
 
-    fn reached_its_end(&self) -> bool {
+    pub(super) fn reached_its_end(&self) -> bool {
         let ended = |driven: &super::ActiveRun| {
             let is_watched = self.keeps_watch && !driven.keepers.is_empty();
             !is_watched

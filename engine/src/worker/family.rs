@@ -261,7 +261,7 @@ impl Worker {
         Ok(())
     }
 
-    fn advance_soon(&self, run: RunId) {
+    pub(super) fn advance_soon(&self, run: RunId) {
         // The worker itself holds the other end.
         let _ = self.sender.send(Message::Advance(run));
     }

@@ -279,6 +279,7 @@ impl WorkerGroup {
             | Message::Observed { .. }
             | Message::AskInFlight { .. }
             | Message::Inquiry(_)
+            | Message::Looked
             | Message::Advance(_) => {}
         }
         Ok(None)

@@ -78,6 +78,7 @@ impl Worker {
             Message::AskProgress { .. }
             | Message::AskInFlight { .. }
             | Message::AskUndriven { .. }
+            | Message::Looked
             | Message::Stop => Ok(()),
             Message::AttemptEnded { .. }
             | Message::Inquiry(_)

@@ -181,7 +181,7 @@ impl Worker {
     /// Restarts all open commands once the run or a step is unblocked.
     fn resume_run(&mut self, run: RunId) {
         if !self.is_suspended(run) {
-            self.resume_open_commands(run);
+            self.take_up(run);
         }
     }
 
@@ -199,7 +199,7 @@ impl Worker {
         self.deadlines
             .forget(run, |command| !open.contains(&command));
         if was_suspended {
-            return self.resume_open_commands(run);
+            return self.take_up(run);
         }
         // Reconciling a child forwards the cancellation.
         for command in open {

@@ -1,13 +1,16 @@
-//! Keeps a run's temporary changes in force against other actors.
+//! Keeps a run's temporary changes in force against other actors, and runs its watches.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::{Either, OptionFuture};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use crate::activity::{ActivityError, Attempt, FailureKind, UNDONE_SIGNAL, Undone, UndoneRecord};
+use crate::activity::{
+    ActivityError, Attempt, FailureKind, OrFail as _, UNDONE_SIGNAL, Undone, UndoneRecord, Upkeep,
+};
 use crate::control::{Action, Request};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
@@ -28,7 +31,9 @@ const AFTER_ERROR: Duration = Duration::from_secs(15);
 const RECORDED_AT_ONCE: u32 = 2;
 const RECORD_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// One kept change.
+const NOT_RECORDED: &str = "not-recorded";
+
+/// One kept change, or one watch.
 pub(super) struct Keeping {
     generation: u64,
     keeper: Arc<Keeper>,
@@ -47,6 +52,10 @@ impl Drop for WatchTask {
 pub(super) struct Keeper {
     key: String,
     input: Json,
+    upkeep: Upkeep,
+    is_watch: bool,
+    /// Whether the worker has to stay for its first look.
+    owes_look: AtomicBool,
     entry: ActivityEntry,
     setting: AttemptSetting,
     observer: Observer,
@@ -74,19 +83,27 @@ impl Worker {
     }
 
     /// Starts and stops keepers, as the workflow last asked. A suspended run has not recorded the
-    /// commands that end a change, so it loses no watch. One that was loaded suspended gets none:
-    /// its history may be out of date.
+    /// commands that end a change, so it loses no keeper.
     pub(super) fn sync_keepers(&mut self, run: RunId) {
         let is_suspended = self.is_suspended(run);
-        let Some(driven) = self.runs.get_mut(&run) else {
+        let Some(driven) = self.runs.get_mut(&run).filter(|_| !self.stopping) else {
             return;
         };
         let Some(machine) = &driven.machine else {
             return;
         };
         driven.was_driven |= !is_suspended;
-        let wanted = machine.shared.lock().kept.clone();
-        if !driven.was_driven || (wanted.is_empty() && driven.keepers.is_empty()) {
+        let was_driven = driven.was_driven;
+        let is_at_rest = is_suspended && driven.attempts.is_empty();
+        let held = &machine.state.held;
+        let is_due = |key: &String, upkeep| match upkeep {
+            Upkeep::OnceDriven => was_driven,
+            Upkeep::Always => true,
+            Upkeep::WhileSuspended => is_at_rest && held.contains_key(key),
+        };
+        let mut wanted = machine.shared.lock().kept.clone();
+        wanted.retain(|key, kept| is_due(key, kept.upkeep));
+        if wanted.is_empty() && driven.keepers.is_empty() {
             return;
         }
         let open = machine.state.open.keys();
@@ -95,7 +112,10 @@ impl Worker {
         let mut keepers = std::mem::take(&mut driven.keepers);
         keepers.retain(|key, keeping| {
             let kept = wanted.get(key);
-            let stays = is_suspended && keeping.watch.is_some();
+            let Keeper {
+                upkeep, is_watch, ..
+            } = *keeping.keeper;
+            let stays = is_suspended && keeping.watch.is_some() && is_due(key, upkeep) && !is_watch;
             kept.map_or(stays, |kept| kept.generation == keeping.generation)
         });
         for (key, kept) in wanted {
@@ -126,6 +146,9 @@ impl Worker {
         let keeper = Arc::new(Keeper {
             key: key.to_owned(),
             input: kept.input,
+            upkeep: kept.upkeep,
+            is_watch: kept.is_watch,
+            owes_look: AtomicBool::new(kept.upkeep != Upkeep::OnceDriven),
             entry: entry.clone(),
             setting: AttemptSetting {
                 attempt: Attempt {
@@ -166,14 +189,21 @@ impl Worker {
         attempts.collect()
     }
 
+    /// Those of the changes that the run's steps rely on.
     pub(super) fn keepers(&self, run: RunId) -> Vec<Arc<Keeper>> {
         let keepers = self.runs.get(&run).map(|driven| driven.keepers.values());
-        let keepers = keepers.into_iter().flatten();
-        keepers.map(|keeping| keeping.keeper.clone()).collect()
+        let keepers = keepers.into_iter().flatten().map(|it| &it.keeper);
+        let relied_on = keepers.filter(|it| !it.is_watch && it.upkeep != Upkeep::WhileSuspended);
+        relied_on.cloned().collect()
     }
 }
 
 impl ActiveRun {
+    pub(super) fn owes_look(&self) -> bool {
+        let mut running = self.keepers.values().filter(|it| it.watch.is_some());
+        running.any(|it| it.keeper.owes_look.load(Ordering::Relaxed))
+    }
+
     /// The generations of the changes that attempts in flight have lifted.
     fn lifted(&self) -> Vec<u64> {
         let attempts = self.attempts.iter().filter(|(_, it)| !it.checking_outcome);
@@ -271,23 +301,46 @@ impl Keeper {
         let clock = &self.setting.clock;
         loop {
             let pause = match self.watch_once().await {
+                Ok(()) if self.is_watch || self.upkeep == Upkeep::WhileSuspended => return,
                 Ok(()) => AFTER_RESTORE,
                 Err(error) => {
                     let run = self.setting.attempt.run;
                     tracing::debug!(%run, key = self.key, "can't check or restore it: {error}");
-                    AFTER_ERROR
+                    AFTER_ERROR.max(Duration::from_secs(error.retry_after_seconds.unwrap_or(0)))
                 }
             };
             clock.sleep(pause).await;
         }
     }
 
-    /// Returns once the change has been undone and restored.
+    /// Returns once the change has been undone and restored, or the watch has sent its signal.
     async fn watch_once(&self) -> Result<(), ActivityError> {
-        while self.round().await?.is_none() {
+        while !self.look().await? {
             guarded(|| (self.entry.await_undone)(&self.input, self.setting.clone())).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether it has found something.
+    async fn look(&self) -> Result<bool, ActivityError> {
+        let has_found = if self.is_watch {
+            self.report().await
+        } else {
+            self.round().await.map(|undone| undone.is_some())
+        };
+        if self.owes_look.swap(false, Ordering::Relaxed) {
+            // If the worker is gone, it waits for nothing.
+            let _ = self.worker.mailbox.send(Message::Looked);
+        }
+        has_found
+    }
+
+    async fn report(&self) -> Result<bool, ActivityError> {
+        let found = guarded(|| (self.entry.run)(&self.input, self.setting.clone())).await?;
+        if found.to_value().is_null() {
+            return Ok(false);
+        }
+        self.signal(&self.key, found).await.map(|()| true)
     }
 
     /// A [`round`](Self::round) that overlooks what something else has covered.
@@ -340,7 +393,6 @@ impl Keeper {
 
     /// Returns once the finding is on disk.
     async fn record(&self, what: &str) -> Result<(), ActivityError> {
-        let unrecorded = |why: String| ActivityError::transient("not-recorded", why);
         let undone = UndoneRecord {
             undone: Undone {
                 key: self.key.clone(),
@@ -348,18 +400,21 @@ impl Keeper {
             },
             is_covered: self.is_covered().await,
         };
+        let payload = Json::of(&undone).transient(NOT_RECORDED)?;
+        self.signal(UNDONE_SIGNAL, payload).await
+    }
+
+    async fn signal(&self, name: &str, payload: Json) -> Result<(), ActivityError> {
         let request = Request {
             run: self.setting.attempt.run,
             by: self.by.clone(),
             reason: None,
             what: Action::Signal {
-                signal: UNDONE_SIGNAL.to_owned(),
-                payload: Json::of(&undone).map_err(|e| unrecorded(e.to_string()))?,
+                signal: name.to_owned(),
+                payload,
             },
         };
         let answer = self.worker.send(request).await;
-        answer
-            .map_err(|e| unrecorded(e.to_string()))?
-            .map_err(|e| unrecorded(e.to_string()))
+        answer.transient(NOT_RECORDED)?.transient(NOT_RECORDED)
     }
 }

@@ -70,7 +70,9 @@ impl Worker {
             None if foreign == Some(true) => self.foreign.push(run),
             None => {}
             Some(Ok(machine)) => {
-                self.runs.insert(run, driven(Some(machine), None));
+                let mut driven = driven(Some(machine), None);
+                driven.is_inherited = true;
+                self.runs.insert(run, driven);
             }
             Some(Err(mismatch)) => {
                 let state = OpenRun::fold(&self.history(run)?);
@@ -158,20 +160,28 @@ impl Worker {
             );
         }
         if self.is_suspended(run) {
-            return;
+            return self.sync_keepers(run);
         }
-        self.record(
-            run,
-            Event::RunResumed {
-                incarnation: self.journal.incarnation(),
-                build: self.options.build.clone(),
-                host: self.options.host.clone(),
-                pid: std::process::id(),
-                epoch: self.options.epoch,
-            },
-        );
-        self.resume_open_commands(run);
+        self.take_up(run);
         self.advance(run);
+    }
+
+    /// Restarts the open commands. The history names each worker before its first step.
+    pub(super) fn take_up(&mut self, run: RunId) {
+        let driven = self.runs.get_mut(&run);
+        if driven.is_some_and(|it| std::mem::take(&mut it.is_inherited)) {
+            self.record(
+                run,
+                Event::RunResumed {
+                    incarnation: self.journal.incarnation(),
+                    build: self.options.build.clone(),
+                    host: self.options.host.clone(),
+                    pid: std::process::id(),
+                    epoch: self.options.epoch,
+                },
+            );
+        }
+        self.resume_open_commands(run);
     }
 
     /// Restarts timers, retries, and attempts with an unknown outcome.

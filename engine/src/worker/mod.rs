@@ -17,6 +17,7 @@ mod hibernation;
 mod hook;
 mod intake;
 mod keep;
+mod linger;
 mod load;
 mod metrics;
 mod options;
@@ -180,6 +181,7 @@ pub struct Worker {
     /// Whether to keep running until it has a run or gets a start request.
     awaits_first_run: bool,
     keeps_watch: bool,
+    linger: Option<linger::Linger>,
     sleeper: Option<hibernation::Sleeper>,
     outages: Option<outage::Outages>,
     /// The ended runs among `runs`, oldest first.
@@ -223,6 +225,7 @@ impl Worker {
             now,
             stopping: false,
             keeps_watch: false,
+            linger: None,
             sleeper: None,
             outages: None,
             ended: VecDeque::new(),
@@ -271,6 +274,8 @@ struct ActiveRun {
     observer_memory: crate::observation::Memory,
     /// Whether this worker has seen it neither paused nor parked.
     was_driven: bool,
+    /// Whether it is an earlier worker's, and the history does not name this one yet.
+    is_inherited: bool,
 }
 
 impl ActiveRun {
@@ -284,6 +289,7 @@ impl ActiveRun {
             keepers: BTreeMap::new(),
             observer_memory: Arc::default(),
             was_driven: false,
+            is_inherited: false,
         })
     }
 
@@ -384,6 +390,8 @@ enum Message {
     // One run moves another through the mailbox, so that a long chain of them neither recurses nor
     // starves the rest.
     Advance(RunId),
+    /// A keeper has had its first look, so the worker may have reached its end.
+    Looked,
     Stop,
 }
 

@@ -61,6 +61,7 @@ impl HandleRelay {
                 | Message::Observed { .. }
                 | Message::AskInFlight { .. }
                 | Message::Inquiry(_)
+                | Message::Looked
                 | Message::Advance(_) => continue,
             });
         }

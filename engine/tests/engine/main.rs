@@ -24,4 +24,5 @@ mod races;
 mod replay;
 mod replica;
 mod support;
+mod upkeep;
 mod worker;

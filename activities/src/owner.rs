@@ -2,9 +2,11 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+pub(crate) const ARGO_TRACKING: &str = "argocd.argoproj.io/tracking-id";
+
 /// Annotations and labels that name the source of an object, each with the kind of that source.
 pub(crate) const TRACKED: [(&str, &str); 5] = [
-    ("argocd.argoproj.io/tracking-id", "Application"),
+    (ARGO_TRACKING, "Application"),
     ("argocd.argoproj.io/instance", "Application"),
     ("helm.toolkit.fluxcd.io/name", "HelmRelease"),
     ("kustomize.toolkit.fluxcd.io/name", "Kustomization"),

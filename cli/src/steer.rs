@@ -6,7 +6,9 @@ use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
 use windlass_runner::report::fleet::FleetTable;
 use windlass_runner::report::format::count;
-use windlass_runner::{Delivery, Failure, Rescheduled, open_pool_warning, under_way, user_request};
+use windlass_runner::{
+    Delivery, Failure, Rescheduled, open_pool_warning, stopped_vm_warning, under_way, user_request,
+};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -27,10 +29,13 @@ pub(crate) async fn send(
         .send(user_request(run, reason, what), &app.clock())
         .await?;
     print_done(app, run, done);
-    if delivery == Delivery::Offline
-        && let Some(warning) = open_pool_warning(&app.runner.view()?.run(run)?.view.state)
-    {
-        app.ui.notice(&app.hints(run).complete(&warning));
+    if delivery == Delivery::Offline {
+        let state = app.runner.view()?.run(run)?.view.state;
+        if let Some(warning) =
+            stopped_vm_warning(&state, false).or_else(|| open_pool_warning(&state))
+        {
+            app.ui.notice(&app.hints(run).complete(&warning));
+        }
     }
     if moves {
         print_next(app, run, delivery);

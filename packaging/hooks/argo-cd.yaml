@@ -7,7 +7,9 @@
 #
 # Change the Application's name and namespace. Argo CD calls the annotation an alpha feature, and
 # it freezes the whole Application. For one in another cluster, use a command that runs `oc`. An
-# ApplicationSet removes the annotation, unless its `preservedFields` name it.
+# ApplicationSet removes the annotation, and the run then stops at `undone-1`. Give it this first:
+#
+#   spec: {preservedFields: {annotations: [argocd.argoproj.io/skip-reconcile]}}
 hooks:
 - name: freeze-argo
   before: run

@@ -253,6 +253,7 @@ impl RunAdoption<'_> {
             paused += usize::from(is_paused);
         }
         for run in &adopted {
+            self.runner.start_left_vms(run, &cluster).await;
             self.place_backups(&cluster, run).await?;
         }
         // Only now: until the import, this journal's own replica may be ahead of it.

@@ -177,7 +177,7 @@ impl Runner {
     }
 
     /// Trusts the time of the last renewal, which is enough for advice. A takeover watches the lease.
-    async fn other_driver(
+    pub(crate) async fn other_driver(
         &self,
         cluster: &Cluster,
         clock: &Arc<dyn Clock>,

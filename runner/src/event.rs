@@ -68,6 +68,8 @@ pub enum RunnerEvent<'a> {
         pool: &'a str,
         cause: &'a str,
     },
+    /// The machine of this node was off, and its run is paused or parked.
+    VmStarted(&'a str),
 
     /// Why acquiring the lease takes time.
     LeaseProgress(&'a str),

@@ -81,6 +81,7 @@ mod session;
 mod shared;
 mod simulated;
 mod start;
+mod stopped_vm;
 mod supervisor;
 mod transfer;
 mod worker;
@@ -123,6 +124,7 @@ pub use shared::{
 };
 pub use simulated::SimulatedHost;
 pub use start::{StartOptions, Started, Starter};
+pub use stopped_vm::stopped_vm_warning;
 pub use supervisor::{DrivenRun, MetricSink};
 pub use transfer::{CopyOutcome, PrunePlan, RunArchiver};
 pub use worker::{ActiveWorker, GatePolicy, ServeOptions};

@@ -6,7 +6,7 @@ use windlass_activities::update::pool::{ListPools, PausePool};
 use windlass_activities::update::round::{FindRollout, OpenRound};
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::{Activity as _, Clock, Event, OpenCommand, OpenRun, Record, RunId};
-use windlass_workflows::paused_pool;
+use windlass_workflows::{is_guard, paused_pool};
 
 use crate::event::RunnerEvent;
 use crate::failure::Failure;
@@ -88,9 +88,14 @@ pub(crate) fn pool_in_doubt(run: &OpenRun) -> Option<PoolName> {
 /// For a run that no worker drives.
 pub fn open_pool_warning(run: &OpenRun) -> Option<String> {
     let pool = pool_in_doubt(run).filter(|_| run.ended.is_none())?;
+    let state = if run.held.keys().any(|key| is_guard(key)) {
+        "open, and held only by its admission policy"
+    } else {
+        "open and rolling"
+    };
     Some(format!(
-        "pool {pool} may be open and rolling; `windlass resume {:#}` pauses it first, also if the \
-         run is paused",
+        "pool {pool} may be {state}; `windlass resume {:#}` pauses it first, also if the run is \
+         paused",
         run.run
     ))
 }

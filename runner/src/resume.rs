@@ -20,12 +20,14 @@ use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::locate::{ReachedCluster, unlocated};
 use crate::open_pool;
+use crate::plan::Survey;
 use crate::reconnect::Reconnect;
 use crate::replica::{self, ReplicaOptions};
 use crate::request::{Delivery, user_request};
 use crate::restore::recovery_needed;
 use crate::runner::{Runner, RunnerFuture};
 use crate::session::Session;
+use crate::stopped_vm;
 
 #[derive(Clone, Debug, Default)]
 pub struct ResumeOptions {
@@ -116,6 +118,7 @@ impl Resumption<'_> {
             return Ok(Resumed::NothingOpen { unreverted });
         };
         self.close_open_pools(&open).await?;
+        Box::pin(self.start_stopped_vms(&open)).await?;
         // A parked run that is not named stays parked.
         let continuing = open
             .iter()
@@ -183,6 +186,41 @@ impl Resumption<'_> {
                 let clock = &access.settings.clock;
                 if is_its_cluster && open_pool::close(&cluster, clock, &pool).await? {
                     self.runner.report(RunnerEvent::PoolClosed(pool.as_str()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A run that goes on upgrades its machine first, and a live worker looks after its own.
+    async fn start_stopped_vms(&self, open: &[OpenRun]) -> Result<(), Failure> {
+        let stands_still =
+            |run: &&OpenRun| run.paused.is_some() || run.parked.is_some() && self.only.is_none();
+        for run in open.iter().filter(stands_still) {
+            if let Some(power_on) = stopped_vm::power_on(&self.journal, run)?
+                && self.runner.rival_of(Some(run)).await.is_none()
+            {
+                let node = power_on.0.boot.node.clone();
+                let started = async {
+                    let ReachedCluster { cluster, access } =
+                        self.reach(run.cluster.as_deref()).await?;
+                    let clock = &access.settings.clock;
+                    Survey {
+                        cluster: &cluster,
+                        clock,
+                    }
+                    .read(power_on)
+                    .await
+                };
+                match started.await {
+                    Ok(true) => self.runner.report(RunnerEvent::VmStarted(node.as_str())),
+                    Ok(false) => {}
+                    Err(mut failure) => {
+                        failure
+                            .message
+                            .insert_str(0, &format!("the VM of node {node} may be off: "));
+                        self.runner.report(RunnerEvent::RunSkipped(&failure));
+                    }
                 }
             }
         }

@@ -7,6 +7,7 @@
 mod alarms;
 mod fleets;
 mod holding;
+mod lingering;
 mod obstacles;
 mod restored;
 
@@ -20,12 +21,12 @@ use windlass_engine::journal::{JournalError, JournalId, LockOwner};
 use windlass_engine::{
     GroupEvent, Metric, OpenRun, RunId, Timestamp, Until, WorkerError, WorkerGroup, WorkerHandle,
 };
+use windlass_workflows::{paused_pool, stopped_vm};
 
 use crate::approval::awaits_hold;
 use crate::claim::ClusterClaim;
 use crate::failure::Failure;
 use crate::fleet::{OpenFleets, awaits_plan, fleet_key};
-use crate::open_pool::pool_in_doubt;
 use crate::replica::Replicas;
 use crate::runner::Runner;
 use crate::shared::JournalMember;
@@ -71,6 +72,7 @@ pub(crate) struct Supervisor {
     alarms: JoinSet<(RunId, Timestamp)>,
     waits: mpsc::UnboundedReceiver<(String, Option<String>)>,
     report_wait: mpsc::UnboundedSender<(String, Option<String>)>,
+    lingering: lingering::Lingering,
     is_stopping: bool,
 }
 
@@ -125,6 +127,7 @@ impl Supervisor {
             alarms: JoinSet::new(),
             waits,
             report_wait,
+            lingering: lingering::Lingering::default(),
             is_stopping: false,
         }
     }
@@ -155,6 +158,7 @@ impl Supervisor {
     pub(crate) async fn run(mut self) -> Result<Vec<DrivenRun>, Failure> {
         while !self.is_done() {
             self.stop_waiting_fleets();
+            self.dismiss_if_all_linger();
             tokio::select! {
                 biased;
                 Some(ended) = self.tasks.join_next() => match ended {
@@ -166,6 +170,7 @@ impl Supervisor {
                 },
                 Some((cluster, why)) = self.waits.recv() => self.on_wait(&cluster, why),
                 Some(Ok((run, due_at))) = self.alarms.join_next() => self.on_alarm(run, due_at),
+                () = self.lingering.changed() => {}
                 event = self.group.next() => match event {
                     Ok(Some(event)) => self.on_event(event),
                     Ok(None) => {}
@@ -351,11 +356,12 @@ impl Supervisor {
 
     /// Takes the next step that the cluster's runs call for.
     fn reconcile(&mut self, cluster: &str) {
-        // Taking the lease closes a pool that a paused or parked run has left open.
+        // A server guards the pools and the machines of a paused or parked run too.
+        let needs_guard = |key: &String| paused_pool(key).or(stopped_vm(key)).is_some();
         let needs_claim = |wanted: &WantedRun| {
             let run = &wanted.run.state;
-            let has_open_pool = self.is_server() && pool_in_doubt(run).is_some();
-            wanted.is_due && (!run.is_suspended() || has_open_pool)
+            let is_guarded = self.is_server() && run.held.keys().any(needs_guard);
+            wanted.is_due && (!run.is_suspended() || is_guarded)
         };
         match self.clusters.get(cluster) {
             _ if self.is_stopping => {}

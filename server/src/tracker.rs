@@ -2,6 +2,7 @@
 //! for all readers.
 
 mod fleet;
+mod left_paused;
 mod load;
 mod outage;
 mod scope;
@@ -22,7 +23,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{
     Clock, Event, OpenRun, Progress, Record, Registry, RunId, Timestamp, Update, WorkerHandle,
 };
-use windlass_runner::report::interference::undone_in;
+use windlass_runner::report::interference::interference_in;
 use windlass_runner::report::logbook::{Logbook, Tone};
 use windlass_runner::report::run_details::RunDetails;
 use windlass_runner::report::watched::WatchedRun;
@@ -92,6 +93,8 @@ struct TrackedRuns {
     open: BTreeMap<RunId, FollowedRun>,
     /// Their steps are read from the journal on demand.
     ended: BTreeMap<RunId, OpenRun>,
+    /// Those of them that ended with a pool paused.
+    left_paused: BTreeMap<RunId, Arc<TrackedRun>>,
     recent: VecDeque<RecentLine>,
     /// When the worker last answered; `None` while the journal is first read.
     answered_at: Option<Instant>,
@@ -458,6 +461,9 @@ impl Tracker {
         }
         if followed.tracked.state().ended.is_some() {
             runs.ended.insert(run, followed.tracked.state().clone());
+            if left_paused::holds_pool(followed.tracked.state()) {
+                runs.left_paused.insert(run, followed.tracked);
+            }
         } else {
             runs.open.insert(run, followed);
         }
@@ -554,7 +560,7 @@ impl Tracker {
 /// What people did, what needs them, what others undid, and how runs end.
 fn is_notable(event: &Event, tone: Tone) -> bool {
     tone == Tone::Person
-        || undone_in(event).is_some()
+        || interference_in(event).is_some()
         || event.ends_run()
         || matches!(event, Event::RunParked { .. })
 }

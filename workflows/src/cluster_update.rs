@@ -17,9 +17,11 @@ use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::settings::UpdateSettings;
+use crate::steps::accounts::Accounts;
 use crate::steps::forecast::forecast_update;
 use crate::steps::gitops::keep_freeze_after_hops;
 use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::new_pools::KnownPools;
 use crate::steps::operators::{self, Operators};
 use crate::steps::pools::UnplannedPools;
 use crate::steps::rhel::{self, RhelNodes};
@@ -108,7 +110,7 @@ pub async fn cluster_update(run: Run, input: ClusterUpdate) -> WorkflowResult<Up
         let pools = [pools.as_slice(), &others].concat();
         update.verify(vec![release], &pools, &waves).await
     };
-    Box::pin(update.warning_of_deadlines(&pools, the_rest)).await
+    Box::pin(update.keeping_watch(&pools, the_rest)).await
 }
 
 impl ClusterUpdate {
@@ -146,6 +148,8 @@ impl ClusterUpdate {
             operators: Operators::of_update(run, &self.settings, forecast),
             hops_pause_checks: OnceLock::new(),
             rhel: RhelNodes::default(),
+            known_pools: KnownPools::default(),
+            accounts: Accounts::new(run),
             unplanned: UnplannedPools::default(),
         }
     }

@@ -18,9 +18,11 @@ use crate::canary;
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::run::Run;
 use crate::settings::UpdateSettings;
+use crate::steps::accounts::Accounts;
 use crate::steps::forecast::forecast_update;
 use crate::steps::gitops::keep_freeze_after_hops;
 use crate::steps::health_checks::{self, resume_health_checks};
+use crate::steps::new_pools::KnownPools;
 use crate::steps::operators::{self, Operators};
 use crate::steps::pools::UnplannedPools;
 use crate::steps::rhel::{self, RhelNodes};
@@ -138,7 +140,7 @@ pub async fn eus_update(run: Run, input: EusUpdate) -> WorkflowResult<UpdateRepo
         update.verify(releases, &pools, &waves).await
     };
     // Certificates expire while the pools are paused.
-    update.warning_of_deadlines(&pools, the_rest).await
+    update.keeping_watch(&pools, the_rest).await
 }
 
 fn update_along<'a>(
@@ -169,6 +171,8 @@ fn update_along<'a>(
         operators: Operators::of_update(run, &input.settings, forecast),
         hops_pause_checks: OnceLock::new(),
         rhel: RhelNodes::default(),
+        known_pools: KnownPools::default(),
+        accounts: Accounts::new(run),
         unplanned: UnplannedPools::default(),
     }
 }

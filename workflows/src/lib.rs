@@ -33,10 +33,16 @@ pub use fleet::FLEET;
 pub use options::Options;
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use run::hooks::{HOOK_SIGNAL, hook_and_stage, hook_of_run};
+pub use run::requests::is_request;
 pub use run::window::{Override, WINDOW_SIGNAL};
 pub use run::{Extras, NEWS, Run, WINDOW_CLOSE};
 pub use settings::UpdateSettings;
+pub use steps::accounts::news_in;
+pub use steps::guard::is_guard;
+pub use steps::new_pools::NEW_POOL_SIGNAL;
+pub use steps::pool_gate::TARGET_SIGNAL;
 pub use steps::pools::paused_pool;
+pub use vsphere::node::stopped_vm;
 
 // The registered names.
 pub const CANARY_DRILL: &str = canary::CANARY_DRILL.name;

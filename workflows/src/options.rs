@@ -92,7 +92,7 @@ impl From<UpdateSettings> for Options {
         options.settings = settings.clone();
         options
             .roles
-            .extend(settings.enforce_pause.then_some(Purpose::EnforcePause));
+            .extend(settings.requires_guard().then_some(Purpose::EnforcePause));
         options
             .roles
             .extend(settings.prepull.then_some(Purpose::Prepull));

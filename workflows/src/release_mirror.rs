@@ -230,6 +230,9 @@ async fn add_rules(
             );
             run.ask("mirror-rules", question).await?;
             clearance = Some(stage.ready(Basis::Nothing).await?);
+            let text = "the mirror rules may drain every node at any hour, and so would their \
+                 removal; only a pause holds a pool back";
+            run.name_request("mirror-rules", text)?;
         }
         let add = run.step(AddRules {
             wanted: wanted.clone(),
@@ -243,6 +246,7 @@ async fn add_rules(
         };
         let wait = run.step(AwaitRules { was, turns, drains });
         wait.or_ask("mirror-rules").await?;
+        run.settle_request("mirror-rules");
         run.finish_disruption().await?;
         return Ok(change);
     }

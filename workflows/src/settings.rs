@@ -78,7 +78,16 @@ pub struct UpdateSettings {
     /// Canary waves that an earlier run left: this run takes them over, and forms no others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_waves: Vec<Wave>,
-    /// Whether an admission policy holds the pools.
+    /// Whether an earlier run has left its admission policy: this run takes it over.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub left_guard: bool,
+    /// Whether the run pauses new pools, accounts for every reboot, and has tickets where it can.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub guards_cluster: bool,
+    /// Whether it does without those tickets.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_enforce_pause: bool,
+    /// Whether an admission policy must hold the pools.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce_pause: bool,
     /// Whether it does so with tickets. Earlier releases refused the unpause instead.
@@ -119,6 +128,11 @@ impl UpdateSettings {
 
     pub fn updates_operators(&self) -> bool {
         self.operators.as_ref().is_some_and(|it| it.update)
+    }
+
+    /// Whether the run can't go on without an admission policy.
+    pub(crate) fn requires_guard(&self) -> bool {
+        self.enforce_pause || self.left_guard
     }
 
     /// The checks to run before any change.

@@ -110,6 +110,11 @@ impl HookJob {
         )
     }
 
+    /// It deletes the hook's earlier Jobs too.
+    pub fn stop_command(&self, hook: &str) -> String {
+        format!("oc delete jobs -n {} -l {MARK}={hook}", self.namespace)
+    }
+
     /// As a plan shows it, before there is a run.
     pub(super) fn request(&self, context: &HookContext, limit: Duration) -> Option<String> {
         let variables = context.variables_of(RunId::from_bytes([0; 16]), String::new());

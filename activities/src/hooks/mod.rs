@@ -7,6 +7,7 @@ mod context;
 mod file;
 mod http;
 mod job;
+mod keep;
 mod object;
 mod patch;
 mod spec;
@@ -17,6 +18,7 @@ mod wait;
 
 pub use context::{HOOK, HookContext, HookOutput, HookPoint, PriorValues};
 pub use job::HookJob;
+pub use keep::KeepHookPatch;
 pub use patch::HookPatch;
 pub use spec::{Hook, HookAction, Hooks, StageKind, TimedAction};
 pub use step::{DeclareHook, GuardedHook, HookStep, HookTask, ObserveHook, OnceHook, ReadForHook};

@@ -1,13 +1,21 @@
 //! A merge patch that lasts as long as its stage.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use windlass_cluster::{Cluster, shell};
 use windlass_engine::ActivityError;
 use windlass_engine::archive::Redactor;
 
 use super::context::{HookOutput, PriorValues};
 use super::object::HookObject;
+
+/// The API groups and annotations of the GitOps tools end in these.
+const GITOPS_DOMAINS: [&str; 4] = [
+    "argoproj.io",
+    "fleet.cattle.io",
+    "fluxcd.io",
+    "policy.open-cluster-management.io",
+];
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -53,7 +61,7 @@ impl HookPatch {
         if prior.values.is_null() {
             return format!("{object} is patched");
         }
-        let values = shell::quote(prior.values.to_string());
+        let values = shell::quote(field_by_field(&self.set, &prior.values).to_string());
         format!("{object} is patched; to revert: oc patch {object} --type merge -p {values}")
     }
 
@@ -85,6 +93,36 @@ impl HookPatch {
             self.write(cluster, &object, self.set.clone()).await?;
         }
         Ok(HookOutput::default())
+    }
+
+    /// The object, if the old values are back. A third value is a person's choice, or a default.
+    pub(super) async fn if_undone(
+        &self,
+        cluster: &Cluster,
+        prior: &PriorValues,
+    ) -> Result<Option<Value>, ActivityError> {
+        Ok(self.object().get(cluster).await?.filter(|object| {
+            uid_of(object) == prior.uid
+                && !contains(object, &self.set)
+                && self.undoing(prior, object).1.is_empty()
+        }))
+    }
+
+    /// Only the setting of a GitOps tool, since writing another value again could start a rollout at
+    /// any hour. And not if another of `all` patches changes the same object.
+    pub fn can_be_kept<'a>(&self, all: impl Iterator<Item = &'a Self>) -> bool {
+        let path = self.object().path();
+        let is_of_tool = |name: &String| {
+            let domain = name.split('/').next().unwrap_or_default();
+            GITOPS_DOMAINS.iter().any(|it| domain.ends_with(it))
+        };
+        let annotations = &self.set["metadata"]["annotations"];
+        let only_annotates = self.set == json!({"metadata": {"annotations": annotations}})
+            && annotations
+                .as_object()
+                .is_some_and(|it| it.keys().all(is_of_tool));
+        (is_of_tool(&self.api_version) || only_annotates)
+            && all.filter(|it| it.object().path() == path).count() == 1
     }
 
     /// Reverts the fields that still have our value, and names the others.
@@ -129,6 +167,20 @@ impl HookPatch {
         patch["metadata"]["resourceVersion"] = seen["metadata"]["resourceVersion"].clone();
         Ok(self.object().merge(cluster, patch).await?)
     }
+}
+
+/// `prior`, but where the patch has made a map of the metadata, only its own keys are removed. Others
+/// may have been added since.
+fn field_by_field(set: &Value, prior: &Value) -> Value {
+    let mut back = prior.clone();
+    for map in ["annotations", "labels"] {
+        if let Some(keys) = set["metadata"][map].as_object()
+            && prior["metadata"][map].is_null()
+        {
+            back["metadata"][map] = keys.keys().map(|key| (key.clone(), Value::Null)).collect();
+        }
+    }
+    back
 }
 
 fn uid_of(object: &Value) -> &str {

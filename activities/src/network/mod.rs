@@ -24,6 +24,7 @@ pub mod settings;
 pub mod stranded;
 pub mod switch;
 pub mod tunnels;
+pub mod withdraw;
 
 use std::time::Duration;
 

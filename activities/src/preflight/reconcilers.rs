@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use windlass_cluster::views::{MachineConfigPool, NodeHealthCheck, View};
 
 use super::{Check, CheckFindings, Facts, Preflight};
-use crate::owner::{TRACKED, mark, source};
+use crate::owner::{ARGO_TRACKING, TRACKED, mark, source};
 
 /// Prefixes of the field managers that restore their fields without a person.
 const CONTROLLERS: [&str; 7] = [
@@ -38,10 +39,13 @@ pub(super) fn reconcilers(facts: &Facts, plan: &Preflight) -> Check {
         None => found.warn(managed),
     };
     let version = &facts.version;
-    let request = owned(version, "clusterversion", "desiredUpdate");
+    let request = owned(version, "clusterversion", "desiredUpdate").map(|line| {
+        line + "; commit the new release before the tool syncs again (after a freeze, the gate \
+                commit-version asks for that)"
+    });
     judge(
         request.filter(|_| requests_update(facts, plan)),
-        managed(version, "clusterversion"),
+        owned(version, "clusterversion", "channel").or_else(|| managed(version, "clusterversion")),
     );
     for pool in &facts.pools {
         let pause = if pool.is_required_for_upgrade() {
@@ -87,29 +91,56 @@ pub(crate) fn owned_pause_requests(check: &NodeHealthCheck) -> Option<String> {
 
 /// A finding if a reconciler owns this field of the object's `spec`.
 pub(crate) fn owned<K: View>(object: &K, kind: &str, field: &str) -> Option<String> {
-    let manager = restorer(object, &format!("/f:spec/f:{}", field.replace('.', "/f:")))?;
+    owned_in(object.meta(), kind, field)
+}
+
+pub(crate) fn owned_in(meta: &ObjectMeta, kind: &str, field: &str) -> Option<String> {
+    let manager = restorer_in(meta, &format!("/f:spec/f:{}", field.replace('.', "/f:")))?;
     Some(format!(
         "spec.{field} of {kind} {} is owned by {manager}, which would revert the run's change",
-        object.name()
+        meta.name.as_deref().unwrap_or_default()
     ))
 }
 
-/// The reconciler that owns a part of the object, with its source. `pointer` is a JSON pointer into
-/// `managedFields`.
+/// The reconciler that owns a part of the object, or would write it, with its source. `pointer` is a
+/// JSON pointer into `managedFields`.
 pub(crate) fn restorer<K: View>(object: &K, pointer: &str) -> Option<String> {
-    let manager = object
-        .meta()
-        .managed_fields
-        .iter()
-        .flatten()
-        .find_map(|entry| {
-            entry.fields_v1.as_ref()?.0.pointer(pointer)?;
-            let manager = entry.manager.as_deref()?;
-            is_one_of(&CONTROLLERS, manager).then_some(manager)
-        })?;
+    restorer_in(object.meta(), pointer)
+}
+
+fn restorer_in(meta: &ObjectMeta, pointer: &str) -> Option<String> {
+    let entries = meta.managed_fields.iter().flatten();
+    let mut controllers = entries.filter_map(|entry| {
+        let manager = entry.manager.as_deref()?;
+        is_one_of(&CONTROLLERS, manager).then_some((manager, entry))
+    });
+    let owner = controllers.clone().find_map(|(manager, entry)| {
+        entry
+            .fields_v1
+            .as_ref()?
+            .0
+            .pointer(pointer)
+            .map(|_| manager)
+    });
+    let manager = match owner {
+        Some(owner) => owner,
+        None if !was_applied(meta, pointer) => return None,
+        None => match controllers.next() {
+            Some((manager, _)) => manager,
+            // A saved cluster may have no field managers.
+            None => mark(meta, ARGO_TRACKING).map(|_| "argocd-controller")?,
+        },
+    };
     let by_label = manager.starts_with("argocd").then_some(INSTANCE);
-    let source = source(object.meta(), by_label).map(|source| format!(" ({source})"));
+    let source = source(meta, by_label).map(|source| format!(" ({source})"));
     Some(format!("{manager}{}", source.unwrap_or_default()))
+}
+
+/// A client-side apply owns only the fields whose value it has changed, but restores all of its own.
+fn was_applied(meta: &ObjectMeta, pointer: &str) -> bool {
+    let applied = mark(meta, "kubectl.kubernetes.io/last-applied-configuration");
+    let applied = applied.and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());
+    applied.is_some_and(|it| it.pointer(&pointer.replace("/f:", "/")).is_some())
 }
 
 /// A finding if a GitOps tool has written or marked the object.

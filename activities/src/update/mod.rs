@@ -5,6 +5,7 @@
 //! [`control_plane`] requests each hop, [`admin_ack`] records acknowledgements between the hops,
 //! and [`verify`] checks the result.
 
+pub mod accounts;
 pub mod admin_ack;
 pub mod canary;
 pub mod channel;
@@ -23,6 +24,8 @@ pub mod inventory;
 pub mod machine_health;
 pub mod max_unavailable;
 pub mod mirrored;
+pub mod new_pools;
+pub mod new_target;
 pub mod node_health;
 pub mod path;
 pub mod pending;

@@ -7,7 +7,7 @@ use serde_json::json;
 use windlass_cluster::views::{Condition, Conditions as _, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp, Upkeep,
 };
 
 use crate::card::{
@@ -87,8 +87,12 @@ impl PoolState {
 
     /// Whether an earlier run has left it so, also one that this journal does not know.
     pub fn is_left_mid_update(&self) -> bool {
+        self.waits_for_update() && self.is_paused_by_us()
+    }
+
+    pub fn is_paused_by_us(&self) -> bool {
         let pause = self.pause.as_ref();
-        self.waits_for_update() && pause.is_some_and(|it| it.by == windlass_cluster::FIELD_MANAGER)
+        pause.is_some_and(|it| it.by == windlass_cluster::FIELD_MANAGER)
     }
 
     pub fn of(pool: &MachineConfigPool) -> Self {
@@ -196,6 +200,7 @@ pub struct PoolPaused {
 impl Activity for PausePool {
     const NAME: ActivityName = ActivityName::new("pause-pool");
     const EFFECT: Effect = Effect::Declare;
+    const UPKEEP: Upkeep = Upkeep::Always;
     type World = Cluster;
     type Output = PoolPaused;
 
@@ -248,7 +253,7 @@ impl Activity for PausePool {
             } else {
                 format!("was unpaused by {}", undone::by(&pool.metadata, field))
             };
-            format!("pool {} {how}{}", self.pool, moved(&pool))
+            format!("pool {} {how}", self.pool)
         }))
     }
 
@@ -275,18 +280,6 @@ impl ClusterActivity for PausePool {
     fn permissions() -> Vec<Permission> {
         vec![READ_POOL, PATCH_POOL]
     }
-}
-
-/// What an unpaused pool has done so far, as a clause.
-fn moved(pool: &MachineConfigPool) -> String {
-    let status = &pool.status;
-    if *target(pool) == status.configuration.name {
-        return "; it had nothing to roll out, or has done so".to_owned();
-    }
-    format!(
-        "; {} of its {} nodes have the new configuration, and {} are unavailable",
-        status.updated_machine_count, status.machine_count, status.unavailable_machine_count
-    )
 }
 
 pub(super) async fn set_paused(

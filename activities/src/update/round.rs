@@ -23,7 +23,7 @@ use crate::card::{
 use crate::condition::{Reason, Round, Verdict, moves};
 use crate::rbac::{PATCH_POOL, Permission, WAIT};
 use crate::text::requests::patch_line;
-use crate::wait::{STALL, WaitOptions, wait_for};
+use crate::wait::{STALL, WaitOptions, blocked_now, wait_for};
 
 /// How far a pool's rollout is.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -445,7 +445,37 @@ impl Activity for AwaitRound {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
-        let is_over = || self.until.is_some_and(|until| cx.now() >= until);
+        let mut blocked = Vec::new();
+        loop {
+            let seen = self.follow(&cx, &blocked).await?;
+            let opens_next = self.goal == RoundGoal::Room
+                && seen.waiting > 0
+                && seen.target == self.seen.target
+                && seen.stalled.is_none()
+                && !self.is_over(&cx);
+            if !opens_next {
+                return Ok(seen);
+            }
+            let draining = cx.world().snapshots().borrow().draining_since.clone();
+            blocked = blocked_now(cx.world(), &draining, cx.now()).await?;
+            if blocked.is_empty() {
+                return Ok(seen);
+            }
+        }
+    }
+}
+
+impl AwaitRound {
+    fn is_over(&self, cx: &ActivityContext<Cluster>) -> bool {
+        self.until.is_some_and(|until| cx.now() >= until)
+    }
+
+    /// The pool has no room until the `blocked` drains have ended.
+    async fn follow(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        blocked: &[NodeName],
+    ) -> Result<PoolProgress, ActivityError> {
         // The watch of nodes may be behind that of pools, and must not hide a late choice.
         let mut chosen: Vec<Node> = Vec::new();
         if self.goal == RoundGoal::Rest {
@@ -453,7 +483,7 @@ impl Activity for AwaitRound {
             chosen.retain(|node| moves(node) && node.desired_config() == self.seen.target.as_str());
         }
         let mut rhel_node = None;
-        let seen = self.seen.when(&cx, |round, snapshot| {
+        let seen = self.seen.when(cx, |round, snapshot| {
             rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
             let is_behind = |node: &&Node| {
                 let watched = snapshot.nodes.get(node.name());
@@ -466,10 +496,10 @@ impl Activity for AwaitRound {
                     format!("node {}", node.name()),
                     "was chosen",
                 )]
-            } else if is_over() || rhel_node.is_some() {
+            } else if self.is_over(cx) || rhel_node.is_some() {
                 Vec::new()
             } else {
-                self.objections(round, snapshot)
+                self.objections(round, snapshot, blocked)
             })
         });
         let mut seen = seen.await?;
@@ -482,16 +512,20 @@ impl Activity for AwaitRound {
         }
         Ok(seen)
     }
-}
 
-impl AwaitRound {
-    fn objections(&self, round: &Round<'_>, snapshot: &Snapshot) -> Vec<Reason> {
+    fn objections(
+        &self,
+        round: &Round<'_>,
+        snapshot: &Snapshot,
+        blocked: &[NodeName],
+    ) -> Vec<Reason> {
+        let still_drains = |node: &NodeName| snapshot.draining_since.contains_key(node.as_str());
         let pool = round.pool;
         let target = &pool.spec.configuration.name;
         let mut troubles = Vec::new();
         let is_met = match self.goal {
             RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
-            RoundGoal::Room if round.has_room() => {
+            RoundGoal::Room if round.has_room() && !blocked.iter().any(still_drains) => {
                 troubles = round.troubles();
                 let version = snapshot.version().into_iter();
                 troubles.extend(version.flat_map(version_troubles));

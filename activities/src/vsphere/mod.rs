@@ -4,6 +4,7 @@ mod check;
 mod client;
 mod find;
 mod hosts;
+mod left_off;
 mod login;
 mod node;
 mod power;
@@ -14,6 +15,7 @@ mod xml;
 
 pub use check::{CheckHardware, CheckRide, HardwareReport, VSPHERE_CHECKS};
 pub use find::{FindNodeVm, FindOldVms, HardwareGoal, NodeVm, OldVm};
+pub use left_off::StartLeftVms;
 pub use login::VcenterName;
 pub use node::{AwaitNodeBack, AwaitQuorum};
 pub use power::{AwaitVmStop, PowerOnVm, Stop, UpgradeVm, VmUpgrade};

@@ -10,6 +10,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::Node;
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck,
+    Upkeep,
 };
 
 use super::client::{Call, Session};
@@ -111,11 +112,14 @@ impl Activity for UpgradeVm {
         &self,
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<VmUpgrade>, ActivityError> {
-        let session = Session::open(&cx, &self.node.vm.vcenter).await?;
+        let may_be_off = |error| may_be_off(&self.node, error);
+        let session = Session::open(&cx, &self.node.vm.vcenter)
+            .await
+            .map_err(may_be_off)?;
         let seen = Box::pin(self.await_stop(&session, false));
         let seen = unless_gone(&session, &self.node.vm, Some(VmUpgrade::Gone), seen);
         let node = &self.node.boot.node;
-        let (output, what) = match session.close_after(seen).await? {
+        let (output, what) = match session.close_after(seen).await.map_err(may_be_off)? {
             None => {
                 let evidence = format!("the VM of node {node} runs as before");
                 return Ok(OutcomeCheck::DidNotHappen(evidence));
@@ -345,6 +349,15 @@ async fn unless_gone<T>(
     }
 }
 
+/// A refusal is tried again, slowly: a parked run would leave the machine off.
+fn may_be_off(node: &NodeVm, error: ActivityError) -> ActivityError {
+    let message = format!("the VM of node {} may be off: {error}", node.boot.node);
+    if error.kind == FailureKind::Permanent {
+        return ActivityError::transient(&error.code, message).retry_after(WATCH_AGAIN);
+    }
+    ActivityError { message, ..error }
+}
+
 fn in_doubt(error: ActivityError) -> ActivityError {
     ActivityError {
         kind: FailureKind::Unknown,
@@ -354,7 +367,7 @@ fn in_doubt(error: ActivityError) -> ActivityError {
 
 const POWER_ON: &str = "PowerOnVM_Task";
 
-async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), ActivityError> {
+pub(super) async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), ActivityError> {
     let refusal = match session
         .reach(vm, Call::Rescue, POWER_ON, "", &Vm::is_on)
         .await
@@ -378,6 +391,7 @@ pub struct PowerOnVm(pub NodeVm);
 impl Activity for PowerOnVm {
     const NAME: ActivityName = ActivityName::new("power-on-vm");
     const EFFECT: Effect = Effect::Declare;
+    const UPKEEP: Upkeep = Upkeep::WhileSuspended;
     type World = Cluster;
     type Output = bool;
 
@@ -402,6 +416,31 @@ impl Activity for PowerOnVm {
         };
         let work = unless_gone(&session, vm, false, Box::pin(work));
         session.close_after(work).await
+    }
+
+    async fn check_undone(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Option<String>, ActivityError> {
+        let NodeVm { boot, vm } = &self.0;
+        let is_off = async {
+            let session = Session::open(&cx, &vm.vcenter).await?;
+            let work = async { Ok(session.vm(vm).await?.is_off()) };
+            let work = unless_gone(&session, vm, false, Box::pin(work));
+            session.close_after(work).await
+        };
+        let is_off = is_off.await.map_err(|error| may_be_off(&self.0, error))?;
+        Ok(is_off.then(|| {
+            format!(
+                "the VM of node {} was off while the run stood still",
+                boot.node
+            )
+        }))
+    }
+
+    /// No other actor is behind it.
+    async fn is_covered(&self, _: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        Ok(true)
     }
 }
 

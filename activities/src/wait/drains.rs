@@ -164,6 +164,27 @@ impl DrainTracker {
     }
 }
 
+/// Those of these nodes whose drains are blocked just now, however young they are.
+pub(crate) async fn blocked_now(
+    cluster: &Cluster,
+    draining_since: &BTreeMap<String, Timestamp>,
+    now: Timestamp,
+) -> Result<Vec<NodeName>, CallError> {
+    let mut blocked = Vec::new();
+    for (node, since) in draining_since {
+        let node = NodeName::new(node);
+        let (pods, budgets) = read(cluster, &node).await?;
+        let reasons = evictions(&node, *since, &pods, &budgets, now).reasons;
+        if reasons
+            .iter()
+            .any(|it| matches!(it.concern, Concern::BlockedDrain(_)))
+        {
+            blocked.push(node);
+        }
+    }
+    Ok(blocked)
+}
+
 /// A node's pods, and the PDBs of namespaces with pods left to evict.
 async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budget>), CallError> {
     let pods: Vec<Pod> = cluster

@@ -14,6 +14,7 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::condition::{Concern, READING, Reason, Verdict};
 use crate::recorder::record_changes;
+pub(crate) use drains::blocked_now;
 use reporter::Reporter;
 
 /// Reevaluation interval when nothing changes: time thresholds pass without events.

@@ -24,6 +24,7 @@ const HEADINGS: [(&str, &[&str]); 16] = [
             "accept-check",
             "accept-risk",
             "enforce-pause",
+            "no-enforce-pause",
             "health-timeout",
         ],
     ),

@@ -317,6 +317,10 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         let hints = app.runner.hints(run);
         let name = labels::name(run).filter(|_| runs.len() > 1);
         let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
+        if let Some(warning) = windlass_runner::stopped_vm_warning(run, false) {
+            app.ui
+                .notice(&format!("{name}{}", hints.complete(&warning)));
+        }
         app.ui.prose(&format!("{name}{}", hints.complete(&line)));
         if let Some(before) = needed_before(app, run) {
             app.ui

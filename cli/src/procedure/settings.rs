@@ -49,9 +49,13 @@ pub(crate) struct UpdateSettingsArgs {
     /// commands
     #[arg(long, value_name = "FILE")]
     probes: Option<PathBuf>,
-    /// Let the cluster refuse a worker's update that the run has not started; takes effect from 4.17
+    /// Insist that the cluster refuses a worker's update that the run has not started [default: from
+    /// 4.17, if the login allows it]
     #[arg(long)]
     enforce_pause: bool,
+    /// Create no admission policies; only their pauses then hold the pools
+    #[arg(long, conflicts_with = "enforce_pause")]
+    no_enforce_pause: bool,
     /// Accept a risk of a conditional update, by its name; may be repeated
     #[arg(long, value_name = "RISK")]
     accept_risk: Vec<String>,
@@ -159,6 +163,9 @@ impl UpdateSettingsArgs {
             extras,
             left_paused: Vec::new(),
             left_waves: Vec::new(),
+            left_guard: false,
+            guards_cluster: true,
+            no_enforce_pause: self.no_enforce_pause,
             enforce_pause: self.enforce_pause,
             tickets: self.enforce_pause,
             rounds: false,

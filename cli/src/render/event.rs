@@ -21,6 +21,7 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
             | RunnerEvent::NoDefaultReplica { .. }
             | RunnerEvent::StarterUnverified
             | RunnerEvent::PoolClosed(_)
+            | RunnerEvent::VmStarted(_)
             | RunnerEvent::PoolNotClosed { .. }
             | RunnerEvent::BackupsUnusable { .. }
             | RunnerEvent::DefaultReplicaKept { .. }
@@ -73,6 +74,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
              machine: {cause}. Or use --mirror DIR, or --mirror none"
         ),
         RunnerEvent::PoolClosed(pool) => pool_closed(pool),
+        RunnerEvent::VmStarted(node) => {
+            format!("the VM of node {node} was off, and is started")
+        }
         RunnerEvent::PoolNotClosed { pool, cause } => pool_not_closed(pool, cause),
         RunnerEvent::BackupsUnusable {
             run,

@@ -7,6 +7,7 @@ use windlass_runner::report::change;
 use windlass_runner::report::format::{self, PushLine as _};
 use windlass_runner::report::hints::Hints;
 use windlass_runner::{labels, local_time};
+use windlass_workflows::{is_request, stopped_vm};
 
 /// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]
@@ -30,6 +31,8 @@ pub(crate) struct Leftover {
     #[serde(skip)]
     lines: Vec<String>,
     #[serde(skip)]
+    age: Option<String>,
+    #[serde(skip)]
     hints: Hints,
 }
 
@@ -48,14 +51,17 @@ impl Leftover {
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
             since_local: local_time::moment(held.since),
+            age: change::age_of_pauses(run),
             hints: hints.clone(),
-            lines: if run.ended.is_some() {
+            lines: if run.ended.is_some() || is_request(key) {
                 change::with_revert_command(held)
             } else {
                 vec![change::describe(held)]
             },
         };
-        run.held.iter().map(of).collect()
+        let mut all: Vec<Self> = run.held.iter().map(of).collect();
+        all.sort_by_key(|it| (stopped_vm(&it.key).is_none(), is_request(&it.key)));
+        all
     }
 
     pub(crate) fn in_journal(self, journal: &str) -> Self {
@@ -66,7 +72,9 @@ impl Leftover {
     }
 
     fn who_reverts(&self) -> String {
-        if let Some(journal) = &self.other_journal {
+        if is_request(&self.key) {
+            "requests that the cluster may carry out without the run:".to_owned()
+        } else if let Some(journal) = &self.other_journal {
             format!("reverted by the run, which is in another journal ({journal}):")
         } else if self.state.is_end() {
             "the run has ended, so revert these by hand, once no node is rebooting:".to_owned()
@@ -83,6 +91,7 @@ impl Leftover {
 pub(crate) fn text(leftovers: &[Leftover]) -> String {
     let mut text = String::new();
     let mut last = None;
+    let mut last_heading = String::new();
     for leftover in leftovers {
         if last != Some(leftover.run) {
             let cluster = (leftover.cluster_name.as_ref())
@@ -94,11 +103,16 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
                 "{:#}  {}, {}{cluster}",
                 leftover.run, leftover.workflow, leftover.state
             ));
-            text.line(format!(
-                "  {}",
-                leftover.hints.complete(&leftover.who_reverts())
-            ));
+            if let Some(age) = &leftover.age {
+                text.line(format!("  {age}"));
+            }
             last = Some(leftover.run);
+            last_heading.clear();
+        }
+        let heading = leftover.who_reverts();
+        if heading != last_heading {
+            text.line(format!("  {}", leftover.hints.complete(&heading)));
+            last_heading = heading;
         }
         for (number, line) in leftover.lines.iter().enumerate() {
             let since = if number == 0 {
@@ -110,4 +124,53 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::{Event, Json, PendingRevert, Record, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_request_has_its_command_and_no_promise_of_a_revert() {
+        let at = Timestamp::default();
+        let event = Event::RunStarted {
+            workflow: "eus-update".to_owned(),
+            revision: 1,
+            build: String::new(),
+            input: Json::null(),
+            cluster: None,
+            by: "ana".to_owned(),
+        };
+        let first = Record {
+            global: 1,
+            run: RunId::of_key("test", "run"),
+            seq: 1,
+            at,
+            event,
+        };
+        let mut run = OpenRun::fold(&[first]).unwrap();
+        for (key, text) in [
+            (
+                "update-request",
+                "it may be requested. To withdraw it by hand: oc clear",
+            ),
+            ("wave/a", "a wave exists. To remove it by hand: oc delete"),
+        ] {
+            let held = PendingRevert {
+                text: text.to_owned(),
+                prior: Json::null(),
+                since: at,
+            };
+            run.held.insert(key.to_owned(), held);
+        }
+        let text = text(&Leftover::of_run(&run, &Hints::default()));
+        let (reverted, requests) = text.split_once("requests that").unwrap();
+        assert!(
+            reverted.contains("a wave") && !reverted.contains("oc "),
+            "{text}"
+        );
+        assert!(requests.contains("oc clear"), "{text}");
+    }
 }

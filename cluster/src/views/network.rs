@@ -113,6 +113,12 @@ view!(
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkOperatorSpec {
+    /// With `Unmanaged`, the operator applies nothing.
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
+    pub management_state: String,
     /// The requested migration.
     #[serde(deserialize_with = "super::nullable")]
     pub migration: Migration,

@@ -233,6 +233,7 @@ impl WorkflowInput {
             return;
         };
         settings.deadlines = true;
+        settings.guards_cluster = true;
         settings.rounds = settings.windows.is_some();
         settings.credentials.get_or_insert_default();
         settings.longest_window_seconds = settings
@@ -275,8 +276,7 @@ impl WorkflowInput {
     pub(crate) fn inherit_marks(&mut self, left_waves: Vec<Wave>, is_pause_enforced: bool) {
         if let Some(settings) = self.settings_mut() {
             settings.left_waves = left_waves;
-            settings.enforce_pause |= is_pause_enforced;
-            settings.tickets |= is_pause_enforced;
+            settings.left_guard = is_pause_enforced;
         }
     }
 

@@ -1,6 +1,9 @@
 //! Describes a temporary change and how to revert it by hand.
 
-use windlass_engine::PendingRevert;
+use windlass_engine::{OpenRun, PendingRevert};
+use windlass_workflows::{is_guard, paused_pool};
+
+use crate::local_time;
 
 use crate::report::format;
 
@@ -23,6 +26,16 @@ pub fn not_reverted(change: &PendingRevert) -> Vec<String> {
     let mut lines = with_revert_command(change);
     lines[0].insert_str(0, "not reverted: ");
     lines
+}
+
+/// For a run with paused pools or a guard, which others can change at any time.
+pub fn age_of_pauses(run: &OpenRun) -> Option<String> {
+    let mut keys = run.held.keys();
+    keys.any(|key| paused_pool(key).is_some() || is_guard(key))
+        .then(|| {
+            let at = local_time::moment(run.last_at);
+            format!("this is the journal's record of {at}; `oc get mcp` shows the pools now")
+        })
 }
 
 /// Workflows write `X is so. To revert it by hand, …: COMMAND`; earlier builds wrote

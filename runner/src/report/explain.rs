@@ -71,6 +71,24 @@ impl Explanation {
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
+    if let Some(warning) = details.stopped_vm_warning() {
+        explanation.headline.insert_str(0, &format!("{warning} "));
+    }
+    let state = &details.view.state;
+    let guard = state
+        .held
+        .iter()
+        .find(|(key, _)| windlass_workflows::is_guard(key));
+    // The cluster does not show why an open pool stands still.
+    let may_refuse = details.worker.is_none() || !details.interference.is_empty();
+    if state.ended.is_some() {
+        explanation.evidence.extend(details.age_of_pauses());
+    } else if let Some((_, guard)) = guard.filter(|_| may_refuse) {
+        explanation
+            .evidence
+            .extend(change::with_revert_command(guard));
+        explanation.evidence.extend(details.age_of_pauses());
+    }
     explanation
         .evidence
         .splice(..0, details.interference_lines());

@@ -1,4 +1,4 @@
-//! Temporary changes that another actor has undone.
+//! Temporary changes that another actor has undone, and nodes that drained or rebooted unasked.
 
 use windlass_engine::{Event, OpenRun, Record, Timestamp, UNDONE_SIGNAL, Undone};
 
@@ -18,7 +18,7 @@ pub struct Interference {
 impl Interference {
     /// Adds a record to a list that has the latest first.
     pub fn collect(list: &mut Vec<Self>, record: &Record) {
-        let Some(undone) = undone_in(&record.event) else {
+        let Some(undone) = interference_in(&record.event) else {
             return;
         };
         let earlier = list.iter().position(|one| one.undone == undone);
@@ -31,7 +31,8 @@ impl Interference {
         list.insert(0, latest);
     }
 
-    /// `pool worker was unpaused by argocd; the run restores it (2 times, last at …)`
+    /// `pool worker was unpaused by argocd; the run restores it (seen …)`. A worker records only some
+    /// of the repeats.
     pub fn line(&self, run: &OpenRun) -> String {
         let what = if run.ended.is_none() && run.held.contains_key(&self.undone.key) {
             sentence(&self.undone)
@@ -42,13 +43,17 @@ impl Interference {
         // Names come from the cluster, and must not start a line.
         let what = what.replace('\n', " ");
         match self.times {
-            1 => format!("{what} (at {at})"),
-            times => format!("{what} (seen {times} times, last at {at})"),
+            1 => format!("{what} (seen at {at})"),
+            times => format!("{what} (seen {times} times or more, last recorded at {at})"),
         }
     }
 }
 
-pub fn undone_in(event: &Event) -> Option<Undone> {
+pub fn interference_in(event: &Event) -> Option<Undone> {
+    undone_in(event).or_else(|| windlass_workflows::news_in(event))
+}
+
+pub(super) fn undone_in(event: &Event) -> Option<Undone> {
     let Event::SignalReceived {
         signal, payload, ..
     } = event

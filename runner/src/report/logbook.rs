@@ -18,7 +18,7 @@ use windlass_engine::{
     Activity as _, ActivityError, CommandId, Effect, Event, Json, Observation, OpenRun,
     OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
 };
-use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL};
+use windlass_workflows::{HOOK_SIGNAL, Override, WINDOW_SIGNAL, is_request};
 
 use crate::local_time;
 use crate::report::change;
@@ -28,7 +28,6 @@ use crate::report::cluster_history::finished_unseen;
 use crate::report::consent::PlanConsent;
 use crate::report::format;
 use crate::report::hints::Hints;
-use crate::report::interference::{sentence, undone_in};
 use crate::report::observation;
 use crate::report::printable::{Printable, TextStyle};
 use crate::report::result::result;
@@ -511,11 +510,19 @@ impl Logbook {
                     prior: prior.clone(),
                     since: record.at,
                 };
+                let kind = if is_request(key) {
+                    "on record"
+                } else {
+                    "temporary change"
+                };
                 let key = self.detail(|| format!(" [{key}]"));
                 (
                     Tone::Plain,
-                    format!("temporary change: {}{key}", change::describe(&held)),
+                    format!("{kind}: {}{key}", change::describe(&held)),
                 )
+            }
+            Event::ChangeGivenBack { key, .. } if is_request(key) => {
+                (Tone::Plain, format!("off the record: {key}"))
             }
             Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
             Event::SignalAwaited {
@@ -558,13 +565,7 @@ impl Logbook {
                 signal,
                 payload,
                 by,
-            } => match undone_in(&record.event) {
-                Some(undone) => (Tone::Bad, format!("interference: {}", sentence(&undone))),
-                None => (
-                    Tone::Person,
-                    signal::signal_sent(record, signal, payload, by),
-                ),
-            },
+            } => signal::signal_line(record, signal, payload, by),
             Event::GateOpened {
                 command,
                 gate,

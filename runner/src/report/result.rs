@@ -33,8 +33,12 @@ pub fn follow_up(run: &OpenRun) -> Vec<String> {
 
 /// What other actors undid during a completed run, line by line. Other runs have it in their error.
 pub fn interference(run: &OpenRun) -> Vec<String> {
-    let lines = reported(run, &["interference"]).into_iter();
-    lines.map(|what| format!("interference: {what}")).collect()
+    let mut lines = reported(run, &["interference"]);
+    lines.dedup();
+    lines
+        .into_iter()
+        .map(|what| format!("interference: {what}"))
+        .collect()
 }
 
 /// What the alerts did during a completed run, line by line.

@@ -3,6 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use windlass_activities::drain::FindBlockedDrains;
 use windlass_activities::update::health::ProbeHealth;
 use windlass_activities::update::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
@@ -31,6 +32,7 @@ impl Rounds {
     pub fn all(view: &RunView, records: &[Record]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         let mut current: Option<Self> = None;
+        let between = [AwaitRound::NAME, ProbeHealth::NAME, FindBlockedDrains::NAME];
         for step in view.steps.iter().filter(|step| !is_watch(step)) {
             let StepKind::Activity { name, input, .. } = &step.kind else {
                 all.extend(current.take());
@@ -40,7 +42,7 @@ impl Rounds {
             let before = opens.then(|| input.to::<PoolProgress>().ok()).flatten();
             if let Some(before) = &before {
                 current.get_or_insert_with(|| Self::new(before, step.started_at));
-            } else if name != AwaitRound::NAME.as_str() && name != ProbeHealth::NAME.as_str() {
+            } else if between.iter().all(|it| name != it.as_str()) {
                 all.extend(current.take());
             }
             if let Some(rounds) = &mut current {

@@ -8,6 +8,7 @@ use windlass_workflows::PlannedStep;
 
 use crate::ReplicaStatus;
 use crate::approval::FirstApproval;
+use crate::report::change;
 use crate::report::fleet::FleetTable;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
@@ -39,6 +40,18 @@ impl RunDetails<'_> {
     pub(super) fn required_replica_error(&self) -> Option<&str> {
         let replica = self.replica.filter(|it| it.required)?;
         replica.state.error.as_deref()
+    }
+
+    pub(super) fn stopped_vm_warning(&self) -> Option<String> {
+        let warning = crate::stopped_vm_warning(&self.view.state, self.worker.is_some())?;
+        Some(self.hints.complete(&warning))
+    }
+
+    /// Says how old the record of its pauses is, unless a worker watches them.
+    pub(super) fn age_of_pauses(&self) -> Option<String> {
+        let state = &self.view.state;
+        let is_watched = self.worker.is_some() && self.obstacle.is_none() && state.ended.is_none();
+        change::age_of_pauses(state).filter(|_| !is_watched)
     }
 
     /// One line for each question that has one of its two approvals.

@@ -41,7 +41,8 @@ impl RunSchedule {
             .any(|open| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL));
         let awaited = if waits { awaited_window(view) } else { None };
         let missed = if ended { None } else { last_miss(view) };
-        let deadlines = if ended {
+        let has_paused_pools = view.state.held.keys().any(|key| paused_pool(key).is_some());
+        let deadlines = if ended && !has_paused_pools {
             None
         } else {
             last::<ReadDeadlines>(view)

@@ -40,8 +40,8 @@ impl RunDetails<'_> {
     pub fn text(&self, style: TextStyle) -> Printable {
         let bold = Style::new().bold().force_styling(style.coloured);
         let width = style.width.unwrap_or(usize::MAX);
-        let head = self
-            .head()
+        let warning = self.stopped_vm_warning().map(|it| it + "\n");
+        let head = (warning.unwrap_or_default() + &self.head())
             .lines()
             .flat_map(|line| wrap(line, width, HEAD))
             .map(|line| line + "\n")
@@ -84,7 +84,13 @@ impl RunDetails<'_> {
             None if crate::can_only_end(&self.view.state) => "temporary changes (as last recorded)",
             None => "temporary changes (will be reverted)",
         };
-        section(changes, self.held(false));
+        section(
+            changes,
+            self.held(false)
+                .into_iter()
+                .chain(self.age_of_pauses())
+                .collect(),
+        );
         section("unfinished", self.held(true));
         if self.view.state.is_suspended() {
             section(
@@ -399,10 +405,12 @@ impl RunDetails<'_> {
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
         let held = self.view.state.held.iter();
-        held.filter(|(key, _)| key.starts_with(UNFINISHED) == unfinished)
-            .flat_map(|(_, held)| lines(held))
-            .map(|line| self.hints.complete(&line))
-            .collect()
+        held.filter(|(key, _)| {
+            (key.starts_with(UNFINISHED) || windlass_workflows::is_request(key)) == unfinished
+        })
+        .flat_map(|(_, held)| lines(held))
+        .map(|line| self.hints.complete(&line))
+        .collect()
     }
 }
 

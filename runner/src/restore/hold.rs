@@ -2,8 +2,10 @@
 
 use windlass_engine::control::{Action, RESTORE_CHECK, Request};
 use windlass_engine::{OpenRun, RunId, Until};
+use windlass_workflows::VSPHERE_HARDWARE;
 
 use super::course::RunCourse;
+use super::witness::answered;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
@@ -29,9 +31,34 @@ impl Runner {
                 if sent.is_err() && runner.still_unheld(review.run)?.is_some() {
                     return sent.map(drop);
                 }
+                if let Err(mut failure) = runner.start_vms_of(&state).await {
+                    failure
+                        .message
+                        .insert_str(0, "a lost step may have left a VM off: ");
+                    runner.report(RunnerEvent::RunSkipped(&failure));
+                }
             }
             Ok(())
         })
+    }
+
+    /// No worker looks after a held run.
+    async fn start_vms_of(&self, run: &OpenRun) -> Result<(), Failure> {
+        if let Some(id) = run
+            .cluster
+            .as_deref()
+            .filter(|_| run.workflow == VSPHERE_HARDWARE)
+        {
+            let cluster = answered(self.reach_witness(id)).await?;
+            if self
+                .other_driver(&cluster, &self.clock_of_run(run))
+                .await?
+                .is_none()
+            {
+                self.start_left_vms(run, &cluster).await;
+            }
+        }
+        Ok(())
     }
 
     /// As [`hold_restored`](Self::hold_restored), and also if only the lease of an open run knows of

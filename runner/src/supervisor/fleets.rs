@@ -88,8 +88,7 @@ impl Supervisor {
         if self.setup.until != Until::Settled || self.is_stopping {
             return;
         }
-        let phases = self.clusters.values();
-        let own = phases.filter(|phase| !matches!(phase, ClusterPhase::StandingBy(_)));
+        let own = self.lingering.busy(&self.clusters).into_iter();
         let fleets: Option<Vec<&FleetDrive>> = own.map(fleet_in).collect();
         let fleets = fleets.unwrap_or_default();
         let group = &mut self.group;

@@ -88,6 +88,8 @@ impl Supervisor {
             }
             if is_server {
                 worker = worker.keeping_watch();
+            } else {
+                worker = self.lingering.apply_to(worker, cluster);
             }
             if hibernates {
                 worker = worker.hibernating(claim.steps(&self.fleets));

@@ -1,4 +1,5 @@
-//! Gauges of the open runs and their clusters. A run's series end with the run.
+//! Gauges of the open runs and their clusters. A run's series end with the run, unless it leaves a
+//! pool paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,7 @@ pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     states(out, &runs);
     steps(out, &runs);
     times(out, &runs);
+    changes(out, &runs, tracker);
     claims(out, &runs, &tracker.drivers);
     out.gauge(
         "windlass_mirror_behind_events",
@@ -135,13 +137,6 @@ fn states(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
             1,
         );
     }
-    out.gauge(
-        "windlass_held_changes",
-        "Temporary changes that have not been reverted.",
-    );
-    for run in runs {
-        out.sample(&run.labels(&[]), run.tracked.state().held.len());
-    }
 }
 
 fn steps(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
@@ -196,12 +191,33 @@ fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
             out.sample(&run.labels(&[]), unix_seconds(window.ends));
         }
     }
+}
+
+fn changes(out: &mut Exposition, runs: &[MeasuredRun<'_>], tracker: &Tracker) {
+    let left = tracker.left_paused();
+    let left: Vec<_> = left
+        .iter()
+        .map(|(run, held)| (MeasuredRun::of(run), *held))
+        .collect();
+    out.gauge(
+        "windlass_held_changes",
+        "Temporary changes that have not been reverted.",
+    );
+    for run in runs {
+        out.sample(&run.labels(&[]), run.tracked.state().held.len());
+    }
+    for (run, held) in &left {
+        out.sample(&run.labels(&[]), *held);
+    }
     out.gauge(
         "windlass_deadline_timestamp_seconds",
         "The cluster's nearest deadline.",
     );
-    for run in runs {
-        if let Some(deadline) = run.schedule.known_deadlines().first() {
+    for run in runs.iter().chain(left.iter().map(|(run, _)| run)) {
+        // A person may have unpaused the pools of an ended run, so its alert must end by itself.
+        let is_open = run.tracked.state().ended.is_none();
+        let mut deadlines = run.schedule.known_deadlines().iter();
+        if let Some(deadline) = deadlines.find(|it| is_open || run.tracked.now() < it.at) {
             out.sample(&run.labels(&[]), unix_seconds(deadline.at));
         }
     }

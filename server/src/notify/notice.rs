@@ -103,6 +103,10 @@ pub(super) struct Notice {
 impl Notice {
     pub(super) fn new(event: NotifyEvent, watched: &WatchedRun, text: &str, next: &str) -> Self {
         let state = &watched.view.state;
+        let text = &match windlass_runner::stopped_vm_warning(state, true) {
+            Some(warning) => format!("{warning} {text}"),
+            None => text.to_owned(),
+        };
         Self {
             event,
             run: state.run.to_string(),

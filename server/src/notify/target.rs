@@ -109,7 +109,7 @@ const fn type_and_title(event: NotifyEvent) -> (&'static str, &'static str) {
         NotifyEvent::ClusterFailed => ("windlass.fleet.cluster_failed", "Cluster failed"),
         NotifyEvent::TakenOver => ("windlass.run.taken_over", "Run taken over"),
         NotifyEvent::Wave => ("windlass.wave.started", "Wave started"),
-        NotifyEvent::Interference => ("windlass.run.interference", "Temporary change undone"),
+        NotifyEvent::Interference => ("windlass.run.interference", "Interference"),
         NotifyEvent::WindowMissed => ("windlass.window.missed", "Window missed"),
         NotifyEvent::Stopped => ("windlass.run.stopped", "Worker stopped"),
     }

@@ -311,12 +311,10 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     await_text("paused the run: lunch", || second.log());
     site.assert_driven_by(run, &second);
 
-    // The next one claims nothing for it, and notices its next request.
+    // So does the next one.
     assert!(second.terminate().success());
     let third = site.server();
-    poll("the release", || {
-        site.store.claims().unwrap().is_empty().then_some(())
-    });
+    site.assert_driven_by(run, &third);
     site.laptop.succeed(&["unpause", &id]);
     site.await_resumptions(run, before + 2);
     site.assert_driven_by(run, &third);

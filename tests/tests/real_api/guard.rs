@@ -32,7 +32,13 @@ async fn until(what: &str, mut is_met: impl AsyncFnMut() -> Result<bool>) -> Res
 /// Whether a patch would pass. A refusal must be the policy's own, with the way to lift it.
 async fn passes(api: &Api, path: &str, body: &Value) -> Result<bool> {
     match api.send(Method::PATCH, path, body).await {
-        Err(error) if error.to_string().contains("To lift that: oc delete") => Ok(false),
+        Err(error)
+            if error
+                .to_string()
+                .contains("oc delete validatingadmissionpolicy") =>
+        {
+            Ok(false)
+        }
         answer => Ok(answer.map(|_| true)?),
     }
 }
@@ -93,6 +99,15 @@ async fn only_a_ticket_moves_a_worker(admin: &Api, controller: &Api) -> Result<(
     assert!(!moves("rendered-worker-expired").await?);
     assert!(!moves("rendered-worker-b").await?);
     assert!(moves("rendered-infra-b").await?);
+
+    create_node(admin, "old", "worker", Some("rendered-worker-old")).await?;
+    let untrack = json!({"metadata": {"managedFields": [{}]}});
+    let old = admin
+        .send(Method::PATCH, "/api/v1/nodes/old", &untrack)
+        .await?;
+    assert!(old["metadata"]["managedFields"].is_null());
+    assert!(may_set(controller, "old", CONFIG, "rendered-worker-a").await?);
+    assert!(!may_set(controller, "old", CONFIG, "rendered-worker-b").await?);
     assert!(!moves("rendered-infra-gpu-b").await?);
 
     let expiry = Utc::now() + TimeDelta::seconds(3);

@@ -79,7 +79,7 @@ fn an_undone_change_is_shown_everywhere_and_notified_once() {
 
     let calls = await_lines(&served, "calls", 1);
     assert!(
-        calls[0].contains(&format!("interference: {line} (seen 2 times")),
+        calls[0].contains(&format!("interference: {line} (seen 2 times or more")),
         "{calls:?}"
     );
     served.terminate();
@@ -97,7 +97,7 @@ fn an_ended_run_promises_neither_a_restore_nor_a_revert() {
     let error = "the cluster refused".to_owned();
     with_paused_pool(&served, vec![undone(), Event::RunFailed { error }]);
     let status = served.succeed(&["status"]);
-    assert!(status.contains(&format!("{WHAT} (at ")), "{status}");
+    assert!(status.contains(&format!("{WHAT} (seen at ")), "{status}");
     assert!(
         status.contains("temporary changes (not reverted)"),
         "{status}"
@@ -160,4 +160,24 @@ fn a_gate_that_asks_again_after_an_approval_in_advance_is_open() {
     assert_eq!(types(&receiver.posts("hook")), ["windlass.gate.opened"]);
     let expect = format!("gate: gate {gate} needs approval: {news}");
     assert_eq!(await_lines(&served, "calls", 1), [expect]);
+}
+
+#[test]
+fn without_a_worker_the_guard_is_explained_with_its_age_and_the_way_to_lift_it() {
+    let served = Served::new();
+    let guard = Event::ChangeHeld {
+        command: CommandId(1),
+        key: "admission-policy/windlass-tickets".to_owned(),
+        text: "a policy refuses. To remove it by hand: oc delete it".to_owned(),
+        prior: Json::null(),
+    };
+    with_paused_pool(&served, vec![guard]);
+    for command in ["status", "explain", "leftovers"] {
+        let text = served.succeed(&[command]);
+        assert!(
+            text.contains("a policy refuses") && text.contains("the journal's record of"),
+            "{text}"
+        );
+    }
+    assert!(served.succeed(&["explain"]).contains("oc delete it"));
 }

@@ -226,6 +226,25 @@ fn gauges_describe_the_open_runs() {
 }
 
 #[test]
+fn a_run_that_has_left_a_pool_paused_keeps_its_gauge() {
+    let mut served = Served::new();
+    let run = synthetic::gated(&served.journal(), "Go?");
+    served.succeed(&[
+        "cancel",
+        &run.to_string(),
+        "--abandon",
+        "--reason",
+        "a test",
+    ]);
+    served.serve(&[]);
+    let scrape = await_sample(&served, "windlass_held_changes{");
+    assert_eq!(
+        value(&scrape, "windlass_held_changes", &format!("{run:#}")),
+        Some(1)
+    );
+}
+
+#[test]
 fn a_simulated_update_is_measured() {
     let mut served = Served::new();
     // At this speed the first hop takes over a minute, so a scrape is certain to see it.

@@ -167,6 +167,20 @@ fn a_reconciler_blocks_an_update_only_if_it_owns_a_field_that_the_run_changes() 
         let blocker = "reconcilers: spec.paused of pool worker is owned by argocd-controller \
              (Application base), which would revert the run's change; remove";
         assert_blocked(&pool(), &input, blocker).await;
+        let applied = owned(
+            &MACHINECONFIGPOOLS,
+            "worker",
+            "argocd-controller",
+            "maxUnavailable",
+        );
+        let key = "kubectl.kubernetes.io/last-applied-configuration";
+        let store = applied.sim.store();
+        store
+            .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
+                pool["metadata"]["annotations"][key] = r#"{"spec":{"paused":false}}"#.into();
+            })
+            .unwrap();
+        assert_blocked(&applied, &input, blocker).await;
         input["terms"] = json!({"accepted_checks": accepting("reconcilers")});
         assert_accepted(&pool(), &input, "reconcilers").await;
     });

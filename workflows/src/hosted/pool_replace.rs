@@ -86,7 +86,13 @@ async fn hosted_pool_replace(
     run.forget(Rank::HostedNode);
     run.settle(&unfinished);
     evidence.extend(drained);
+    let text = format!(
+        "the deletion of node pool {}, which can't be undone",
+        input.pool
+    );
+    run.name_request_at_end("deletion", text);
     evidence.push(replacement.await_old_pool_gone().await?);
+    run.settle_request("deletion");
     evidence.push(replacement.healthy("final-verification").await?);
     Ok(PoolReplaceReport {
         cluster: input.settings.cluster,

@@ -94,7 +94,12 @@ pub(super) async fn restart_control_plane(
         let step = run.step(RestartControlPlane { cluster, seen });
         step.starts_if(disruption).await
     };
+    let text = "the control plane may restart whenever its operators act; another restart-date \
+         would restart it again";
+    run.name_request("restart", text)?;
     run.retry_or_ask("restart", restart).await?;
     let cluster = run.target();
-    run.step(AwaitRestart { cluster }).or_ask("restart").await
+    let evidence = run.step(AwaitRestart { cluster }).or_ask("restart").await?;
+    run.settle_request("restart");
+    Ok(evidence)
 }

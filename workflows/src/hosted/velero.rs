@@ -2,14 +2,14 @@
 
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
-    AwaitBackup, BackupScope, CreateBackup, UnpauseObjects, UnpauseScope, object_name,
+    AwaitBackup, BackupScope, CreateBackup, OADP, UnpauseObjects, UnpauseScope, object_name,
 };
 use windlass_activities::hosted::etcd::AwaitEtcdHealthy;
 use windlass_activities::hosted::restore::selection::RestorePart;
 use windlass_activities::hosted::restore::{
     AwaitHostedRemoved, AwaitHostedServing, AwaitRestore, CreateRestore,
 };
-use windlass_engine::WorkflowResult;
+use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::etcd_steps::await_healthy;
 use crate::declaration::{Activities, cards};
@@ -43,8 +43,19 @@ pub(super) async fn take_backup(
         keep_seconds,
     };
     run.step(create).starts_if(disruption).await?;
+    let text = format!(
+        "backup {name} may still run, and older plugins then pause and unpause hosted clusters. To \
+         withdraw it by hand, only before it is InProgress: {} delete backups.velero.io {name}",
+        cluster.oc_in(OADP)
+    );
+    run.name_request("backup", text)?;
     let cluster = cluster.clone();
-    run.step(AwaitBackup { cluster, name }).await
+    let taken = run.step(AwaitBackup { cluster, name }).await;
+    let has_failed = matches!(&taken, Err(WorkflowError::Activity { error, .. }) if error.code == "backup-incomplete");
+    if taken.is_ok() || has_failed {
+        run.settle_request("backup");
+    }
+    taken
 }
 
 /// Restores the parts in order. The hosted cluster ends up paused, with a whole etcd that nothing

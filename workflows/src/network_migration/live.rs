@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::live::{
-    AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
+    ANNOTATION, AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
 };
 use windlass_activities::network::operator::ConfigurePlugin;
 use windlass_activities::update::pool::rollout_limit;
@@ -93,12 +93,21 @@ async fn back_up_and_start(
         run.step(ConfigurePlugin { plugin, settings }).await?;
     }
     migration.record_unfinished()?;
+    let text = format!(
+        "the live migration may be requested, and reboots every node twice. To withdraw it by hand, \
+         only while network.operator has no spec.migration, and its type is {0}: oc patch \
+         network.config cluster --type=merge -p '{{\"metadata\":{{\"annotations\":\
+         {{\"{ANNOTATION}\":null}}}},\"spec\":{{\"networkType\":\"{0}\"}}}}'",
+        from.name()
+    );
+    run.name_request("live", text)?;
     let start = run.step(StartLiveMigration { from, to });
     let started = start.approved(approval).starts(&rollouts).await;
     if rollouts.may_have_begun() {
         migration.on_early_end(Unfinished::Live);
     } else {
         run.mark_reverted(UNFINISHED_KEY);
+        run.settle_request("live");
     }
     started.map(|_| latest().clone())
 }
@@ -131,6 +140,7 @@ async fn follow_phases(migration: &Migration<'_>, found: &MigrationReport) -> Wo
             wait = wait.timeout(rollout_limit(largest.unwrap_or_default()));
         }
         wait.or_ask(format!("phase-{number}")).await?;
+        run.settle_request("live");
     }
     migration.nodes_are_back();
     run.add_evidence("the network operator has finished the live migration");

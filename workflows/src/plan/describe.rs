@@ -124,6 +124,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
         |target: UpdateTarget| target.notes,
     ));
     warnings.extend(super::rhel::warning(sources));
+    warnings.extend(super::guard::weaker_promise(sources));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.settings.rounds;
@@ -356,7 +357,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
         // An unfinished change stays pending; it is not reverted.
         let is_unfinished =
             UNFINISHED_KEY.contains(&key.as_str()) || key.starts_with(crate::hosted::UNFINISHED);
-        (!is_unfinished).then(|| text.clone())
+        (!is_unfinished && !crate::is_request(key)).then(|| text.clone())
     });
     let (of_hooks, mut held): (Vec<_>, _) = held.partition(|text| is_hook(text));
     held.extend(each_once(of_hooks));

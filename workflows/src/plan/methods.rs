@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use windlass_activities::card::Spread;
+use windlass_activities::network::check::PROXY_CHECK;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::update::estimate::Estimates;
@@ -128,7 +129,9 @@ pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
                 .is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots())
         })
         .count();
-    Some(at_once + rollouts + live)
+    let mut checks = sources.draft.preflight.checks.iter();
+    let for_proxy = usize::from(checks.any(|check| check.id == PROXY_CHECK));
+    Some(at_once + rollouts + live + for_proxy)
 }
 
 /// The rollout time of all pools, summed sequentially as in the plan's steps.

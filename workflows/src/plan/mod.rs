@@ -6,6 +6,7 @@
 mod admission;
 mod commitments;
 mod describe;
+mod guard;
 mod hooks;
 mod methods;
 mod nights;

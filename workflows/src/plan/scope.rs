@@ -33,8 +33,10 @@ const ACKNOWLEDGE: &str = "step: acknowledge ";
 const ROUTINE_GROWTH: u32 = 5;
 
 /// The fields of an input that a plan fills in. The lines have what matters of them.
-const FOUND: [&str; 6] = [
+const FOUND: [&str; 8] = [
     "adopt",
+    "guards_cluster",
+    "left_guard",
     "left_patches",
     "left_paused",
     "left_waves",
@@ -112,7 +114,9 @@ impl PlanScope {
             let nodes = node_names(sources);
             // What an earlier run has left was approved for that run.
             let new = writes.filter(|step| !step.summary.starts_with("take over "));
-            for step in new {
+            // The options say whether there is a guard. Its steps also depend on the login.
+            let of_guard = super::guard::steps(sources);
+            for step in new.filter(|step| !of_guard.contains(&step.summary.as_str())) {
                 scope.add(format!("step: {}", without_nodes(&step.summary, &nodes)));
             }
         } else {

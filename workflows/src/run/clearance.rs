@@ -307,7 +307,14 @@ impl<'a> Clearance<'a> {
             let step = self.state().needs;
             disruption.lead() + step + disruption.tail()
         };
-        let opening = in_window(run, disruption.calendar, stage, needs).await?;
+        let opening = in_window(
+            run,
+            disruption.calendar,
+            stage,
+            disruption.news.as_ref(),
+            needs,
+        )
+        .await?;
         Ok(opening.later_by(disruption.lead()))
     }
 

@@ -35,6 +35,13 @@ pub(crate) struct Disruption<'a> {
     pub(super) needs: Duration,
     pub(super) is_in_rounds: bool,
     pub(super) check: Check<'a>,
+    pub(super) news: Option<News<'a>>,
+}
+
+/// A signal that should not wait for the window, and what to do about it.
+pub(super) struct News<'a> {
+    pub(super) signal: &'static str,
+    pub(super) answer: Make<'a>,
 }
 
 impl Run {
@@ -58,6 +65,7 @@ impl Run {
             needs: Duration::ZERO,
             is_in_rounds: false,
             check: Box::new(|_| Box::pin(async { Ok(()) })),
+            news: None,
         }
     }
 }
@@ -114,6 +122,17 @@ impl<'a> Disruption<'a> {
         make: impl Fn() -> F + Send + Sync + 'a,
     ) -> Self {
         self.relies_on = Some((ranks, Box::new(move || Box::pin(make()))));
+        self
+    }
+
+    /// If the run has got this signal, `answer` interrupts the wait for a window.
+    pub(crate) fn answering<F: Future<Output = WorkflowResult<()>> + Send + 'a>(
+        mut self,
+        signal: &'static str,
+        answer: impl Fn() -> F + Send + Sync + 'a,
+    ) -> Self {
+        let answer: Make<'a> = Box::new(move || Box::pin(answer()));
+        self.news = Some(News { signal, answer });
         self
     }
 

@@ -11,8 +11,8 @@ use serde::Serialize;
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::hooks::{
     DeclareHook, GuardedHook, HOOK, Hook, HookAction, HookContext, HookJob, HookOutput, HookPatch,
-    HookPoint, HookStep, HookTask, ObserveHook, OnceHook, PriorValues, ReadForHook, StageKind,
-    TimedAction,
+    HookPoint, HookStep, HookTask, KeepHookPatch, ObserveHook, OnceHook, PriorValues, ReadForHook,
+    StageKind, TimedAction,
 };
 use windlass_engine::{ActivityError, Effect, Timestamp, WorkflowError, WorkflowResult};
 
@@ -25,7 +25,7 @@ use crate::declaration::{Activities, cards};
 
 /// Their permissions depend on the file, and are checked with it.
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards! {
-    hooks::{ReadForHook, ObserveHook, DeclareHook, GuardedHook, OnceHook}
+    hooks::{ReadForHook, ObserveHook, DeclareHook, GuardedHook, OnceHook, KeepHookPatch}
 })];
 
 /// A run's one cancellation can reach a step twice: from the engine, and from a task beside it.
@@ -335,6 +335,13 @@ impl Run {
         }
         if outcome.is_ok() {
             outcome = self.send(step, HookTask::AwaitJob).await;
+            let is_left = matches!(outcome, Err(WorkflowError::Cancelled));
+            if is_left && self.patched_onward(super::requests::NAMES_REQUESTS) {
+                let command = job.stop_command(hook);
+                self.note(format!(
+                    "The Job of hook {hook} may go on. To stop it: {command}"
+                ));
+            }
         }
         match self.send(step, HookTask::ReleaseJob).await {
             Ok(_) => self.mark_reverted(key),
@@ -354,6 +361,7 @@ impl Run {
             let left = self.extras.hooks.left_patches.get(&step.context.hook);
             if let Some(left) = left.filter(|left| left.uid == prior.uid) {
                 self.record_patch(patch, step, left)?;
+                self.keep_patch(patch, step, left.clone());
                 return Ok(HookOutput::default());
             }
             let why = "the object had these values already, so they stay; if an earlier run left \
@@ -364,7 +372,27 @@ impl Run {
             });
         }
         self.record_patch(patch, step, &prior)?;
-        self.send(step, HookTask::Patch(prior)).await
+        let output = self.send(step, HookTask::Patch(prior.clone())).await?;
+        self.keep_patch(patch, step, prior);
+        Ok(output)
+    }
+
+    /// Only one for the whole run. A person may have to undo that of a window while no worker runs.
+    fn keep_patch(&self, patch: &HookPatch, step: &HookStep, prior: PriorValues) {
+        let all = self.extras.hooks.all.iter().filter_map(|hook| {
+            let HookAction::Patch(patch) = &hook.work.action else {
+                return None;
+            };
+            Some(patch)
+        });
+        if step.context.step == WHOLE_RUN && !step.is_rehearsal && patch.can_be_kept(all) {
+            let hook = step.context.hook.clone();
+            let patch = patch.clone();
+            self.keep(
+                key_of(&hook, WHOLE_RUN),
+                &KeepHookPatch { hook, patch, prior },
+            );
+        }
     }
 
     fn record_patch(

@@ -6,6 +6,7 @@ mod clearance;
 mod disruption;
 mod extras;
 pub(crate) mod hooks;
+pub(crate) mod requests;
 pub(crate) mod reschedule;
 mod revert;
 mod stage;
@@ -58,6 +59,8 @@ struct State {
     /// For the person who reads its result.
     evidence: Vec<String>,
     notices: Vec<String>,
+    /// What others have done, besides undoing a change that the run keeps.
+    interference: Vec<String>,
     /// A cancellation that reached only a task beside the procedure.
     is_cancel_due: bool,
     /// How many of the changes that others undid have been judged, and how many gates that took.
@@ -98,7 +101,7 @@ pub(crate) enum Report<T> {
 
 #[derive(Default, PartialEq, Serialize)]
 pub(crate) struct Remarks {
-    /// What other actors undid.
+    /// What other actors undid, and the nodes that drained or rebooted unasked.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     interference: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -129,7 +132,7 @@ impl Run {
         let hooks = std::mem::take(&mut self.state().hooks.warnings);
         let notices = self.state().notices.clone();
         let remarks = Remarks {
-            interference: self.undone().into_iter().map(|it| it.what).collect(),
+            interference: self.interference(),
             alerts: self.alert_report(),
             hooks,
             notices,
@@ -138,6 +141,16 @@ impl Run {
             return Report::Undisturbed(result);
         }
         Report::Disturbed { result, remarks }
+    }
+
+    /// Adds a line that is shown however the run ends.
+    pub(crate) fn add_interference(&self, line: String) {
+        self.state().interference.push(line);
+    }
+
+    fn interference(&self) -> Vec<String> {
+        let undone = self.undone().into_iter().map(|it| it.what);
+        undone.chain(self.state().interference.clone()).collect()
     }
 
     /// Adds a line that is shown when the run has completed.

@@ -24,6 +24,8 @@ pub(crate) enum Rank {
     PausePolicy,
     /// Finds out what a migration that ends early must leave paused.
     Migration,
+    /// Takes over the pools that were paused when they were created.
+    NewPools,
     Pool,
     /// After the pools are as they should stay.
     Guard,
@@ -64,6 +66,8 @@ pub(crate) enum Rank {
     Freeze,
     /// The undo steps of hooks.
     Hook,
+    /// Compares what the nodes have done with what the run has opened for.
+    Accounts,
     /// Says how to continue.
     Advice,
 }
@@ -328,7 +332,7 @@ impl Run {
         let Err(error) = outcome else {
             return outcome;
         };
-        let undone = self.undone().into_iter().map(|it| it.what);
+        let undone = self.interference().into_iter();
         let mut lines: Vec<String> = undone.map(|it| format!("During the run, {it}.")).collect();
         lines.append(&mut self.state().notes);
         if lines.is_empty() {

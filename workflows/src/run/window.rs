@@ -11,6 +11,7 @@ use windlass_engine::{
 };
 
 use super::Run;
+use super::disruption::News;
 use super::reschedule::listed;
 use super::stage::Stage;
 use crate::calendar::CALENDAR_SIGNAL;
@@ -113,9 +114,17 @@ pub(super) async fn in_window(
     run: &Run,
     own: Option<&Calendar>,
     Stage { name, what, .. }: &Stage,
+    news: Option<&News<'_>>,
     needs: impl Fn() -> Duration,
 ) -> WorkflowResult<Opening> {
+    let mut answered = 0;
     loop {
+        if let Some(News { signal, answer }) = news
+            && run.unread(signal).len() > answered
+        {
+            answered = run.unread(signal).len();
+            answer().await?;
+        }
         let calendar = Box::pin(run.calendar_in_force(own)).await?;
         let asked = Opening::now(run, None);
         let Some(calendar) = calendar else {
@@ -155,7 +164,13 @@ pub(super) async fn in_window(
             run.signal::<Override>(WINDOW_SIGNAL),
         );
         let changed = run.more_unread(CALENDAR_SIGNAL, asked.calendar_changes);
-        match run.race(wait, changed).await {
+        let has_news = async {
+            match news {
+                Some(news) => run.more_unread(news.signal, answered).await,
+                None => std::future::pending().await,
+            }
+        };
+        match run.race(wait, run.race(changed, has_news)).await {
             // A machine that wakes after the window looks for the next one.
             Either::First(Either::First(slept)) => {
                 slept?;
@@ -173,7 +188,7 @@ pub(super) async fn in_window(
                     return Ok(overridden(run, asked));
                 }
             }
-            Either::Second(()) => {}
+            Either::Second(_) => {}
         }
     }
 }

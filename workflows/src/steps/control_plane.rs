@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use windlass_activities::hooks::StageKind;
+use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::admin_ack::{AcknowledgeGate, AdminGate, ReadGates};
 use windlass_activities::update::channel::AwaitUpdatesRetrieved;
 use windlass_activities::update::control_plane::{
     AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
 };
+use windlass_activities::update::guard::policy::{VERSION, lift_command};
 use windlass_activities::update::inventory::FindLayeredBehind;
 use windlass_activities::update::path::{Hop, ResolveHop};
 use windlass_activities::update::release::{Minor, Release};
@@ -16,18 +18,21 @@ use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::backup::LastBackup;
+use super::guard::is_guarded;
 use super::health_checks::{self, Reboots, pause_health_checks, resume_health_checks};
 use super::mirror::with_evidence;
 use super::update::Update;
 use crate::credentials;
-use crate::run::{Basis, Clearance, Disruption, Opening, Rank, Reverted, Run};
+use crate::run::{Basis, Change, Clearance, Disruption, Opening, Rank, Reverted, Run};
 
 /// Time from the window opening to the update request: reading the channel's updates, pausing
 /// pools, and two health checks.
 const PREPARATION: Duration = Duration::from_secs(15 * 60);
 
 /// The key of a request that the cluster may not have accepted yet.
-const REQUEST: &str = "update-request";
+pub(crate) const REQUEST: &str = "update-request";
+
+const CLEAR: &str = "oc adm upgrade --clear";
 
 /// The decisions about the first hop, made before the first change.
 pub(crate) struct FirstHop {
@@ -115,7 +120,9 @@ impl Update<'_> {
         let clearance = self.await_window_and_checks(&hop).await?;
 
         self.pause_health_checks_for_hop().await?;
+        self.accounts.open(Opened::ControlPlane);
         let release = self.request_and_wait_or_ask(&hop, &clearance).await?;
+        Box::pin(self.accounts.settle_and_open(Opened::Nothing)).await?;
         self.resume_health_checks_after_hop().await?;
 
         self.enforce_pause(&release).await?;
@@ -296,10 +303,7 @@ impl Update<'_> {
             accepted_risks: self.settings.accepted_risks.clone(),
         });
         if is_new {
-            let release = release.clone();
-            run.on_end(REQUEST, Rank::Request, |run| async move {
-                withdraw(&run, &release).await.map(|_| Reverted::Done)
-            });
+            self.withdraw_at_end(release)?;
             request = request.starts(clearance);
         }
         request.await?;
@@ -329,6 +333,29 @@ impl Update<'_> {
             }
             return Err(WorkflowError::Activity { summary, error });
         }
+    }
+
+    /// The record names the request while no worker could withdraw it.
+    fn withdraw_at_end(&self, release: &Release) -> WorkflowResult<()> {
+        let text = format!(
+            "{} may be requested. To withdraw it by hand, only before the cluster accepts it: \
+             {}{CLEAR}",
+            release.title(),
+            if is_guarded(self.run) {
+                lift_command(VERSION) + "; "
+            } else {
+                String::new()
+            }
+        );
+        let release = release.clone();
+        let undo = |run| async move { withdraw(&run, &release).await.map(|_| Reverted::Done) };
+        if self.settings.guards_cluster {
+            return self
+                .run
+                .change(Change::new(REQUEST, text, Rank::Request), undo);
+        }
+        self.run.on_end(REQUEST, Rank::Request, undo);
+        Ok(())
     }
 
     /// The hop's release; the newest that the cluster recommends now if none was pinned before.
@@ -443,12 +470,12 @@ async fn withdraw(run: &Run, release: &Release) -> WorkflowResult<Option<UpdateW
     let withdrawn = run.step(withdraw).await;
     if let Err(WorkflowError::Activity { error, .. }) = &withdrawn {
         let text = format!(
-            "the request for {} could not be withdrawn, and may start at any time: {error}. To \
-             withdraw it by hand: oc adm upgrade --clear",
+            "the request for {} could not be withdrawn, and may start at any time: {error}. \
+             To withdraw it by hand: {CLEAR}",
             release.title()
         );
-        run.hold(REQUEST, &text, &None::<String>)?;
         run.settle(REQUEST);
+        run.hold(REQUEST, &text, &None::<String>)?;
         return Err(WorkflowError::Failed(text));
     }
     withdrawn.map(Some)

@@ -1,5 +1,5 @@
-//! When `--enforce-pause` takes effect, and what it means in runs of earlier releases: the API server
-//! refuses to unpause the pools that a run holds.
+//! When a run gets its guard, and what `--enforce-pause` means in runs of earlier releases: the API
+//! server refuses to unpause the pools that a run holds.
 
 use windlass_activities::update::enforce_pause::{
     AllowUnpause, DeletePausePolicy, EnforcePause, HELD_BY, POLICIES_SINCE, POLICY,
@@ -8,7 +8,7 @@ use windlass_activities::update::release::{Minor, Release};
 use windlass_cluster::PoolName;
 use windlass_engine::WorkflowResult;
 
-use super::guard::{is_guarded, set_up_guard};
+use super::guard::{is_guarded, set_up_guard, set_up_guard_if_allowed};
 use super::pools::paused_pool;
 use super::update::Update;
 use crate::run::{Change, Rank, Run};
@@ -17,18 +17,25 @@ impl Update<'_> {
     /// Puts the paused pools under the policy, as soon as the control plane's `release` has
     /// policies. It is not kept in force: removing the annotation is how a person overrides it.
     pub(super) async fn enforce_pause(&self, release: &Release) -> WorkflowResult<()> {
-        let run = self.run;
+        let Self { run, settings, .. } = *self;
         let keys = run.pending(Rank::Pool);
         let pools = keys.iter().filter_map(|key| paused_pool(key));
         let pools: Vec<PoolName> = pools.map(PoolName::new).collect();
-        // Even without a pool to hold, there may be the guard of a lost run to lift.
-        let has_use = !pools.is_empty() || self.settings.tickets;
-        let can_start = Minor::of(&release.version) >= POLICIES_SINCE && has_use;
-        if !self.settings.enforce_pause || !can_start || is_enforced(run) || is_guarded(run) {
+        if Minor::of(&release.version) < POLICIES_SINCE || is_enforced(run) || is_guarded(run) {
             return Ok(());
         }
-        if self.settings.tickets {
+        // Even without a pool to hold, there may be the guard of a lost run to lift.
+        if settings.tickets || settings.left_guard {
             return set_up_guard(run, pools).await;
+        }
+        if pools.is_empty() || settings.no_enforce_pause {
+            return Ok(());
+        }
+        if !settings.enforce_pause {
+            if settings.guards_cluster {
+                set_up_guard_if_allowed(run, pools).await?;
+            }
+            return Ok(());
         }
         let text = format!(
             "admission policy {POLICY} keeps pools from being unpaused. To remove it by hand: \

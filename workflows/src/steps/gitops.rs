@@ -4,10 +4,13 @@
 //!
 //! Nothing says which hook is the freeze: it may be any that lasts for the whole run.
 
+use std::time::Duration;
+
 use windlass_activities::update::gitops::{FindVersionManager, ManagedVersion};
 use windlass_activities::update::release::Release;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
+use super::guard::is_guarded;
 use super::update::Update;
 use crate::run::{Rank, Reverted, Run};
 use crate::settings::UpdateSettings;
@@ -16,18 +19,23 @@ const FREEZE: &str = "gitops-freeze";
 
 const PATCH: &str = "freeze-outlasts-hops";
 
+/// Argo CD syncs to the commit that it has cached, for three minutes.
+const CACHED_COMMIT: Duration = Duration::from_secs(4 * 60);
+
 /// If the run ends early, the freeze stays unless the cluster is still at the release that it came
 /// `from`. That is `None` until it is known. After an earlier run, Git may have an older one still.
 pub(crate) fn keep_freeze_after_hops(run: &Run, settings: &UpdateSettings, from: Option<&Release>) {
     let continues_earlier_run = !settings.left_paused.is_empty();
-    if !run.has_hooks_to_undo_at_end() || from.is_none() && !continues_earlier_run {
+    let has_hooks = run.has_hooks_to_undo_at_end();
+    let may_have_guard = settings.guards_cluster && accepts_reconcilers(settings);
+    if !(has_hooks || may_have_guard) || from.is_none() && !continues_earlier_run {
         return;
     }
     let in_git = match from {
         Some(from) if !continues_earlier_run => Some(from.image.clone()),
         Some(_) | None => None,
     };
-    run.on_end(FREEZE, Rank::Freeze, |run| async move {
+    run.on_end(FREEZE, Rank::Freeze, move |run| async move {
         if !run.patched_onward(PATCH) {
             return Ok(Reverted::Done);
         }
@@ -41,19 +49,27 @@ pub(crate) fn keep_freeze_after_hops(run: &Run, settings: &UpdateSettings, from:
             Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
             Err(error) => format!("a GitOps tool may manage the ClusterVersion ({error})"),
         };
-        run.leave_hooks_of_run(why);
+        if has_hooks {
+            run.leave_hooks_of_run(why);
+        } else {
+            run.note(format!("Keep the GitOps tool from syncing: {why}."));
+        }
         Ok(Reverted::Done)
     });
 }
 
 impl Update<'_> {
+    /// The guard may be all that keeps a tool from writing the old release back.
+    pub(super) fn is_guard_a_freeze(&self) -> bool {
+        self.settings.guards_cluster && accepts_reconcilers(self.settings) && is_guarded(self.run)
+    }
+
     /// Opens a gate before a freeze ends, if a GitOps tool manages the ClusterVersion. Returns the
     /// lasting changes to it, for the run's result.
     pub(super) async fn confirm_commit(&self) -> WorkflowResult<Vec<String>> {
         let Self { run, settings, .. } = *self;
-        let is_frozen = run.has_hooks_to_undo_at_end();
-        let mut accepted = settings.accepted_checks.iter();
-        let may_be_managed = is_frozen || accepted.any(|one| one.check == "reconcilers");
+        let is_frozen = run.has_hooks_to_undo_at_end() || self.is_guard_a_freeze();
+        let may_be_managed = is_frozen || accepts_reconcilers(self.settings);
         let mut found = None;
         if may_be_managed && run.patched_onward(PATCH) {
             let find = run.step(FindVersionManager {});
@@ -64,22 +80,38 @@ impl Update<'_> {
             let others = self.operators.follow_up().into_iter();
             let others: String = others.map(|line| line + "\n").collect();
             let question = format!(
-                "Commit this version and channel first:\n- {}\nThe {}. Approving undoes the hooks \
-                 of the run. If Git still has the old release, the tool then writes it back, and \
-                 every node may reboot into it.\n{others}Approve once Git has these values, or has \
-                 neither field. Rejecting ends the run; its hooks stay in force.",
+                "Commit this version and channel first:\n- {}\nWhy: {}. Approving ends the run's \
+                 hooks and admission policies. If the tool still has the old release, it then writes \
+                 that back, and every node may reboot into it.\n{others}Approve once the tool can \
+                 fetch these values from Git, or Git has neither field. Rejecting ends the run; only \
+                 its hooks stay in force.",
                 changes.join("\n- "),
                 found.evidence
             );
             run.ask_with_news("commit-version", question, &changes)
                 .await?;
+            if settings.guards_cluster {
+                run.sleep(CACHED_COMMIT)
+                    .because("the GitOps tool to see the commit")
+                    .await?;
+            }
         }
         run.settle(FREEZE);
+        if self.is_guard_a_freeze() {
+            run.revert(Rank::Guard).await?;
+        }
         let line = |change| {
             format!("If git manages it, commit this, or the next sync undoes it: {change}")
         };
         Ok(changes.into_iter().map(line).collect())
     }
+}
+
+fn accepts_reconcilers(settings: &UpdateSettings) -> bool {
+    settings
+        .accepted_checks
+        .iter()
+        .any(|one| one.check == "reconcilers")
 }
 
 fn lasting_changes(found: &ManagedVersion) -> Vec<String> {

@@ -1,16 +1,19 @@
 //! Steps that several procedures share, named as in the manual.
 
+pub(crate) mod accounts;
 pub(crate) mod backup;
 pub(crate) mod control_plane;
 mod deadlines;
 mod enforce_pause;
 pub(crate) mod forecast;
 pub(crate) mod gitops;
-mod guard;
+pub(crate) mod guard;
 pub(crate) mod health_checks;
 pub(crate) mod mirror;
+pub(crate) mod new_pools;
 pub(crate) mod nodes;
 pub(crate) mod operators;
+pub(crate) mod pool_gate;
 pub(crate) mod pools;
 pub(crate) mod prepull;
 pub(crate) mod rhel;

@@ -3,7 +3,6 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::update::canary::Wave;
-use windlass_activities::update::guard::FindHeldPools;
 use windlass_activities::update::max_unavailable::{CHANGED, SetMaxUnavailable};
 use windlass_activities::update::pool::{
     AwaitPool, FindPools, PausePool, PoolPause, PoolState, rollout_limit,
@@ -20,6 +19,9 @@ use crate::run::{Change, Rank, Reverted, Run};
 
 /// The pool of the control plane.
 const MASTER: &str = "master";
+
+/// The name of the request that lets whole pools roll.
+pub(crate) const UNPAUSE: &str = "unpause";
 
 /// The patch for the pauses of [`UnplannedPools`].
 const PAUSES_UNPLANNED: &str = "unplanned-pools-are-paused";
@@ -52,22 +54,31 @@ impl Update<'_> {
         self.pause_unplanned(&run.step(FindPools {}).await?).await
     }
 
-    /// Pauses the pools that were created under the guard. It has kept their nodes from updating.
+    /// Takes over the pools that were created during the run.
     pub(super) async fn pause_new_pools(&self) -> WorkflowResult<()> {
-        if !is_guarded(self.run) {
+        if !self.known_pools.is_watching() {
             return Ok(());
         }
-        let held = self.run.step(FindHeldPools {}).await?;
-        self.pause_unplanned(&held).await
+        let mut listed = self.run.step(FindPools {}).await?;
+        listed.retain(|pool| self.known_pools.lacks(pool));
+        self.pause_unplanned(&listed).await
     }
 
     async fn pause_unplanned(&self, listed: &[PoolState]) -> WorkflowResult<()> {
         let run = self.run;
         let held = run.pending(Rank::Pool);
         for pool in listed {
-            let is_due = can_be_paused(pool) && !held.contains(&pool_key(&pool.name));
+            let is_taken = held.contains(&pool_key(&pool.name)) && !self.known_pools.lacks(pool);
+            let is_due = can_be_paused(pool) && !is_taken;
             if is_due && run.patched_onward(PAUSES_UNPLANNED) {
-                pause_pool(run, pool, self.settings.left_paused.contains(&pool.name)).await?;
+                let mut pool = pool.clone();
+                if self.known_pools.lacks(&pool) && pool.is_paused_by_us() {
+                    // The worker has paused it, maybe before it got its present target.
+                    (pool.paused, pool.pause) = (false, None);
+                    pool.target = pool.rolled_out.clone();
+                }
+                pause_pool(run, &pool, self.settings.left_paused.contains(&pool.name)).await?;
+                self.known_pools.add(run, std::slice::from_ref(&pool));
                 self.unplanned.get().push(pool.clone());
                 refuse_unpause(run, &pool.name).await?;
                 guard_too(run, &pool.name).await?;
@@ -98,7 +109,7 @@ impl Update<'_> {
         let Self { run, settings, .. } = *self;
         Box::pin(self.pause_new_pools()).await?;
         let mut rolled_out = Vec::new();
-        // Under the guard, the list can grow during a rollout.
+        // The list can grow during a rollout.
         for index in 0.. {
             let Some(before) = self.unplanned.get().get(index).cloned() else {
                 break;
@@ -127,7 +138,10 @@ impl Update<'_> {
             Box::pin(self.approve_and_unpause_pool(&pool, waves)).await?;
             rolled_out.push(pool);
         }
-        run.revert(Rank::Guard).await?;
+        run.revert(Rank::NewPools).await?;
+        if !self.is_guard_a_freeze() {
+            run.revert(Rank::Guard).await?;
+        }
         Ok(rolled_out)
     }
 }
@@ -229,6 +243,17 @@ fn pause(pool: &PoolState) -> PausePool {
         pool: pool.name.clone(),
         even_required: false,
     }
+}
+
+/// These pools are unpaused, and roll until the request [`UNPAUSE`] is settled.
+pub(crate) fn name_unpause(run: &Run, pools: &[&str]) {
+    let text = format!(
+        "the unpause of {}, whose nodes update at any hour. To hold those that are not chosen \
+         yet: oc patch mcp {} --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'",
+        pools.join(", "),
+        pools.join(" ")
+    );
+    run.name_request_at_end(UNPAUSE, text);
 }
 
 /// Waits until every node of a pool is back, with another configuration than `was`.

@@ -1,6 +1,7 @@
 //! The rollout of a pool over as many windows as it needs. The pool rests paused, so a dead worker
 //! stops it, and is opened briefly for each round.
 
+use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::return_pool::PoolReturned;
 use windlass_activities::update::round::{
     AwaitRound, NONE_CHOSEN, OpenRound, PoolProgress, RoundGoal,
@@ -31,7 +32,7 @@ struct Rounds<'a> {
 pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowResult<()> {
     let run = rollout.update.run;
     let pool = &rollout.pool.name;
-    let mut approved = seen.target.clone();
+    let accounts = &rollout.update.accounts;
     let mut asked = 0;
     let mut rounds = Rounds {
         run,
@@ -48,6 +49,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
             outcome => outcome.map(|()| None)?,
         };
         rounds.come_to_rest().await?;
+        Box::pin(accounts.settle_and_open(Opened::Nothing)).await?;
         resume_health_checks(run).await?;
         run.calm().await?;
         if rounds.seen.waiting == 0 && rounds.unpause_for_good().await? {
@@ -58,10 +60,7 @@ pub(super) async fn roll(rollout: Rollout<'_>, seen: PoolProgress) -> WorkflowRe
             let name = format!("rollout-{pool}");
             run.ask_to_retry(&name, &mut asked, failure).await?;
         }
-        if rounds.seen.target != approved {
-            rounds.rollout.approve_new_target(&rounds.seen).await?;
-            approved = rounds.seen.target.clone();
-        }
+        rounds.rollout.gate.require(&rounds.seen.target).await?;
         rounds.rollout.clearance.renew(Basis::Nothing).await?;
     }
 }
@@ -74,16 +73,10 @@ impl Rounds<'_> {
         let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
         let mut in_vain = 0;
         while goes_on(&self.seen) {
-            let Rollout { clearance, .. } = &self.rollout;
             let PoolProgress { pool, nodes, .. } = &self.seen;
             let started = nodes - self.seen.waiting;
             run.status(format!("pool {pool}: {started} of {nodes} nodes started"));
-            let open = run.step(OpenRound {
-                seen: self.seen.clone(),
-                is_guarded: is_guarded(run),
-            });
-            let open = open.approved(&self.rollout.approval).starts(clearance);
-            match open.lifts(pool_key(pool)).fail_when_exhausted().await {
+            match Box::pin(self.open()).await {
                 Err(WorkflowError::Activity { error, .. })
                     if error.code == ActivityError::EXPIRED =>
                 {
@@ -100,7 +93,18 @@ impl Rounds<'_> {
                 }
             }
             let until = self.rollout.clearance.opening().latest_start();
+            let waiting = self.seen.waiting;
             self.see(self.follow(RoundGoal::Room, until).await?);
+            if self.seen.waiting < waiting {
+                // A late choice belongs to the last round.
+                Box::pin(
+                    self.rollout
+                        .update
+                        .accounts
+                        .settle_and_open(Opened::Nothing),
+                )
+                .await?;
+            }
             if !goes_on(&self.seen) || until.is_some_and(|until| run.now() >= until) {
                 break;
             }
@@ -115,11 +119,46 @@ impl Rounds<'_> {
                     passed => drop(passed?),
                 }
             }
+            if update.settings.guards_cluster && self.rollout.gate.find_new_hangs().await?.is_some()
+            {
+                break;
+            }
             if !run.alerts_allow_round(clearance.name()).await? {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Opens the pool once, and accounts for the nodes that go.
+    async fn open(&self) -> WorkflowResult<PoolProgress> {
+        let Self {
+            run, rollout, seen, ..
+        } = self;
+        let accounts = &rollout.update.accounts;
+        accounts.open_round(seen);
+        rollout.gate.forget_before(&seen.target);
+        let open = run.step(OpenRound {
+            seen: seen.clone(),
+            is_guarded: is_guarded(run),
+        });
+        let open = open.approved(&rollout.approval).starts(&rollout.clearance);
+        let open = open.lifts(pool_key(&seen.pool)).fail_when_exhausted();
+        let (opened, may_have_begun) = open.traced().await;
+        match &opened {
+            Ok(after) => {
+                if after.target == seen.target || !after.under_way.is_empty() {
+                    rollout.gate.approve_only(&seen.target);
+                }
+                accounts.close_round(seen, after).await?;
+            }
+            Err(WorkflowError::Activity { error, .. }) if error.code == ActivityError::EXPIRED => {
+                accounts.open(Opened::Nothing);
+            }
+            Err(_) if !may_have_begun => accounts.open(Opened::Nothing),
+            Err(_) => {}
+        }
+        opened
     }
 
     /// Waits for the nodes under way. If the window closes on them, that calls a person.

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
+use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::canary::{CanarySpec, Wave};
 use windlass_activities::update::channel::SetChannel;
 use windlass_activities::update::deadline::PausedPool;
@@ -16,11 +17,14 @@ use windlass_activities::update::target::SetUpstream;
 use windlass_activities::update::verify::{CheckHealth, FinalVerification};
 use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};
-use windlass_engine::{WorkflowError, WorkflowResult};
+use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
+use super::accounts::Accounts;
 use super::backup::back_up_etcd;
 use super::deadlines;
+use super::guard::note_when_lifted;
 use super::health_checks::{Reboots, pause_health_checks};
+use super::new_pools::KnownPools;
 use super::operators::Operators;
 use super::pools::{UnplannedPools, is_single_node, pause_pool, pools_to_pause};
 use super::prepull::unpin_images;
@@ -36,6 +40,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         drain::{CheckDrains, FindBlockedDrains},
         operators::{ForecastOperators},
         preflight::{Preflight},
+        update::accounts::{ReadNodes, ReportUnasked, WatchNodes},
         update::admin_ack::{AcknowledgeGate, ReadGates},
         update::canary::{FindLeftWaves},
         update::channel::{AwaitUpdatesRetrieved, SetChannel},
@@ -43,9 +48,12 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::deadline::{ReadDeadlines},
         update::estimate::{ReadEstimates},
         update::gitops::{FindVersionManager},
+        update::guard::{FindGuardObstacle},
         update::health::{ProbeHealth},
         update::inventory::{FindLayeredBehind, ReadInventory},
         update::max_unavailable::{SetMaxUnavailable},
+        update::new_pools::{PauseNewPools, WatchNewPools},
+        update::new_target::{FindNewTarget},
         update::path::{ResolveHop},
         update::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
         update::return_pool::{ReturnPool},
@@ -63,7 +71,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         Purpose::EnforcePause,
         cards! {
             update::enforce_pause::{AllowUnpause, DeletePausePolicy, EnforcePause},
-            update::guard::{CloseHeldPools, FindHeldPools, GuardPools, LiftGuard},
+            update::guard::{CloseHeldPools, GuardPools, LiftGuard, WatchGuard},
         },
     ),
 ];
@@ -104,6 +112,8 @@ pub(crate) struct Update<'a> {
     pub(crate) hops_pause_checks: OnceLock<bool>,
     pub(crate) rhel: RhelNodes,
     pub(crate) unplanned: UnplannedPools,
+    pub(crate) known_pools: KnownPools,
+    pub(crate) accounts: Accounts,
 }
 
 pub(crate) struct PreflightOutcome {
@@ -203,6 +213,7 @@ impl Update<'_> {
         {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
+        self.guard_cluster(&listed, Opened::ControlPlane).await?;
         let pools = pools_to_pause(self.settings.resized(listed));
         for pool in &pools {
             pause_pool(run, pool, self.settings.left_paused.contains(&pool.name)).await?;
@@ -211,8 +222,47 @@ impl Update<'_> {
         Ok(in_order(pools, waves))
     }
 
-    /// Does the work, and opens a gate if a deadline of the paused pools comes close.
-    pub(crate) async fn warning_of_deadlines<T>(
+    /// From now on, a pool that is not `listed` is paused, and every reboot is accounted for.
+    pub(super) async fn guard_cluster(
+        &self,
+        listed: &[PoolState],
+        opened: Opened,
+    ) -> WorkflowResult<()> {
+        if !self.settings.guards_cluster {
+            return Ok(());
+        }
+        self.known_pools.watch_for_others(self.run, listed);
+        Box::pin(self.accounts.begin(opened)).await
+    }
+
+    /// Does the work, and follows the nodes, the guard and the deadlines of the paused pools.
+    pub(crate) async fn keeping_watch<T>(
+        &self,
+        pools: &[PoolState],
+        work: impl Future<Output = WorkflowResult<T>>,
+    ) -> WorkflowResult<T> {
+        let run = self.run;
+        let guard = async {
+            note_when_lifted(run).await?;
+            std::future::pending().await
+        };
+        let new_pools = async {
+            self.known_pools.record_others(run).await?;
+            std::future::pending().await
+        };
+        let records = run.race(guard, new_pools);
+        let work = self.warning_of_deadlines(pools, Box::pin(work));
+        match run
+            .race(work, run.race(records, self.accounts.follow()))
+            .await
+        {
+            Either::First(outcome) => outcome,
+            Either::Second(Either::First(Either::First(failed) | Either::Second(failed))) => failed,
+        }
+    }
+
+    /// Opens a gate beside the work if a deadline comes close.
+    async fn warning_of_deadlines<T>(
         &self,
         pools: &[PoolState],
         work: impl Future<Output = WorkflowResult<T>>,
@@ -251,6 +301,7 @@ impl Update<'_> {
         let Self { run, settings, .. } = *self;
         unpin_images(run).await?;
         Box::pin(self.pause_new_pools()).await?;
+        Box::pin(self.accounts.settle()).await?;
         let mut accepted = settings.accepted_checks.iter();
         let check = CheckHealth {
             before_hop,

@@ -183,7 +183,7 @@ impl NodeUpgrade<'_> {
         let run = self.run;
         let name = self.name();
         run.status(format!(
-            "node {name} is slow to shut down; in a paused run its VM stays off until `windlass \
+            "node {name} is slow to shut down; without a worker its VM stays off until `windlass \
              resume`"
         ));
         loop {
@@ -205,8 +205,8 @@ impl NodeUpgrade<'_> {
             let question = format!(
                 "Power off the VM of node {name}? Its guest has not shut down.{refusal}\nThat is \
                  like pulling the plug, and may damage its file systems. If the VM stops by \
-                 itself, or you stop it, the run goes on without an answer. While the run is paused \
-                 or has no worker, the VM stays off until `windlass resume`.\nRejecting ends the \
+                 itself, or you stop it, the run goes on without an answer. While the run \
+                 has no worker, the VM stays off until `windlass resume`.\nRejecting ends the \
                  run after another 30 minutes; if the guest still runs then, the node stays \
                  cordoned."
             );
@@ -264,8 +264,13 @@ fn power_key(node: &NodeVm) -> String {
     format!("vsphere-vm/{}/off", node.boot.node)
 }
 
-/// Has the machine powered on however the run ends. One that is shutting down needs a `watch`,
-/// or it would go off after the end.
+/// The node that such a key refers to. Keys are persisted.
+pub fn stopped_vm(key: &str) -> Option<&str> {
+    key.strip_prefix("vsphere-vm/")?.strip_suffix("/off")
+}
+
+/// Has the machine powered on however the run ends, and if it is paused or parks. One that is
+/// shutting down needs a `watch`, or it would go off after the end.
 fn hold_power(run: &Run, node: &NodeVm, watch: Option<AwaitVmStop>) -> WorkflowResult<()> {
     let NodeVm { boot, vm } = node;
     let text = format!(
@@ -276,6 +281,7 @@ fn hold_power(run: &Run, node: &NodeVm, watch: Option<AwaitVmStop>) -> WorkflowR
         quote(&vm.uuid)
     );
     let change = Change::new(&power_key(node), text, Rank::Power);
+    run.keep(power_key(node), &PowerOnVm(node.clone()));
     let node = node.clone();
     run.change(change, move |run| async move {
         let mut is_stopping = false;

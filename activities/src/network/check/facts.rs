@@ -5,7 +5,7 @@ use serde_json::Value;
 use windlass_cluster::views::{
     ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure,
     MachineConfigPool, MutatingWebhooks, Namespace, NetworkOperator, Node, NodeHealthCheck,
-    NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
+    NodeNetworkPolicy, NodeNetworkState, OvnConfig, Proxy, SdnConfig, ValidatingWebhooks, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
@@ -37,6 +37,7 @@ pub(super) struct NetworkFacts {
     pub(super) egress_routers: Vec<String>,
     /// Which of the following could not be read.
     pub(super) unchecked: Unchecked,
+    pub(super) has_proxy: bool,
     pub(super) probed_mtu: Option<u32>,
     pub(super) webhooks: Vec<Webhook>,
     pub(super) node_health_checks: Vec<NodeHealthCheck>,
@@ -96,6 +97,9 @@ impl NetworkFacts {
             cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await,
         )?;
         self.probed_mtu = probed.and_then(|map| map.data.get("mtu")?.parse().ok());
+        let proxy: Option<Proxy> =
+            unchecked.note("the cluster's proxy", cluster.get(None, CLUSTER).await)?;
+        self.has_proxy = proxy.is_some_and(|it| !it.status.no_proxy.is_empty());
         let validating: Vec<ValidatingWebhooks> =
             unchecked.note("validating webhooks", cluster.list_if_served(&all).await)?;
         let mutating: Vec<MutatingWebhooks> =

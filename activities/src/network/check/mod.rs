@@ -44,6 +44,7 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
         EGRESS,
         MTU,
         NODE_IP,
+        PROXY_CHECK,
         REBOOTS,
         TOKEN,
         TUNNELS,
@@ -62,6 +63,8 @@ const DAEMON_SETS: &str = "daemon-sets";
 const EGRESS: &str = "egress";
 const MTU: &str = "mtu";
 const NODE_IP: &str = "node-ip";
+/// It finds a rollout that the run does not start itself.
+pub const PROXY_CHECK: &str = "proxy-rollout";
 pub(super) const REBOOTS: &str = "reboots";
 const TOKEN: &str = "token";
 pub(super) const TUNNELS: &str = "tunnels";
@@ -186,6 +189,7 @@ const CHECK_REQUIRED: &[Permission] = &[
 const CHECK_OPTIONAL: &[Permission] = &[
     within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
     FEATURE_GATES,
+    on("get", CONFIG, "proxies").named("cluster"),
 ];
 
 impl ClusterActivity for CheckMigration {

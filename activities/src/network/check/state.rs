@@ -3,7 +3,7 @@
 
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 
-use super::{ByMode, CheckMigration, NetworkFacts, TOKEN, live};
+use super::{ByMode, CheckMigration, NetworkFacts, PROXY_CHECK, TOKEN, live};
 use crate::network::NetworkPlugin;
 use crate::network::live::ANNOTATION;
 use crate::update::release::Minor;
@@ -25,6 +25,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     found.both.blockers.extend(plugin(asked, facts));
     found.both.blockers.extend(release(asked, facts));
     earlier_migration(asked, facts, found);
+    further_rollouts(asked, facts, found);
     found.offline.block_acceptably(
         TOKEN,
         facts.login_needs_pods.then(|| LOGIN_NEEDS_PODS.to_owned()),
@@ -48,6 +49,30 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     }
 }
 
+/// Settings that change the machine configuration once more after the switch.
+fn further_rollouts(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
+    if asked.adopt {
+        return;
+    }
+    if asked.to == NetworkPlugin::OvnKubernetes && facts.ovn().encrypts() {
+        found.offline.blockers.push(
+            "IPsec is configured, so nodes would drain and reboot for it while pods have no \
+             network; disable it, and enable it after the migration"
+                .to_owned(),
+        );
+    }
+    let present = &facts.network.spec.cluster_network;
+    let mut ranges = asked.cluster_network.iter().map(|it| it.cidr.to_string());
+    let has_new_range = ranges.any(|cidr| present.iter().all(|it| it.cidr != cidr));
+    let third = "the cluster has a proxy, and the new ranges change its noProxy: after the outage \
+         every node drains and reboots a third time, without a gate and even outside a window; \
+         leave out --cluster-network, or allow for that rollout";
+    found.offline.block_acceptably(
+        PROXY_CHECK,
+        (facts.has_proxy && has_new_range).then(|| third.to_owned()),
+    );
+}
+
 fn plugin(asked: &CheckMigration, facts: &NetworkFacts) -> Vec<String> {
     let mut found = Vec::new();
     let desired = &facts.network.spec.network_type;
@@ -62,6 +87,13 @@ fn plugin(asked: &CheckMigration, facts: &NetworkFacts) -> Vec<String> {
             "spec.networkType is {desired} while {applied} is applied: someone started to switch \
              it"
         ));
+    }
+    if facts.operator.spec.management_state == "Unmanaged" {
+        found.push(
+            "the network operator is Unmanaged, so the migration would begin whenever that ends; \
+             find out why, then set its spec.managementState to Managed"
+                .to_owned(),
+        );
     }
     let mode = facts.sdn().mode;
     if asked.from == NetworkPlugin::OpenShiftSdn && !matches!(mode.as_str(), "" | "NetworkPolicy") {

@@ -612,3 +612,17 @@ async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
             .is_err()
     );
 }
+
+/// upstream: switch-renders-again
+#[test]
+fn settings_that_cost_a_third_reboot_block() {
+    let ranges = |cidr| forward(json!({"cluster_network": [{"cidr": cidr, "hostPrefix": 23}]}));
+    let mut facts = NetworkFacts {
+        has_proxy: true,
+        ..on_sdn()
+    };
+    expect(&ranges("10.128.0.0/14"), &facts, &[], &[]);
+    expect(&ranges("10.132.0.0/14"), &facts, &["a third time"], &[]);
+    facts.operator.spec.default_network.ovn = of(json!({"ipsecConfig": {}}));
+    expect(&offline(), &facts, &["IPsec"], &[]);
+}

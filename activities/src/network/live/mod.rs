@@ -24,7 +24,7 @@ pub use wait::AwaitLivePhase;
 
 /// With this annotation on the cluster's network, whatever its value, a change of
 /// `spec.networkType` is a live migration.
-pub(super) const ANNOTATION: &str = "network.openshift.io/network-type-migration";
+pub const ANNOTATION: &str = "network.openshift.io/network-type-migration";
 
 pub(super) fn is_annotated(network: &ClusterNetwork) -> bool {
     network

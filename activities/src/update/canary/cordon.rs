@@ -2,7 +2,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
 use super::wave::{OWNER, owner_of};
 use crate::card::{ClusterActivity, Planning, card};
@@ -20,6 +20,14 @@ pub struct NodeCordoned {
     pub node: NodeName,
     /// Whether this run owns the cordon; only then is it reverted.
     pub ours: bool,
+}
+
+pub(crate) fn is_cordoned_by_us(node: &Node) -> bool {
+    node.annotation(OWNER).is_some()
+}
+
+pub(crate) fn is_cordoned_by(node: &Node, run: RunId) -> bool {
+    node.annotation(OWNER) == Some(&owner_of(run))
 }
 
 impl Activity for CordonNode {

@@ -21,6 +21,7 @@ mod wave;
 
 pub use choose::ChooseWaves;
 pub use cordon::{CordonNode, NodeCordoned, NodeUncordoned, UncordonNode};
+pub(crate) use cordon::{is_cordoned_by, is_cordoned_by_us};
 pub use dissolve::{
     AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted,
     WaveState, WaveUnlabelled,

@@ -7,7 +7,7 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use windlass_cluster::views::AdmissionPolicy;
-use windlass_cluster::{Cluster, Patch, PoolName, RenderedConfig};
+use windlass_cluster::{CallError, Cluster, Patch, PoolName, RenderedConfig};
 use windlass_engine::ActivityError;
 
 use super::policy::{TICKETS, lift_command};
@@ -35,7 +35,11 @@ impl Grants {
 
     /// `None` if there is no guard; a person may have lifted it.
     pub(super) async fn read(cluster: &Cluster) -> Result<Option<Self>, ActivityError> {
-        let Some(policy) = cluster.get::<AdmissionPolicy>(None, TICKETS).await? else {
+        let Some(policy) = cluster
+            .get::<AdmissionPolicy>(None, TICKETS)
+            .await
+            .map_err(naming_role)?
+        else {
             return Ok(None);
         };
         Ok(Some(Self {
@@ -62,7 +66,7 @@ impl Grants {
             .patch::<AdmissionPolicy>(None, TICKETS, &patch)
             .await
         {
-            Err(error) if !error.is_not_found() => Err(error.into()),
+            Err(error) if !error.is_not_found() => Err(naming_role(error)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -72,6 +76,16 @@ impl Grants {
         let changes = variables.map(|(index, (_, expression))| replacement(index, &expression));
         Patch::Json(changes.collect())
     }
+}
+
+/// The login that resumes a run may have fewer rights than the one that started it.
+fn naming_role(error: CallError) -> ActivityError {
+    let is_forbidden = error.is_forbidden();
+    let mut error = ActivityError::from(error);
+    if is_forbidden {
+        error.message += "; this run has tickets, so add `--with enforce-pause` to that role";
+    }
+    error
 }
 
 fn replacement(index: usize, expression: &str) -> serde_json::Value {

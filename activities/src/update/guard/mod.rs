@@ -6,6 +6,7 @@
 
 mod grants;
 pub mod policy;
+mod presence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ pub(crate) use grants::{
     issue_ticket, release_line, ticket_lines, tickets_hold_for, withdraw_tickets,
 };
 use policy::{TICKETS, VERSION, binding, lift_command, tickets_policy, version_policy};
+pub use presence::{FindGuardObstacle, WatchGuard};
 
 /// The annotation of a held pool. The cluster shows no refusal, so this tells a stranger.
 pub const HELD: &str = "windlass.dev/held";
@@ -231,43 +233,6 @@ impl ClusterActivity for GuardPools {
     }
 }
 
-/// Lists the pools that the guard holds, for those that were created since. A plan expects none.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FindHeldPools {}
-
-impl Activity for FindHeldPools {
-    const NAME: ActivityName = ActivityName::new("find-held-pools");
-    const EFFECT: Effect = Effect::Observe;
-    type World = Cluster;
-    type Output = Vec<PoolState>;
-
-    fn summary(&self) -> String {
-        "look for new pools".to_owned()
-    }
-
-    fn assumed(&self) -> Option<Vec<PoolState>> {
-        Some(Vec::new())
-    }
-
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<PoolState>, ActivityError> {
-        let pools = held_pools(cx.world()).await?;
-        Ok(pools.iter().map(PoolState::of).collect())
-    }
-}
-
-impl ClusterActivity for FindHeldPools {
-    const PLANNING: Planning<Self> = Planning::Assume;
-    card!();
-
-    fn permissions() -> Vec<Permission> {
-        vec![on("get", GROUP, POLICIES).named(TICKETS), LIST_POOLS]
-    }
-
-    fn duration(&self, _: &PlanState) -> Spread {
-        Spread::ZERO
-    }
-}
-
 /// Pauses each held pool that would roll without the guard. Returns those.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CloseHeldPools {}
@@ -308,7 +273,11 @@ impl ClusterActivity for CloseHeldPools {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [FindHeldPools::permissions(), ReturnPool::permissions()].concat()
+        [
+            vec![on("get", GROUP, POLICIES).named(TICKETS)],
+            ReturnPool::permissions(),
+        ]
+        .concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

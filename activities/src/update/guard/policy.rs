@@ -33,10 +33,11 @@ fn content(node: &str) -> String {
 }
 
 /// CEL has no clock, but the server stamps the time of a write into `managedFields` before
-/// admission.
+/// admission. It does not for a node that has none, whose ticket holds until it is withdrawn.
 const HAS_TICKET: &str = "variables.config in variables.tickets && \
+     (!has(dyn(object.metadata).managedFields) || \
      dyn(object.metadata).managedFields.all(f, !has(f.time) || \
-     timestamp(f.time) < timestamp(variables.tickets[variables.config]))";
+     timestamp(f.time) < timestamp(variables.tickets[variables.config])))";
 
 const IS_RELEASED: &str = "variables.released.exists(pool, \
      variables.config.substring(0, variables.config.lastIndexOf('-') + 1) == \
@@ -59,7 +60,8 @@ pub fn tickets_policy(grants: &Grants) -> Value {
         .chain([("config", annotation("object", "desiredConfig"))])
         .map(|(name, expression)| json!({"name": name, "expression": expression}));
     let message = format!(
-        "windlass holds this node until its round. To lift that: {}",
+        "windlass holds this node until its round. To lift that, pause the pools that must not \
+         reboot, then run: {}",
         lift_command(TICKETS)
     );
     policy(

@@ -1,13 +1,41 @@
-//! The line for a signal that a person has sent.
+//! The line for a signal that a person or the worker has sent.
 
 use windlass_engine::{Json, Record};
+use windlass_workflows::{NEW_POOL_SIGNAL, TARGET_SIGNAL, news_in};
 
-use super::because;
+use super::{Tone, because};
 use crate::approval::FirstApproval;
 use crate::labels::{REASON_SIGNAL, reason_in};
+use crate::report::interference::{sentence, undone_in};
 use crate::reschedule::change_in;
 
-pub(super) fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
+pub(super) fn signal_line(
+    record: &Record,
+    signal: &str,
+    payload: &Json,
+    by: &str,
+) -> (Tone, String) {
+    if let Some(undone) = undone_in(&record.event) {
+        (Tone::Bad, format!("interference: {}", sentence(&undone)))
+    } else if let Some(news) = news_in(&record.event) {
+        (Tone::Bad, format!("interference: {}", news.what))
+    } else if signal == NEW_POOL_SIGNAL
+        && let Some(pool) = payload.to_value()["name"].as_str()
+    {
+        (Tone::Bad, format!("pool {pool} is new"))
+    } else if signal == TARGET_SIGNAL
+        && let Ok(target) = payload.to::<String>()
+    {
+        (
+            Tone::Bad,
+            format!("the pool has another configuration now, {target}"),
+        )
+    } else {
+        (Tone::Person, signal_sent(record, signal, payload, by))
+    }
+}
+
+fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
     if let Some(first) = FirstApproval::of(&record.event) {
         let reason = because(first.reason.as_ref());
         return format!("{by} approved {}, {}{reason}", first.subject, first.tally());

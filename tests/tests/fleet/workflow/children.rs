@@ -238,7 +238,8 @@ async fn cancelling_a_served_fleet_during_a_hop_ends_its_child_with_the_pools_pa
         .start(clusters.plan(&[1, 1], tolerating(0)).await)
         .await;
     sleep(20 * MINUTE).await;
-    let held_before = clusters.state(child(fleet, 0)).held.len();
+    let mut held_before = clusters.state(child(fleet, 0)).held;
+    held_before.remove("update-request").unwrap();
     let request = user_request(fleet, None, Action::Cancel);
     worker.handle().send(request).await.unwrap().unwrap();
     sleep(5 * HOUR).await;
@@ -246,7 +247,7 @@ async fn cancelling_a_served_fleet_during_a_hop_ends_its_child_with_the_pools_pa
     assert_eq!(rows, ["failed its run was cancelled", "pending"]);
     let child = clusters.state(child(fleet, 0));
     let fleet = clusters.state(fleet);
-    assert!(held_before > 0 && child.held.len() == held_before);
+    assert!(!held_before.is_empty() && child.held.keys().eq(held_before.keys()));
     assert!(child.last_at <= fleet.last_at);
     assert!(matches!(fleet.ended, Some(RunEnd::Cancelled(_))));
     worker.handle().stop();

@@ -45,6 +45,7 @@ pub fn updates_requested(sim: &Sim) -> usize {
     let records = sim.audit().records().into_iter();
     let writes = records.filter(|record| !record.path.contains("dryRun"));
     writes
+        .filter(|record| record.path.contains("clusterversions"))
         .filter(|record| record.body.to_string().contains("desiredUpdate"))
         .count()
 }

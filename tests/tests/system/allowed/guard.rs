@@ -1,8 +1,9 @@
-//! With `--enforce-pause`, the cluster keeps the promise: against other clients, and without a worker.
+//! With tickets, the cluster keeps the promise: against other clients, and without a worker.
 
 use windlass_activities::update::guard::policy::{TICKETS, VERSION};
 use windlass_activities::update::guard::{GUARDED, HELD};
 use windlass_sim::check::paused_pools;
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultScript, FaultTrigger, Match};
 use windlass_sim::store::resources::{BINDINGS, MACHINECONFIGPOOLS, POLICIES};
 use windlass_tests::{assert_rule, on_paused_time};
 
@@ -24,7 +25,7 @@ fn cluster() -> TestCluster {
 
 /// With windows, in the first four hours of each day.
 fn input(has_windows: bool) -> Value {
-    let mut terms = json!({"enforce_pause": true, "tickets": true});
+    let mut terms = json!({"guards_cluster": true});
     if has_windows {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let slot = json!({"days": days, "from": "00:00", "until": "04:00"});
@@ -74,6 +75,7 @@ async fn assert_each_rebooted_once(cluster: &TestCluster) {
     assert_rule(cluster, "in the end").await;
     assert_eq!(rebooted_workers(&cluster.sim).len(), WORKERS);
     assert!(held(cluster).is_empty());
+    assert_eq!(super::accounts::reported(cluster), [""; 0]);
     assert_guard_is_gone(&cluster.sim);
 }
 
@@ -172,6 +174,8 @@ fn a_pool_that_is_created_during_the_hop_waits_for_a_gate_of_its_own() {
         let sim = &cluster.sim;
         tokio::join!(start(&cluster, false), async {
             until(sim, || is_updating(sim)).await;
+            let request = &cluster.state().unwrap().held["update-request"].text;
+            assert!(request.ends_with("windlass-version; oc adm upgrade --clear"));
             create_gpu_pool(sim).await;
             move_node_to_gpu(sim).await;
         });
@@ -194,6 +198,12 @@ fn a_guard_that_a_person_has_lifted_stays_lifted_and_the_run_goes_on() {
         let (approved, ()) = tokio::join!(cluster.approve(GATE), async {
             until(sim, || rebooted_workers(sim).len() == 2).await;
             assert!(sim.store().get(&POLICIES, None, TICKETS).is_none());
+            let held = cluster.state().unwrap().held;
+            assert!(
+                held["admission-policy/windlass-tickets"]
+                    .text
+                    .contains("was lifted")
+            );
         });
         approved.unwrap();
         assert_each_rebooted_once(&cluster).await;
@@ -236,6 +246,7 @@ fn the_next_run_finds_and_lifts_the_guard_of_one_that_was_lost_in_its_last_rollo
         let cluster = cluster.next_run("cluster-update");
         let mut input = input(false);
         input["wanted"] = json!({"version": release});
+        input["terms"]["left_guard"] = json!(true);
         cluster.start(&input, &[], None, None).await.unwrap();
         let failure = cluster.last_failure();
         assert_eq!(cluster.ending(), RunOutcome::Completed, "{failure}");
@@ -260,4 +271,83 @@ fn a_plan_says_to_pause_a_pool_that_only_the_guard_of_a_lost_run_holds() {
             "{blockers}"
         );
     });
+}
+
+#[test]
+fn the_plan_states_the_weaker_promise_only_without_tickets() {
+    on_paused_time(async {
+        for is_off in [false, true] {
+            let mut input = input(false);
+            input["terms"]["no_enforce_pause"] = json!(is_off);
+            let plan = cluster().plan(&input).await.unwrap();
+            assert!(!plan.restores.concat().contains("requested"));
+            let warnings = plan.warnings.concat();
+            assert_eq!(warnings.contains("a pool can roll if others"), is_off);
+        }
+    });
+}
+
+#[test]
+fn a_login_that_may_not_write_tickets_is_told_the_role_and_can_still_cancel() {
+    on_paused_time(async {
+        let cluster = cluster();
+        start(&cluster, true).await;
+        let forbidden = ApiFault {
+            on: Match {
+                resource: Some("validatingadmission*".to_owned()),
+                ..Match::default()
+            },
+            when: FaultTrigger::default(),
+            effect: FaultEffect::Status {
+                code: 403,
+                retry_after_seconds: None,
+                applied: false,
+            },
+        };
+        cluster.sim.faults().add(FaultScript {
+            api: vec![forbidden],
+        });
+        cluster.approve(GATE).await.unwrap();
+        let text = cluster.gate_text("retry-rollout-worker");
+        assert!(text.contains("--with enforce-pause"), "{text}");
+        send(&cluster, Action::Cancel).await;
+        cluster.resume(None).await.unwrap();
+        assert!(error(&cluster).contains("--with enforce-pause"));
+        assert!(held(&cluster).iter().any(|it| it.ends_with(TICKETS)));
+        assert_eq!(rebooted_workers(&cluster.sim), [""; 0]);
+    });
+}
+
+/// Catches: a tool that only the policy has refused writes the old release back after the run.
+#[test]
+fn the_policies_outlast_the_commit_of_a_managed_version() {
+    for is_cancelled in [false, true] {
+        on_paused_time(async {
+            let cluster = cluster();
+            let sim = &cluster.sim;
+            let mark =
+                json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "a:x"}}});
+            let path = "/apis/config.openshift.io/v1/clusterversions/version";
+            patch_as(sim, "", "argocd-controller", path, mark).await;
+            let mut input = input(false);
+            input["terms"]["accepted_checks"] =
+                json!([{"check": "reconcilers", "reason": "a test", "by": "tester"}]);
+            cluster
+                .start(&input, &[GATE.to_owned()], None, None)
+                .await
+                .unwrap();
+            if is_cancelled {
+                send(&cluster, Action::Cancel).await;
+                cluster.resume(None).await.unwrap();
+                assert!(error(&cluster).contains("Commit clusterversion"));
+                return;
+            }
+            let (approved, ()) = tokio::join!(cluster.approve("commit-version"), async {
+                sim.clock().sleep(MINUTE * 3).await;
+                assert!(sim.store().get(&POLICIES, None, VERSION).is_some());
+            });
+            approved.unwrap();
+            assert_each_rebooted_once(&cluster).await;
+        });
+    }
 }

@@ -240,3 +240,96 @@ fn a_pool_that_is_unpaused_during_a_rollback_is_paused_again() {
         (proof.hooks.after)(&cluster).await;
     });
 }
+
+#[test]
+fn a_migration_that_the_operator_has_not_accepted_is_withdrawn() {
+    for is_cancelled in [true, false] {
+        on_paused_time(async {
+            let proof = to_ovn();
+            let cluster = at_midnight(&proof);
+            let sim = &cluster.sim;
+            let manage = |state| json!({"spec": {"managementState": state}});
+            start_until(&cluster, &proof, "prepare-network-migration").await;
+            patch_by_hand(&cluster, OPERATOR, manage("Unmanaged")).await;
+            let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+                until(sim, || is_open(&cluster, "await-network-operator")).await;
+                if is_cancelled {
+                    send(&cluster, Action::Cancel).await;
+                }
+            });
+            resumed.unwrap();
+            let blockers = cluster.blockers(&proof.input).await.unwrap().join("\n");
+            assert!(blockers.contains("operator is Unmanaged"), "{blockers}");
+            patch_by_hand(&cluster, OPERATOR, manage("Managed")).await;
+            sim.clock().sleep(DAY).await;
+            assert!(sim.reboots().is_empty());
+            if is_cancelled {
+                assert_eq!(held(&cluster), [""; 0]);
+            } else {
+                cluster.approve("retry-operator-accepted").await.unwrap();
+                assert_eq!(cluster.ending(), RunOutcome::Completed);
+            }
+        });
+    }
+}
+
+#[test]
+fn the_command_that_a_cancelled_run_names_withdraws_its_request() {
+    for (proof, activity) in [
+        (to_ovn(), "switch-network-plugin"),
+        (live(to_ovn()), "start-live-migration"),
+    ] {
+        on_paused_time(async {
+            let cluster = at_midnight(&proof);
+            let sim = &cluster.sim;
+            let manage = |state| json!({"spec": {"managementState": state}});
+            start_until(&cluster, &proof, activity).await;
+            patch_by_hand(&cluster, OPERATOR, manage("Unmanaged")).await;
+            let (resumed, ()) = tokio::join!(cluster.resume(None), async {
+                until(sim, || !hours_of(&cluster, activity).is_empty()).await;
+                assert!(
+                    held(&cluster)
+                        .iter()
+                        .any(|it| windlass_workflows::is_request(it))
+                );
+                send(&cluster, Action::Cancel).await;
+            });
+            resumed.unwrap();
+            let error = error(&cluster);
+            let (_, patch) = error
+                .split_once("network.config cluster --type=merge -p '")
+                .unwrap();
+            let patch = serde_json::from_str(patch.split('\'').next().unwrap()).unwrap();
+            patch_as(
+                sim,
+                "",
+                "kubectl",
+                "/apis/config.openshift.io/v1/networks/cluster",
+                patch,
+            )
+            .await;
+            let before = sim.disruptions().len();
+            patch_by_hand(&cluster, OPERATOR, manage("Managed")).await;
+            sim.clock().sleep(DAY).await;
+            assert_eq!(sim.disruptions().len(), before, "{activity}");
+        });
+    }
+}
+
+#[test]
+fn a_rollout_after_the_switch_is_reported_and_the_reboots_of_the_switch_are_not() {
+    on_paused_time(async {
+        let proof = to_ovn();
+        let cluster = at_midnight(&proof);
+        start_until(&cluster, &proof, "end-network-migration").await;
+        assert_eq!(super::accounts::reported(&cluster), [""; 0]);
+        cluster.sim.disturb(WorldFault::MachineConfigAdded {
+            when: When::default(),
+            pool: "worker".into(),
+        });
+        cluster.sim.clock().sleep(DAY).await;
+        cluster.resume(None).await.unwrap();
+        let end = format!("{:?}", cluster.state().unwrap().ended.unwrap());
+        assert!(end.contains("began to drain and reboot unasked"), "{end}");
+    });
+}

@@ -31,6 +31,7 @@ fn input(node_minutes: u64) -> Value {
         "longest_window_seconds": 3600,
         "estimates": {"hop": spread(30), "node": spread(node_minutes), "source": []},
         "rounds": true,
+        "guards_cluster": true,
     }})
 }
 
@@ -98,6 +99,7 @@ fn a_pool_spans_nights_and_rests_paused_with_working_health_checks() {
             }
         });
         assert_each_once_in_a_window(&cluster).await;
+        assert_eq!(super::accounts::reported(&cluster), [""; 0]);
         let mut days: Vec<u32> = begun(sim).iter().map(chrono::DateTime::day).collect();
         days.dedup();
         assert!(days.len() > 1, "{days:?}");
@@ -209,6 +211,7 @@ fn a_new_target_asks_although_the_pool_was_approved_in_advance() {
         });
         assert_eq!(cluster.ending(), at_gate(GATE));
         assert!(cluster.gate_text(GATE).contains("reboot again"));
+        assert_eq!(sim.clock().now().hour(), 12, "it asks by day");
         assert_eq!(begun(sim).len(), done);
         assert!(paused_checks(sim.store()).is_empty());
         cluster.approve(GATE).await.unwrap();
@@ -526,5 +529,43 @@ fn a_worker_whose_journal_fails_closes_the_pool_first() {
             );
         });
         assert!(is_paused(sim));
+    });
+}
+
+#[test]
+fn no_round_opens_beside_a_drain_that_has_only_just_been_blocked() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let mut input = input(12);
+        input["terms"]["max_unavailable"] = json!({"worker": "2"});
+        tokio::join!(start(&cluster, &input), async {
+            while begun(sim).is_empty() {
+                sim.clock().sleep(Duration::from_secs(1)).await;
+            }
+            let node = sim.disruptions().pop().unwrap().node;
+            disturb(
+                sim,
+                json!({"kind": "drain-blocked", "node": node, "minutes": 25}),
+            );
+            sim.clock().sleep(MINUTE * 20).await;
+            assert_eq!((begun(sim).len(), rebooted_workers(sim).len()), (2, 1));
+        });
+        assert_each_once_in_a_window(&cluster).await;
+    });
+}
+
+#[test]
+fn a_budget_that_arrives_after_the_first_round_asks_before_the_next() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || !begun(sim).is_empty()).await;
+            disturb(sim, json!({"kind": "drain-blocked", "node": "worker/7"}));
+        });
+        assert!(cluster.gate_text(GATE).contains("These drains hang"));
+        assert_eq!(begun(sim).len(), 1);
     });
 }

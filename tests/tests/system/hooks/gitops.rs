@@ -91,3 +91,34 @@ async fn an_early_ending_lifts_the_freeze_only_before_the_hop() {
         assert_eq!(ending.contains("Commit clusterversion"), stays, "{ending}");
     }
 }
+
+/// Catches: an ApplicationSet removes the freeze, and the run never says so.
+#[tokio::test(start_paused = true)]
+async fn a_freeze_that_another_controller_removes_is_restored_and_reported() {
+    let ask = "- {name: stop, before: hop, command: {program: 'false'}}";
+    let skip = "metadata: {annotations: {argocd.argoproj.io/skip-reconcile: 'true'}}";
+    let of_tool = FREEZE.replace("data: {mode: frozen}", skip);
+    for (hook, is_kept) in [(of_tool.as_str(), true), (FREEZE, false)] {
+        let cluster = update(&format!("{hook}{ask}")).await;
+        let thaw = |app: &mut Value| {
+            app["data"]["mode"] = json!("syncing");
+            app["metadata"]["ownerReferences"] = json!([{"apiVersion": "argoproj.io/v1alpha1",
+                "kind": "ApplicationSet", "name": "fleet", "uid": "1"}]);
+            app["metadata"]
+                .as_object_mut()
+                .unwrap()
+                .remove("annotations");
+        };
+        let store = cluster.sim.store();
+        store
+            .modify(&CONFIGMAPS, Some("default"), "app", thaw)
+            .unwrap();
+        cluster.approve("retry-hook-stop").await.unwrap();
+        let app = store.get(&CONFIGMAPS, Some("default"), "app").unwrap();
+        assert_eq!(app["metadata"]["annotations"].is_object(), is_kept);
+        assert!(!is_frozen(&cluster.sim));
+        let undone = crate::allowed::undone(&cluster.history());
+        assert_eq!(undone.len(), usize::from(is_kept));
+        assert!(undone.iter().all(|it| it.contains("ApplicationSet fleet")));
+    }
+}

@@ -176,6 +176,22 @@ async fn a_person_who_stops_the_run_leaves_no_machine_off() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_a_dead_worker_left_off_is_started_although_its_run_is_paused() {
+    let cluster = only(&[FIRST]);
+    let input = input();
+    tokio::select! {
+        () = start(&cluster, &input) => panic!("{:?}", cluster.ending()),
+        () = shutdown(&cluster) => {}
+    }
+    cluster.sim.clock().sleep(DAY).await;
+    send(&cluster, Action::Pause).await;
+    assert_eq!(state_of(&cluster, FIRST), (15, false));
+    cluster.resume(None).await.unwrap();
+    assert_eq!(state_of(&cluster, FIRST), (15, true));
+    assert!(cluster.state().unwrap().paused.is_some());
+}
+
 /// Catches: the rest of the step waits for the next window, or a cancellation gives it up.
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_a_dead_worker_left_off_is_started_outside_the_windows() {

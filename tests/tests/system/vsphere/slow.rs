@@ -46,14 +46,16 @@ async fn a_run_that_ends_waits_for_it_and_powers_it_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_run_powers_it_on_when_it_is_resumed() {
+async fn a_paused_run_powers_it_on_and_asks_before_it_stops_it_again() {
     let cluster = slow();
     stop_after(&cluster, send(&cluster, Action::Pause)).await;
-    assert_eq!(state_of(&cluster, NODE), (15, false));
+    assert_eq!(state_of(&cluster, NODE), (15, true));
+    vcenter(&cluster).change_vm(NODE, |vm| vm.ignores_shutdown = false);
     send(&cluster, Action::Unpause).await;
     cluster.resume(None).await.unwrap();
+    cluster.approve("retry-node-worker-0").await.unwrap();
     assert_eq!(cluster.ending(), RunOutcome::Completed);
-    assert_upgraded(&cluster);
+    assert_eq!(state_of(&cluster, NODE), (19, true));
 }
 
 /// The outage is longer than all the attempts of one watch.

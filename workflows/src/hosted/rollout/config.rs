@@ -55,6 +55,9 @@ impl PoolRollout<'_> {
             clearance.enter().await?;
             pause().await?;
             self.advise(false, 0, true);
+            let text = "the new settings may restart the control plane whenever its operators \
+                 act, and so may a return to the old ones";
+            run.name_request("config", text)?;
             let change = ChangeHostedConfig {
                 cluster: run.target(),
                 spec: work.spec.clone(),
@@ -67,6 +70,7 @@ impl PoolRollout<'_> {
             with_api: self.with_api,
         };
         let evidence = run.step(wait).or_ask("config").await?;
+        run.settle_request("config");
         self.advise(true, 0, true);
         run.finish_disruption().await?;
         Ok(Some(evidence))

@@ -145,9 +145,16 @@ impl Migration<'_> {
         pause_health_checks(run, Reboots::AtOnce).await?;
         run.status("cancelling the earlier migration");
         let pools = self.list_pools().await?;
+        let text = format!(
+            "the end of the earlier migration may be requested, and reboots its nodes. To withdraw it \
+             by hand, only while network.config has a status.migration: oc patch network.operator \
+             cluster --type=merge -p '{{\"spec\":{{\"migration\":{{\"networkType\":\"{leftover}\"}}}}}}'"
+        );
+        run.name_request("end-migration", text)?;
         let end = run.step(end).or_ask("end-leftover");
         self.start_rollouts(end, &rollouts).await?;
         self.await_operator(from, None, "taken-back").await?;
+        run.settle_request("end-migration");
         self.await_rollouts(&pools, "taken-back").await
     }
 

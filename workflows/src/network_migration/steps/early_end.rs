@@ -10,8 +10,9 @@ use super::Migration;
 use crate::network_migration::UNFINISHED_KEY;
 use crate::run::{Rank, Reverted};
 use crate::steps::health_checks::leave_health_checks;
+use crate::steps::pools::UNPAUSE;
 
-const NODES_OUT: &str = "nodes-out";
+pub(super) const NODES_OUT: &str = "nodes-out";
 
 /// What goes on, or remains to be done, without the run.
 #[derive(Clone)]
@@ -75,6 +76,8 @@ impl Migration<'_> {
             };
             if is_out {
                 leave_health_checks(&run, &why);
+            } else {
+                run.settle_request("reboots");
             }
             Ok(Reverted::Done)
         });
@@ -82,6 +85,8 @@ impl Migration<'_> {
 
     pub(crate) fn nodes_are_back(&self) {
         self.run.settle(NODES_OUT);
+        self.run.settle_request("reboots");
+        self.run.settle_request(UNPAUSE);
     }
 
     fn adopt_command(&self) -> String {

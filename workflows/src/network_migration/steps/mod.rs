@@ -5,6 +5,7 @@ mod before;
 mod early_end;
 mod prepare;
 mod reboot;
+mod request;
 mod rollback;
 mod switch;
 mod waits;
@@ -21,6 +22,7 @@ pub(super) use early_end::Unfinished;
 
 use super::NetworkMigration;
 use crate::run::{Opening, Run};
+use crate::steps::accounts::Accounts;
 
 /// One run's migration from one plugin to another.
 pub(crate) struct Migration<'a> {
@@ -31,6 +33,7 @@ pub(crate) struct Migration<'a> {
     /// The cluster's cloud, if known.
     pub(crate) cloud: Option<&'a str>,
     seen: Mutex<Seen>,
+    accounts: Accounts,
 }
 
 /// What earlier steps have found out for later ones.
@@ -63,6 +66,7 @@ impl<'a> Migration<'a> {
             to,
             cloud,
             seen: Mutex::default(),
+            accounts: Accounts::new(run),
         }
     }
 

@@ -51,10 +51,10 @@ impl Migration<'_> {
         self.record_unfinished()?;
         run.status(format!("preparing all nodes for {}", self.to));
         // Read right before the change: approval may take days, so an older status proves nothing.
-        let pools = self.list_pools().await?;
-        let request = run.step(self.request());
-        self.start_rollouts(request, &rollouts).await?;
-        self.await_request_accepted("accepted").await?;
+        let mut pools = self.list_pools().await?;
+        if !Box::pin(self.request_preparation(&rollouts, &mut pools)).await? {
+            self.await_request_accepted("accepted").await?;
+        }
         self.await_rollouts(&pools, "prepared").await
     }
 
@@ -74,8 +74,7 @@ impl Migration<'_> {
                 let expired = Basis::Checks(Opening::default(), Timestamp::default());
                 let rollouts = rollouts.ready(expired).await?;
                 rollouts.confirm().await?;
-                let request = run.step(self.request());
-                self.start_rollouts(request, &rollouts).await?;
+                Box::pin(self.request_preparation(&rollouts, &mut Vec::new())).await?;
                 let found = run.step(InferStep { from, to }).await?;
                 let name = format!("{name}-{asked}");
                 self.await_preparation(&found, &name).await?;

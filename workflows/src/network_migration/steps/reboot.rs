@@ -134,6 +134,13 @@ impl Migration<'_> {
         starts: Option<&Clearance<'_>>,
     ) -> WorkflowResult<()> {
         let run = self.run;
+        let text = format!(
+            "a host may have a timer that reboots it. To withdraw it by hand, only on a node that \
+             has rebooted since the switch: oc debug node/NODE -- chroot /host systemctl stop \
+             windlass-reboot-{}-NODE.timer",
+            run.run_id()
+        );
+        run.name_request("reboots", text)?;
         let count = u32::try_from(boots.all().count()).unwrap_or(u32::MAX);
         let first = run.now().plus(LEAD + LEAD_A_NODE * count);
         let arm = |(place, boot): (usize, &Boot)| {

@@ -10,11 +10,12 @@ use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool};
 use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
+use super::request::BY_HAND;
 use super::{Migration, count_nodes};
 use crate::network_migration::UNFINISHED_KEY;
 use crate::run::{Basis, Rank, Reverted, Run};
 use crate::steps::health_checks::{Reboots, pause_health_checks};
-use crate::steps::pools::{hold_pool, pool_key};
+use crate::steps::pools::{hold_pool, name_unpause, pool_key};
 
 const LEAVE_POOLS: &str = "leave-pools";
 
@@ -40,15 +41,19 @@ impl Migration<'_> {
         keep_paused(run, &pools).await?;
         self.record_unfinished()?;
         leave_pools_on_early_end(run);
+        let text = format!("the rollback may be requested, and only the pauses hold it. {BY_HAND}");
+        run.name_request("rollback", text)?;
         let requested = run.step(self.request()).await;
         if let Err(WorkflowError::Activity { error, .. }) = &requested
             && error.code == POOL_NOT_PAUSED
         {
             run.settle(LEAVE_POOLS);
+            run.settle_request("rollback");
             run.mark_reverted(UNFINISHED_KEY);
         }
         requested?;
         self.await_request_accepted("accepted").await?;
+        run.settle_request("rollback");
         let outage = outage.checking(|_| await_nodes(run, "in-window"));
         self.switch_plugin(approval, &outage).await?;
         Ok(pools)
@@ -88,7 +93,7 @@ impl Migration<'_> {
             .checking(|_| await_nodes(run, "before-unpause"));
         let rollouts = rollouts.ready(Basis::Nothing).await?;
         run.status(format!("removing the bridges of {from} from all nodes"));
-        for pool in pools {
+        for (index, pool) in pools.iter().enumerate() {
             let release = run.step(ReleasePool {
                 pool: pool.name.clone(),
                 was: pool.rolled_out.clone(),
@@ -97,6 +102,7 @@ impl Migration<'_> {
             let release = release.approved(&approval).starts(&rollouts);
             let release = release.ends(pool_key(&pool.name));
             release.or_ask(format!("unpause-{}", pool.name)).await?;
+            name_unpause(run, &names[..=index]);
         }
         Ok(())
     }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use windlass_activities::network::check::PROXY_CHECK;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
+use windlass_activities::update::accounts::Opened;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::{Migration, Unfinished};
@@ -39,6 +41,11 @@ impl Migration<'_> {
             self.await_health("in-window").await
         });
         let outage = self.await_time_for(outage).await?;
+        let mut accepted = self.input.accepted_checks.iter();
+        let plans_rollout = accepted.any(|it| it.check == PROXY_CHECK);
+        if !plans_rollout && self.run.patched("rollouts-after-switch-are-reported") {
+            Box::pin(self.accounts.begin(Opened::Reboots)).await?;
+        }
         self.switch_plugin(approval, &outage).await
     }
 
@@ -70,6 +77,14 @@ impl Migration<'_> {
     ) -> WorkflowResult<()> {
         let Self { run, from, to, .. } = *self;
         run.status(format!("switching the network to {to}"));
+        let text = format!(
+            "the switch to {to} may be requested; once the operator acts, pods have no network until \
+             all nodes reboot. To withdraw it by hand, only while spec.defaultNetwork.type of \
+             network.operator is {0}, and together with a changed clusterNetwork: oc patch \
+             network.config cluster --type=merge -p '{{\"spec\":{{\"networkType\":\"{0}\"}}}}'",
+            from.name()
+        );
+        run.name_request("switch", text)?;
         let switch = run.step(SwitchPlugin {
             from,
             to,
@@ -78,9 +93,12 @@ impl Migration<'_> {
         let switched = switch.approved(approval).starts(outage).await;
         if outage.may_have_begun() {
             self.on_early_end(Unfinished::Switch);
+        } else {
+            run.settle_request("switch");
         }
         switched?;
         self.await_operator(to, Some(to), "switched").await?;
+        run.settle_request("switch");
         let minutes = MULTUS_MINUTES;
         run.step(AwaitMultus { minutes }).await.map(drop)
     }

@@ -5,7 +5,7 @@ use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_activities::network::{NetworkPlugin, THROUGH_OUTAGE};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::verify::CheckHealth;
-use windlass_engine::WorkflowResult;
+use windlass_engine::{Either, WorkflowResult};
 
 use super::Migration;
 use crate::steps::pools::await_pool;
@@ -80,6 +80,8 @@ impl Migration<'_> {
     /// The API may go down again while operators and API servers settle.
     pub(crate) async fn await_health_after_outage(&self) -> WorkflowResult<()> {
         let wait = self.run.step(CheckHealth::default()).retry(THROUGH_OUTAGE);
-        wait.or_ask("health-after-reboots").await.map(drop)
+        let wait = Box::pin(async { wait.or_ask("health-after-reboots").await });
+        let Either::First(waited) = self.run.race(wait, self.accounts.follow()).await;
+        waited.map(drop)
     }
 }

@@ -1,0 +1,83 @@
+//! Withdraws a migration that the network operator has not accepted. It would reboot every node
+//! whenever the operator acts again.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{ClusterNetwork, NetworkOperator};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::operator::EndMigration;
+use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
+use crate::rbac::Permission;
+
+/// An operator that works answers within seconds. Withdrawn before that, the request might be
+/// accepted all the same, and then be turned back.
+const POLLS: u32 = 30;
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// Returns false if the operator has accepted it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WithdrawMigration {
+    pub from: NetworkPlugin,
+    pub to: NetworkPlugin,
+}
+
+impl Activity for WithdrawMigration {
+    const NAME: ActivityName = ActivityName::new("withdraw-network-migration");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = bool;
+
+    fn summary(&self) -> String {
+        format!(
+            "withdraw the migration to {}, unless the operator has accepted it",
+            self.to
+        )
+    }
+
+    fn requests(&self) -> Vec<String> {
+        EndMigration { applied: self.from }.requests()
+    }
+
+    /// Then the health checks stay paused.
+    fn assumed(&self) -> Option<bool> {
+        Some(false)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
+        for polls_left in (0..POLLS).rev() {
+            let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
+            if network.status.migration.network_type == self.to.name() {
+                return Ok(false);
+            }
+            let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+            if operator.spec.migration.network_type != self.to.name() {
+                return Ok(true);
+            }
+            if polls_left > 0 {
+                cx.progress("waiting for the network operator to accept the request");
+                cx.sleep(PAUSE).await;
+            }
+        }
+        EndMigration { applied: self.from }
+            .run(cx)
+            .await
+            .map(|_| true)
+    }
+}
+
+impl ClusterActivity for WithdrawMigration {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EndMigration::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        slow(minutes(15))
+    }
+}

@@ -1,0 +1,302 @@
+//! Compares what the nodes have done with what a run has opened for.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::{NodeName, PoolName, RenderedConfig};
+
+use super::survey::{NodeMark, NodeSurvey, PoolSurvey, content_of};
+
+/// What the run lets the nodes do at the moment.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Opened {
+    #[default]
+    Nothing,
+    /// Every node reboots, but keeps its configuration.
+    Reboots,
+    /// The pools that update in a hop.
+    ControlPlane,
+    /// This pool, as soon as windlass itself has unpaused it.
+    PoolOnceUnpaused(PoolName),
+    Pool(PoolName),
+    /// As many nodes as the pool has slots, less those that are `taken`.
+    Round {
+        pool: PoolName,
+        target: RenderedConfig,
+        taken: usize,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct NodeLedger {
+    pub opened: Opened,
+    /// Each node as it was when it was last accounted for.
+    marks: BTreeMap<NodeName, NodeMark>,
+    /// Where the rounds have sent nodes since.
+    sent: BTreeMap<NodeName, RenderedConfig>,
+    /// What last happened to the pause of each pool.
+    pub suspects: BTreeMap<PoolName, String>,
+}
+
+/// What nodes have done although the run had not opened for it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Unasked {
+    /// Names the nodes and the likely actor.
+    pub what: String,
+    marks: BTreeMap<NodeName, NodeMark>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Deed {
+    /// It went to the target of the round that is open.
+    JoinedRound,
+    Updated,
+    Rebooted,
+    Cordoned,
+}
+
+impl NodeLedger {
+    /// Takes the nodes as they are now.
+    pub fn start_from(&mut self, survey: NodeSurvey) {
+        self.marks = survey.0.into_values().flat_map(|it| it.nodes).collect();
+        self.sent.clear();
+    }
+
+    pub fn note_sent(&mut self, node: &NodeName, target: &RenderedConfig) {
+        self.sent.insert(node.clone(), target.clone());
+    }
+
+    /// So that it is not found again. A round that has overflowed has no slot left.
+    pub fn note_reported(&mut self, unasked: Unasked) {
+        if let Opened::Round { target, taken, .. } = &mut self.opened {
+            let has_joined = |(name, now): &(&NodeName, &NodeMark)| {
+                let before = self.marks.get(*name);
+                now.config == content_of(target.as_str())
+                    && before.is_some_and(|before| before.config != now.config)
+            };
+            *taken += unasked.marks.iter().filter(has_joined).count();
+        }
+        self.marks.extend(unasked.marks);
+    }
+
+    pub fn unasked(&self, survey: &NodeSurvey) -> Option<Unasked> {
+        let mut sentences = Vec::new();
+        let mut marks = BTreeMap::new();
+        for (name, pool) in &survey.0 {
+            for (deed, nodes) in self.deeds(name, pool) {
+                sentences.push(self.sentence(deed, &nodes, name, pool));
+                marks.extend(
+                    nodes
+                        .into_iter()
+                        .map(|it| (it.clone(), pool.nodes[it].clone())),
+                );
+            }
+        }
+        (!sentences.is_empty()).then(|| Unasked {
+            what: sentences.join("; "),
+            marks,
+        })
+    }
+
+    fn deeds<'a>(
+        &self,
+        name: &PoolName,
+        pool: &'a PoolSurvey,
+    ) -> BTreeMap<Deed, Vec<&'a NodeName>> {
+        let mut deeds: BTreeMap<Deed, Vec<&NodeName>> = BTreeMap::new();
+        let mut round = None;
+        let mut free_slots = 0;
+        match &self.opened {
+            Opened::ControlPlane if pool.is_required => return deeds,
+            Opened::Pool(open) if open == name => return deeds,
+            Opened::PoolOnceUnpaused(open) if open == name && pool.is_unpaused_by_us() => {
+                return deeds;
+            }
+            Opened::Round {
+                pool: open,
+                target,
+                taken,
+            } if open == name => {
+                round = Some(target);
+                free_slots = pool.slots.saturating_sub(*taken);
+            }
+            Opened::Nothing
+            | Opened::Reboots
+            | Opened::ControlPlane
+            | Opened::Pool(_)
+            | Opened::PoolOnceUnpaused(_)
+            | Opened::Round { .. } => {}
+        }
+        for (node, now) in &pool.nodes {
+            if let Some(deed) = self.deed(node, now, round) {
+                deeds.entry(deed).or_default().push(node);
+            }
+        }
+        deeds.retain(|deed, nodes| *deed != Deed::JoinedRound || nodes.len() > free_slots);
+        deeds
+    }
+
+    fn deed(
+        &self,
+        node: &NodeName,
+        now: &NodeMark,
+        round: Option<&RenderedConfig>,
+    ) -> Option<Deed> {
+        let before = self.marks.get(node)?;
+        let is_at = |target: &RenderedConfig| content_of(target.as_str()) == now.config;
+        let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
+        if self.sent.get(node).is_some_and(is_at) {
+            None
+        } else if now.config != before.config && round.is_some_and(is_at) {
+            Some(Deed::JoinedRound)
+        } else if now.config != before.config {
+            Some(Deed::Updated)
+        } else if has_booted && self.opened != Opened::Reboots {
+            Some(Deed::Rebooted)
+        } else {
+            (now.is_cordoned && !before.is_cordoned).then_some(Deed::Cordoned)
+        }
+    }
+
+    fn sentence(
+        &self,
+        deed: Deed,
+        nodes: &[&NodeName],
+        name: &PoolName,
+        pool: &PoolSurvey,
+    ) -> String {
+        let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
+        let (noun, was) = if nodes.len() == 1 {
+            ("node", "was")
+        } else {
+            ("nodes", "were")
+        };
+        let subject = format!("{noun} {}", names.join(", "));
+        match deed {
+            Deed::JoinedRound => format!(
+                "{subject} began to drain and reboot, which is more than the round allowed \
+                 (likely cause: {})",
+                self.cause(name, pool)
+                    .unwrap_or_else(|| format!("pool {name} stayed open"))
+            ),
+            Deed::Updated => format!(
+                "{subject} began to drain and reboot unasked (likely cause: {})",
+                self.cause(name, pool).unwrap_or_else(|| format!(
+                    "pool {name} was open, and had another configuration for its nodes"
+                ))
+            ),
+            Deed::Rebooted => format!(
+                "{subject} rebooted unasked, without a new configuration (likely cause: a crash, a \
+                 person or another operator)"
+            ),
+            Deed::Cordoned => format!(
+                "{subject} {was} cordoned, and may be drained (likely cause: a person or another \
+                 operator)"
+            ),
+        }
+    }
+
+    fn cause(&self, name: &PoolName, pool: &PoolSurvey) -> Option<String> {
+        match &pool.unpaused_by {
+            // No pool is meant to be paused then.
+            _ if self.opened == Opened::Reboots => None,
+            Some(actor) if !pool.is_unpaused_by_us() => {
+                Some(format!("pool {name} was unpaused by {actor}"))
+            }
+            Some(_) => None,
+            None => self.suspects.get(name).cloned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A paused pool with one slot. Each node is given as its configuration and its boot.
+    fn survey(nodes: [(&str, &str); 3]) -> NodeSurvey {
+        let mark = |(config, boot): (&str, &str)| NodeMark {
+            config: config.to_owned(),
+            boot: (!boot.is_empty()).then(|| boot.to_owned()),
+            is_cordoned: false,
+        };
+        let names = ["a", "b", "c"].map(NodeName::new);
+        let pool = PoolSurvey {
+            slots: 1,
+            is_required: false,
+            unpaused_by: None,
+            nodes: names.into_iter().zip(nodes.map(mark)).collect(),
+        };
+        NodeSurvey([("worker".into(), pool)].into())
+    }
+
+    const OLD: (&str, &str) = ("old", "1");
+    const MOVING: (&str, &str) = ("new", "");
+    const NEW: (&str, &str) = ("new", "2");
+
+    fn ledger(opened: Opened) -> NodeLedger {
+        let mut ledger = NodeLedger {
+            opened,
+            ..NodeLedger::default()
+        };
+        ledger.start_from(survey([OLD; 3]));
+        ledger
+    }
+
+    #[track_caller]
+    fn assert_reports(ledger: &mut NodeLedger, nodes: [(&str, &str); 3], start: &str) {
+        let unasked = ledger.unasked(&survey(nodes)).unwrap();
+        assert!(unasked.what.starts_with(start), "{}", unasked.what);
+        ledger.note_reported(unasked);
+    }
+
+    #[test]
+    fn a_node_is_reported_once_for_its_drain_and_its_reboot() {
+        let mut ledger = ledger(Opened::ControlPlane);
+        assert_reports(
+            &mut ledger,
+            [MOVING, OLD, OLD],
+            "node a began to drain and reboot unasked",
+        );
+        assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
+        assert_reports(
+            &mut ledger,
+            [NEW, ("old", "2"), OLD],
+            "node b rebooted unasked",
+        );
+    }
+
+    #[test]
+    fn a_planned_reboot_hides_no_cordon() {
+        let ledger = ledger(Opened::Reboots);
+        let mut now = survey([("old", "2"); 3]);
+        assert_eq!(ledger.unasked(&now), None);
+        let nodes = now.0.values_mut().flat_map(|it| it.nodes.values_mut());
+        nodes.for_each(|it| it.is_cordoned = true);
+        assert!(ledger.unasked(&now).unwrap().what.contains("cordoned"));
+    }
+
+    #[test]
+    fn a_round_covers_its_slots_and_none_once_it_has_overflowed() {
+        let mut ledger = ledger(Opened::Round {
+            pool: "worker".into(),
+            target: "rendered-worker-new".into(),
+            taken: 0,
+        });
+        assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
+        assert!(ledger.unasked(&survey([("other", ""), OLD, OLD])).is_some());
+        assert_reports(&mut ledger, [NEW, MOVING, OLD], "nodes a, b began");
+        assert_reports(&mut ledger, [NEW, NEW, MOVING], "node c began");
+    }
+
+    #[test]
+    fn a_pool_that_the_run_is_about_to_unpause_is_covered_only_by_its_own_write() {
+        let ledger = ledger(Opened::PoolOnceUnpaused("worker".into()));
+        for (actor, is_reported) in [(windlass_cluster::FIELD_MANAGER, false), ("gitops", true)] {
+            let mut now = survey([MOVING, OLD, OLD]);
+            now.0.get_mut(&"worker".into()).unwrap().unpaused_by = Some(actor.to_owned());
+            assert_eq!(ledger.unasked(&now).is_some(), is_reported);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Whether a run can have the guard, and whether it still has it.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{AdmissionPolicy, AdmissionPolicyBinding};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Upkeep};
+
+use super::policy::TICKETS;
+use super::{GuardPools, LiftGuard, rights};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card, minutes};
+use crate::rbac::{Permission, lacking};
+
+/// Says why this login can't have the guard.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindGuardObstacle {}
+
+impl Activity for FindGuardObstacle {
+    const NAME: ActivityName = ActivityName::new("find-guard-obstacle");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        "find out whether this login may create admission policies".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let needed = [GuardPools::permissions(), LiftGuard::permissions()].concat();
+        let lacking = lacking(cx.world(), &needed.into_iter().collect()).await?;
+        let why = "tickets need the role of `windlass rbac WORKFLOW --with enforce-pause`";
+        Ok((!lacking.is_empty()).then(|| why.to_owned()))
+    }
+}
+
+impl ClusterActivity for FindGuardObstacle {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::ZERO
+    }
+}
+
+/// Says that a person has lifted the guard. Roles allow no watch on policies, so it reads them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WatchGuard {}
+
+impl Activity for WatchGuard {
+    const NAME: ActivityName = ActivityName::new("watch-guard");
+    const EFFECT: Effect = Effect::Observe;
+    const UPKEEP: Upkeep = Upkeep::Always;
+    type World = Cluster;
+    type Output = Option<String>;
+
+    fn summary(&self) -> String {
+        format!("check that admission policy {TICKETS} exists")
+    }
+
+    fn assumed(&self) -> Option<Self::Output> {
+        Some(None)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let cluster = cx.world();
+        let exists = cluster
+            .get::<AdmissionPolicy>(None, TICKETS)
+            .await?
+            .is_some()
+            && cluster
+                .get::<AdmissionPolicyBinding>(None, TICKETS)
+                .await?
+                .is_some();
+        Ok((!exists).then(|| {
+            format!("admission policy {TICKETS} was lifted, so only their pauses hold the pools")
+        }))
+    }
+
+    async fn await_undone(&self, cx: ActivityContext<Cluster>) {
+        cx.sleep(minutes(10)).await;
+    }
+}
+
+impl ClusterActivity for WatchGuard {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        rights(&["get"])
+    }
+}

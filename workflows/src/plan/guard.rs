@@ -1,0 +1,43 @@
+//! What a plan says about the guard of an update.
+
+use windlass_activities::update::control_plane::RequestUpdate;
+use windlass_activities::update::enforce_pause::POLICIES_SINCE;
+use windlass_activities::update::guard::{
+    CloseHeldPools, FindGuardObstacle, GuardPools, LiftGuard,
+};
+use windlass_activities::update::pool::ReleasePool;
+use windlass_activities::update::round::OpenRound;
+
+use super::predicted::{is, predicted, results};
+use super::sources::{PlanSources, activities};
+
+/// The summaries of the steps that set it up and lift it.
+pub(super) fn steps<'a>(sources: &'a PlanSources<'_>) -> Vec<&'a str> {
+    activities::<GuardPools>(sources)
+        .chain(activities::<CloseHeldPools>(sources))
+        .chain(activities::<LiftGuard>(sources))
+        .map(|asked| asked.summary.as_str())
+        .collect()
+}
+
+/// One line, if pools wait without it at any time. With `--enforce-pause`, a check says so.
+pub(super) fn weaker_promise(sources: &PlanSources<'_>) -> Option<String> {
+    let settings = &sources.draft.options.settings;
+    let dry_run = &sources.draft.dry_run;
+    let steps = || predicted(dry_run).map(|(asked, _)| asked);
+    let has_pools = steps().any(|it| is::<ReleasePool>(it) || is::<OpenRound>(it));
+    let first = steps().find(|it| is::<GuardPools>(it) || is::<RequestUpdate>(it));
+    let is_guarded_at_once = first.is_some_and(is::<GuardPools>);
+    if !settings.guards_cluster || settings.enforce_pause || !has_pools || is_guarded_at_once {
+        return None;
+    }
+    let (when, why) = match results::<FindGuardObstacle>(dry_run).flatten().next() {
+        Some(obstacle) => ("with this login".to_owned(), format!("; {obstacle}")),
+        None if settings.no_enforce_pause => ("with --no-enforce-pause".to_owned(), String::new()),
+        None => (format!("before {POLICIES_SINCE}"), String::new()),
+    };
+    let why = why.replace("WORKFLOW", sources.workflow);
+    Some(format!(
+        "pause: {when}, a pool can roll if others unpause it, or windlass dies in a round{why}"
+    ))
+}

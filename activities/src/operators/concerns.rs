@@ -32,7 +32,7 @@ pub(super) struct Concerns<'a> {
     unknown: BTreeMap<String, Vec<String>>,
 }
 
-fn line(verdict: CheckVerdict, text: &str) -> Check {
+pub(super) fn line(verdict: CheckVerdict, text: &str) -> Check {
     Check {
         number: String::new(),
         id: ID.to_owned(),

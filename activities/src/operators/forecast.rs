@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::OperatorSettings;
 use super::choose::{Move, Slot, shown};
 use super::ids::{CatalogId, OperatorId};
+use super::objects::ObjectRule;
 use super::offer::Bundle;
 use super::rules::{Rule, Rules};
 use crate::preflight::PlanFindings;
@@ -30,6 +31,9 @@ pub struct Forecast {
     /// Those that an operator uses, or that the rules name.
     pub catalogs: Vec<CatalogForecast>,
     pub findings: PlanFindings,
+    /// How many VMs migrate after the last slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<usize>,
     pub(super) rules: Rules,
     pub(super) hosted: bool,
 }
@@ -58,6 +62,22 @@ pub struct CatalogForecast {
     pub follows: bool,
     /// The images that the rules give it.
     pub images: BTreeMap<Minor, String>,
+}
+
+impl OperatorForecast {
+    /// Whether any slot updates it.
+    pub fn is_due(&self) -> bool {
+        self.moves.iter().any(|it| it.is_due)
+    }
+
+    /// What must hold before the pools are paused. Its slot would find a sick product too late.
+    pub fn rules_at_start(&self) -> Vec<ObjectRule> {
+        let Rule { before, ready, .. } = &self.rule;
+        let ready = ready
+            .iter()
+            .filter(|it| self.is_due() && !before.contains(it));
+        before.iter().chain(ready).cloned().collect()
+    }
 }
 
 impl Forecast {

@@ -8,7 +8,9 @@ mod ids;
 mod limit;
 mod objects;
 mod offer;
+mod owners;
 mod pin;
+mod products;
 mod range;
 mod rendered;
 mod rules;
@@ -31,6 +33,9 @@ pub use rendered::Catalog;
 pub use rules::{Rule, Rules, hold_permissions, rule_permissions};
 pub use survey::ListPackages;
 pub use table::{ForecastCell, ForecastRow};
+
+/// The package whose update migrates virtual machines.
+pub const VIRTUALIZATION: &str = "kubevirt-hyperconverged";
 
 /// The only package that the update of a hosted cluster moves.
 pub const MULTICLUSTER_ENGINE: &str = "multicluster-engine";

@@ -17,7 +17,7 @@ operators:
         status.conditions[type=Upgradeable].status: "True"
         status.conditions[type=Progressing].status: "False"
         status.conditions[type=Degraded].status: "False"
-    restarts: its pods; VMs migrate once, before the pools
+    restarts: its pods; VMs migrate before the pools
     minutes: 10
 
   odf-operator:
@@ -101,7 +101,7 @@ operators:
       why: logging 6 has another API, to which the configuration must be migrated
     restarts: log collectors
 
-  # It waits for pools that the run holds, so its nodes are checked only before.
+  # It waits for a pool that has an update ahead, so its nodes are checked before and after the pools.
   sriov-network-operator:
     name: SR-IOV Network Operator
     before:
@@ -110,6 +110,7 @@ operators:
       fields:
         status.syncStatus: Succeeded
     restarts: its daemons; may drain and reboot nodes once their pool is done
+    drains: true
 
   kubernetes-nmstate-operator:
     name: Kubernetes NMState

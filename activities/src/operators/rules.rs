@@ -78,6 +78,9 @@ pub struct Rule {
     pub ready: Vec<ObjectRule>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarts: Option<String>,
+    /// Whether its update may drain nodes once their pool is done. `before` holds again after that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub drains: bool,
     /// How long an edge usually takes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub minutes: Option<u16>,
@@ -136,6 +139,7 @@ impl Rules {
             before: or(own.before, shipped.before),
             ready: or(own.ready, shipped.ready),
             restarts: own.restarts.or(shipped.restarts),
+            drains: own.drains || shipped.drains,
             minutes: own.minutes.or(shipped.minutes),
             ..own
         }

@@ -56,7 +56,7 @@ impl Forecast {
             version = step.to.as_ref().map_or(version, |to| &to.version);
             channel = &step.channel;
         }
-        let moves = operator.moves.iter().any(|it| it.is_due);
+        let moves = operator.is_due();
         let is_twin =
             |it: &OperatorForecast| it.id != operator.id && it.id.package == operator.id.package;
         let title = if self.operators.iter().any(is_twin) {

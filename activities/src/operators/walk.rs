@@ -11,6 +11,7 @@ use super::ids::CatalogId;
 use super::limit::Limit;
 use super::rendered::Catalog;
 use super::survey::{OlmState, in_scope};
+use super::{owners, products};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::preflight::PlanFindings;
 use crate::rbac::Permission;
@@ -39,7 +40,13 @@ impl Activity for ForecastOperators {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Forecast, ActivityError> {
         match OlmState::read(cx.world()).await {
-            Ok(state) => Ok(self.forecast(&state)),
+            Ok(state) => {
+                let mut forecast = self.forecast(&state);
+                if self.settings.update && !self.hosted {
+                    products::look_at(cx.world(), &mut forecast).await?;
+                }
+                Ok(forecast)
+            }
             // Nothing depends on a forecast that no option asked for.
             Err(error) if !self.settings.is_strict() => Ok(Forecast {
                 slots: self.slots(),
@@ -90,6 +97,7 @@ impl ForecastOperators {
             operators: tracked.iter().map(OperatorForecast::of).collect(),
             catalogs: self.catalogs(state, &tracked),
             findings: PlanFindings::default(),
+            migrations: None,
             rules: self.settings.rules.clone(),
             hosted: self.hosted,
         };
@@ -112,6 +120,8 @@ impl ForecastOperators {
         }
         forecast.findings = PlanFindings::of(concerns.finish(&forecast, &tracked));
         if self.settings.update {
+            let owned = owners::of_olm(state, &forecast);
+            forecast.findings.checks.extend(owned);
             for slot in &forecast.slots {
                 let lines = forecast.approved(slot.number);
                 let label = format!("operators {slot}");

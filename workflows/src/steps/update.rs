@@ -333,6 +333,7 @@ impl Update<'_> {
         pools: &[PoolState],
         waves: &[Wave],
     ) -> WorkflowResult<UpdateReport> {
+        Box::pin(self.operators.await_deferred_drains()).await?;
         let last = FinalVerification {
             release: through.last().unwrap_or(self.from).clone(),
         };

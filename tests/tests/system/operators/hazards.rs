@@ -1,7 +1,9 @@
 //! OLM's traps: each is either passed, or ends at a gate that names it.
 
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{CATALOGSOURCES, INSTALLPLANS, JOBS, OPERATORCONDITIONS};
+use windlass_sim::store::resources::{
+    CATALOGSOURCES, HYPERCONVERGEDS, INSTALLPLANS, JOBS, OPERATORCONDITIONS,
+};
 
 use super::*;
 
@@ -251,4 +253,60 @@ async fn a_catalog_whose_image_is_set_back_stops_the_slot() {
     tokio::join!(trial.start(&super::GATES), git);
     let question = trial.cluster.gate_text("retry-operators-hop-1");
     assert!(question.contains("no longer has the image"), "{question}");
+}
+
+#[test]
+fn a_sick_product_is_in_the_plan_and_stops_the_run_before_the_hop() {
+    on_paused_time(async {
+        let trial = Trial::one_hop(shape(&[Virtualization]));
+        let sim = &trial.cluster.sim;
+        edit_only(&trial, &HYPERCONVERGEDS, |it| {
+            it["status"]["conditions"] = json!([]);
+        });
+        let plan = trial.cluster.plan(&trial.input).await.unwrap();
+        assert_has(&plan.warnings.join("\n"), &["Virtualization is not ready"]);
+        trial.start(&GATES).await;
+        trial.assert_at_gate("retry-operators-at-rest", &["Available"]);
+        assert!(trial.held().is_empty() && sim.disruptions().is_empty());
+    });
+}
+
+#[test]
+fn a_reconciler_blocks_only_with_a_field_of_an_operator_that_the_run_changes() {
+    let methods = json!({"workloadUpdateStrategy": {"workloadUpdateMethods": ["LiveMigrate"]}});
+    for (operator, kind, spec, blocks) in [
+        (Ferry, &SUBSCRIPTIONS, json!({"channel": "old"}), true),
+        (Ferry, &SUBSCRIPTIONS, json!({"source": "any"}), false),
+        (
+            Beacon,
+            &SUBSCRIPTIONS,
+            json!({"installPlanApproval": "Automatic"}),
+            true,
+        ),
+        (Virtualization, &HYPERCONVERGEDS, methods, true),
+    ] {
+        on_paused_time(async {
+            let trial = Trial::one_hop(shape(&[operator]));
+            edit_only(&trial, kind, |it| {
+                it["metadata"]["annotations"] = json!({
+                    "argocd.argoproj.io/tracking-id": "base:group/Kind:/name",
+                    "kubectl.kubernetes.io/last-applied-configuration": json!({"spec": spec}).to_string(),
+                });
+            });
+            let blockers = trial.cluster.blockers(&trial.input).await.unwrap().concat();
+            assert_eq!(
+                blockers.contains("owned by argocd"),
+                blocks,
+                "{spec}: {blockers}"
+            );
+        });
+    }
+}
+
+fn edit_only(trial: &Trial, kind: &windlass_sim::store::ResourceType, edit: impl Fn(&mut Value)) {
+    let store = trial.cluster.sim.store();
+    let metadata = &store.list(kind)[0]["metadata"];
+    let name = metadata["name"].as_str().unwrap_or_default();
+    let edited = store.modify(kind, metadata["namespace"].as_str(), name, edit);
+    edited.expect("it exists");
 }

@@ -231,10 +231,16 @@ fn every_kind_of_operator_follows_both_hops_and_none_moves_by_itself() {
     });
 }
 
+/// upstream: outdated-vms
 #[test]
 fn products_settle_before_the_next_step_and_workloads_move_once() {
     on_paused_time(async {
         let trial = Trial::eus(shape(&[Virtualization, Odf, Sriov]));
+        let plan = trial.cluster.plan(&trial.input).await.unwrap();
+        assert_has(
+            &plan.warnings.join("\n"),
+            &["VMs that migrate", "SR-IOV Network Operator may drain"],
+        );
         trial.start_as_planned().await;
         let versions = [
             ("kubevirt-hyperconverged", "4.18.1"),
@@ -261,6 +267,10 @@ fn products_settle_before_the_next_step_and_workloads_move_once() {
         assert_eq!(migrations.len(), 1);
         assert!(done("kubevirt-hyperconverged-operator.v4.18.1").unwrap().at < migrations[0]);
         assert!(migrations[0] < drains[0]);
+        assert_has(
+            &trial.cluster.progress_log().join("\n"),
+            &["has not migrated yet"],
+        );
         // Ceph restarts for at least six minutes after the operator that ODF moves.
         assert!((hops[1] - done("ocs-operator.v4.17.0").unwrap().at).num_minutes() >= 6);
         assert!((drains[0] - done("ocs-operator.v4.18.0").unwrap().at).num_minutes() >= 6);

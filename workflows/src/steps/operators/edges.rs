@@ -12,6 +12,9 @@ use super::slot::{ApprovedSlot, Outcome, edge_time};
 /// How many steps in a row may pass without an edge. A plan that no approval covers takes five.
 const MAX_DETOURS: u32 = 15;
 
+/// The name of the request that OLM has not carried out yet.
+pub(super) const REQUEST: &str = "operator";
+
 impl ApprovedSlot<'_> {
     pub(super) async fn update_group(&mut self, targets: &[Target]) -> WorkflowResult<Outcome> {
         let run = self.operators.run;
@@ -23,6 +26,12 @@ impl ApprovedSlot<'_> {
             ));
             let has_new_channel = *channel != target.old_channel;
             if id.is_extension() {
+                let text = format!(
+                    "{id} may update to {} at any time. To withdraw it by hand, unless it is being \
+                     updated, set its version to the installed one: oc edit clusterextension {}",
+                    target.to.version, id.name
+                );
+                run.name_request(REQUEST, text)?;
                 self.start_in_time(MoveExtension(target.clone())).await?;
             } else if has_new_channel {
                 let set = SetOperatorChannel {
@@ -51,6 +60,7 @@ impl ApprovedSlot<'_> {
     async fn finish_extension(&self, target: &Target) -> WorkflowResult<Outcome> {
         let run = self.operators.run;
         run.step(AwaitExtension(target.clone())).await?;
+        run.settle_request(REQUEST);
         if run.step(PinExtension(target.clone())).await? {
             let field = format!("the version of {}", target.id);
             self.operators
@@ -107,7 +117,16 @@ impl ApprovedSlot<'_> {
 
     /// False if the plan was not approved after all.
     async fn take_edge(&self, plan: PlanRef, find: &FindInstallPlan) -> WorkflowResult<bool> {
+        let run = self.operators.run;
+        let text = format!(
+            "InstallPlan {1} may be approved. To withdraw it by hand, only in phase \
+             RequiresApproval: oc -n {0} patch installplan {1} --type=merge -p \
+             '{{\"spec\":{{\"approved\":false}}}}'",
+            plan.namespace, plan.name
+        );
+        run.name_request(REQUEST, text)?;
         if self.start(ApproveInstallPlan(plan.clone())).await? != Some(true) {
+            run.settle_request(REQUEST);
             return Ok(false);
         }
         let wait = AwaitEdge {
@@ -115,7 +134,9 @@ impl ApprovedSlot<'_> {
             edge_time: find.edge_time,
             edges: find.targets.iter().map(|it| it.edges).max().unwrap_or(1),
         };
-        self.operators.run.step(wait).await.map(|_| true)
+        run.step(wait).await?;
+        run.settle_request(REQUEST);
+        Ok(true)
     }
 
     /// First the targets may be stale, then the plan. If neither is, a person decides.

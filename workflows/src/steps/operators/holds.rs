@@ -2,9 +2,8 @@
 
 use windlass_activities::operators::OperatorForecast;
 use windlass_activities::operators::act::{
-    AwaitCatalogs, AwaitProduct, FindOperatorHolds, HoldOperator, OperatorHold, ReleaseOperator,
+    AwaitCatalogs, FindOperatorHolds, HoldOperator, OperatorHold, ReleaseOperator,
 };
-use windlass_cluster::PoolName;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::{Operators, Progress};
@@ -37,24 +36,6 @@ impl Operators<'_> {
         let first = self.forecast.slots.first().map(|slot| slot.at);
         progress.current_at = first.filter(|_| found.left.is_empty());
         progress.holds = found;
-        Ok(())
-    }
-
-    /// Comes before pools are paused: a product that drains nodes pauses and unpauses pools itself.
-    /// Once a run has left them paused, such a product waits for them instead.
-    pub(crate) async fn await_rest(&self, left_paused: &[PoolName]) -> WorkflowResult<()> {
-        if !left_paused.is_empty() || !self.progress.get().holds.left.is_empty() {
-            return Ok(());
-        }
-        for operator in self.all.iter().filter(|it| !it.rule.before.is_empty()) {
-            let wait = AwaitProduct {
-                product: operator.rule.title().to_owned(),
-                state: "at rest".to_owned(),
-                rules: operator.rule.before.clone(),
-                version: operator.installed.version.clone(),
-            };
-            self.run.step(wait).or_ask("operators-at-rest").await?;
-        }
         Ok(())
     }
 

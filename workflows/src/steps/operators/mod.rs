@@ -2,6 +2,7 @@
 
 mod edges;
 mod holds;
+mod products;
 mod slot;
 
 use std::collections::BTreeMap;
@@ -36,8 +37,8 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
 pub(crate) const CLUSTER_ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Operators,
     cards! {
-        operators::act::{AwaitExtension, AwaitOlm, AwaitProduct, MoveCatalog, MoveExtension,
-            PinExtension},
+        operators::act::{AwaitExtension, AwaitOlm, AwaitProduct, AwaitVmMigrations, MoveCatalog,
+            MoveExtension, PinExtension},
     },
 )];
 

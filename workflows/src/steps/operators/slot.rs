@@ -8,7 +8,9 @@ use windlass_activities::hooks::StageKind;
 use windlass_activities::operators::act::{
     AwaitCatalogs, AwaitExtension, MoveCatalog, ReleaseOperator,
 };
-use windlass_activities::operators::{CatalogForecast, CatalogId, Pinned, Slot, Target};
+use windlass_activities::operators::{
+    CatalogForecast, CatalogId, Pinned, Slot, Target, VIRTUALIZATION,
+};
 use windlass_engine::{ActivityError, Approval, WorkflowError, WorkflowResult};
 
 use super::Operators;
@@ -259,6 +261,7 @@ impl ApprovedSlot<'_> {
                 }
             }
         }
+        operators.run.settle_request(super::edges::REQUEST);
         operators.progress.get().current_at = Some(self.slot.at);
         if self.slot.next.is_none() {
             self.restore_settings().await?;
@@ -362,6 +365,9 @@ impl ApprovedSlot<'_> {
             run.retry_or_ask(&self.name, |_| self.start_in_time(restore.clone()))
                 .await?;
             run.settle(&key);
+            if operator.id.package == VIRTUALIZATION {
+                operators.await_migrations().await?;
+            }
         }
         Ok(())
     }

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
-use windlass_judge::{Excuse, may_begin, watch_and_judge};
+use windlass_judge::{may_begin, watch_and_judge};
 use windlass_sim::check::{paused_checks, pools_updated};
 use windlass_sim::store::resources::{CONFIGMAPS, MACHINECONFIGPOOLS};
 use windlass_sim::{AuditRecord, Sim};
 
-use super::known::KnownFault;
 use super::machine::context;
 use super::neighbours::paused_pools;
 use super::play::{Play, PlayedCluster};
@@ -30,6 +29,8 @@ pub(super) enum FindingKind {
     HookAfterStop,
     HookOutlastsWindow,
     PoolOpenAfterTakeover,
+    RebootNotReported,
+    RebootWithoutTicket,
     StatusUntrue,
     LeftoversUntrue,
     NoWayOn,
@@ -173,14 +174,7 @@ impl Play {
             .into_iter()
             .enumerate()
         {
-            for (excuse, fault) in [
-                (Excuse::Outage, KnownFault::WorkerLostInRound),
-                (Excuse::LateAcceptance, KnownFault::RequestUnattended),
-            ] {
-                if verdict.excused.iter().any(|it| it.excuse == excuse) {
-                    self.clusters[index].exposure.faults.insert(fault);
-                }
-            }
+            self.check_accounts(index, &verdict.excused);
             for text in verdict.violations {
                 self.find(
                     FindingKind::Rule(reason_of(&text)),

@@ -4,8 +4,9 @@
 //!
 //! CONTRIBUTING.md says how to run it.
 
+mod accounts;
 mod checks;
-mod known;
+mod exposure;
 mod machine;
 mod mishaps;
 mod neighbours;
@@ -31,7 +32,6 @@ use windlass_tests::seeds;
 
 use crate::procedure::Procedure;
 use checks::{Finding, FindingKind};
-use known::KnownFault;
 pub(crate) use machine::settings;
 use play::Play;
 pub(crate) use process::Process;
@@ -47,7 +47,8 @@ const STACK: usize = 8 << 20;
 struct Telling {
     script: Vec<String>,
     findings: Vec<Finding>,
-    known: BTreeSet<KnownFault>,
+    /// The disruptions that came while the promise was weaker.
+    unasked: usize,
     disruptions: usize,
     /// When the first cluster left its balancer, and when it came back, in turn.
     balancer_moves: Vec<DateTime<Utc>>,
@@ -90,10 +91,7 @@ impl Telling {
             machine::forget_all();
             let clusters = play.clusters.iter();
             Self {
-                known: clusters
-                    .clone()
-                    .flat_map(|it| it.exposure.faults.clone())
-                    .collect(),
+                unasked: clusters.clone().map(|it| it.exposure.unasked).sum(),
                 disruptions: clusters.map(|it| it.sim.disruptions().len()).sum(),
                 balancer_moves: checks::balancer_moves(&play.clusters[0].sim),
                 script: play.script,
@@ -141,7 +139,7 @@ fn no_story_breaks_the_rule() {
     let limit = setting_of("WINDLASS_SEARCH_SECONDS").map(Duration::from_secs);
     let began = Instant::now();
     let mut first = BTreeMap::new();
-    let mut known: BTreeMap<KnownFault, u32> = BTreeMap::new();
+    let mut unasked = 0;
     let mut stories = 0;
     let mut disruptions = 0;
     for seed in seeds(if limit.is_some() { 1 << 32 } else { SAMPLE }) {
@@ -155,9 +153,7 @@ fn no_story_breaks_the_rule() {
         let telling = Telling::of(&story);
         stories += 1;
         disruptions += telling.disruptions;
-        for fault in &telling.known {
-            *known.entry(*fault).or_default() += 1;
-        }
+        unasked += telling.unasked;
         if setting_of("WINDLASS_SEARCH_LOG").is_some() {
             println!("{story:?}\n{}", telling.script.join("\n"));
         }
@@ -173,7 +169,7 @@ fn no_story_breaks_the_rule() {
         }
     }
     println!(
-        "searched {stories} stories with {disruptions} disruptions in {} s; known faults: {known:?}",
+        "searched {stories} stories with {disruptions} disruptions in {} s; {unasked} came unguarded",
         began.elapsed().as_secs()
     );
     let scripts = first

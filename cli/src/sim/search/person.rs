@@ -397,11 +397,13 @@ impl Play {
         }
         let mirror = self.mirror_options(other);
         words.extend(mirror.iter().map(String::as_str));
-        if self
-            .command_on(other, &words, TimeDelta::zero())
-            .await
-            .is_accepted
-        {
+        let mut reply = self.command_on(other, &words, TimeDelta::zero()).await;
+        let advice = reply.next.clone();
+        if let Some((_, digest)) = advice.split_once(" --allow-local ") {
+            words.extend(["--allow-local", digest]);
+            reply = self.command_on(other, &words, TimeDelta::zero()).await;
+        }
+        if reply.is_accepted {
             self.note_adoption(other);
             self.check_takeover();
         }

@@ -14,7 +14,7 @@ use windlass_sim::store::resources::CONFIGMAPS;
 use windlass_sim::{Rng, Scenario, Sim, SimClock};
 
 use super::checks::Finding;
-use super::known::Exposure;
+use super::exposure::Exposure;
 use super::machine::{Machine, create_private};
 use super::neighbours::Reconciler;
 use super::process::{News, Process};
@@ -113,6 +113,8 @@ pub(super) struct Reply {
     pub(super) stdout: String,
     /// Empty without one.
     pub(super) error: String,
+    /// What the error advises.
+    pub(super) next: String,
 }
 
 impl Reply {
@@ -277,12 +279,14 @@ impl Play {
             is_accepted: false,
             stdout: String::new(),
             error: String::new(),
+            next: String::new(),
         };
         for process in started {
             let mut state = process.state();
             reply.is_accepted |= state.worker.is_some() || matches!(state.outcome, Some(Ok(_)));
             if let Some(Err(failure)) = &state.outcome {
                 reply.error.push_str(&failure.message);
+                reply.next.clone_from(&failure.next);
             }
             self.heed(&state.stderr);
             reply.stdout = std::mem::take(&mut state.stdout);
@@ -375,7 +379,7 @@ impl Play {
                 let mut state = process.state();
                 let mut lines = std::mem::take(&mut state.stderr);
                 self.heed(&lines);
-                lines.retain(|_| self.is_verbose);
+                lines.retain(|line| self.is_verbose || line.contains("VM of node"));
                 if let Some(Err(failure)) = &state.outcome {
                     lines.push(format!(
                         "error: {}; next: {}",
@@ -496,11 +500,16 @@ impl Play {
                 continue;
             };
             let cluster = &mut self.clusters[index];
+            let now = cluster.sim.clock().now();
+            let span = cluster.exposure.spans.entry(run.run).or_insert(now..now);
+            if ends {
+                let ahead = self.machines[machine].state().skew.max(TimeDelta::zero());
+                span.end = now.min(run.last_at.to_datetime() - ahead);
+            }
             if is_new {
                 cluster.run = Some(run.run);
                 cluster.approves_plan = false;
                 cluster.approved_ahead.clear();
-                cluster.note_forgotten_vms();
             }
             if is_new && cluster.wish == Wish::Go {
                 cluster.note_excused(cluster.sim.clock().now());
@@ -508,9 +517,7 @@ impl Play {
                 cluster.approves_plan = self.setting.approves_all;
             }
             if ends && cluster.run == Some(run.run) {
-                let mut left: Vec<String> = run.held.keys().cloned().collect();
-                cluster.note_forgotten_vms();
-                left.extend(cluster.exposure.forgotten_vms.clone());
+                let left: Vec<String> = run.held.keys().cloned().collect();
                 cluster.ledger.see(&*cluster.sim, Fact::Ended { left });
             }
             if ends {
@@ -548,7 +555,6 @@ impl Play {
         self.must_repeat_words |= self.has_unwitnessed_word;
         for cluster in self.clusters.iter_mut().filter(|it| it.run.is_some()) {
             cluster.approves_plan = self.setting.approves_all;
-            cluster.exposure.has_lost_steps = true;
             for gate in cluster.approved_ahead.clone() {
                 cluster.say(Word::Approve(gate));
             }

@@ -3,7 +3,6 @@
 use chrono::{DateTime, Utc};
 
 use super::Telling;
-use super::known::KnownFault;
 use super::setting::{Hook, Launch, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows};
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
 
@@ -333,7 +332,7 @@ fn a_gate_that_is_approved_ahead_does_not_ask() {
 }
 
 #[test]
-fn a_request_that_no_worker_withdraws_is_a_known_fault() {
+fn a_request_that_no_worker_withdraws_is_on_record() {
     let refusal = Deed::Neighbour(Meddling::Trouble(Trouble::UpdateRefused, 300), 0);
     let events = [
         (Cue::WaitForWindow, refusal),
@@ -343,9 +342,8 @@ fn a_request_that_no_worker_withdraws_is_a_known_fault() {
             Deed::Machine(Mishap::Restart),
         ),
     ];
-    let known = tell(served_update(), &events).known;
-    assert_eq!(known, [KnownFault::RequestUnattended].into());
-    assert!(tell(served_update(), &events[..1]).known.is_empty());
+    assert!(tell(served_update(), &events).unasked > 0);
+    assert_eq!(tell(served_update(), &events[..1]).unasked, 0);
 }
 
 /// Catches: the snapshot is restored beside data that is swapped already. Neither the swap nor its
@@ -395,5 +393,90 @@ fn a_pool_that_is_created_while_hooks_run_again_is_paused_before_the_hop() {
     ];
     let telling = tell(setting, &events);
     telling.assert_says("release-pool-gpu");
-    assert!(telling.known.is_empty());
+    assert_eq!(telling.unasked, 0);
+}
+
+const fn unpause(cluster: usize) -> Deed {
+    let once = Meddling::Reconcile {
+        every_millis: 20_000,
+        times: 1,
+        everything: false,
+    };
+    Deed::Neighbour(once, cluster)
+}
+
+#[test]
+fn a_restarted_server_guards_the_pool_of_a_paused_run() {
+    let setting = Setting {
+        approves_all: false,
+        ..served_update()
+    };
+    let events = [
+        (Cue::Gate(1), Deed::Say(Verb::Pause, 0)),
+        (AT_ONCE, Deed::Machine(Mishap::Restart)),
+        (Cue::Unattended { seconds: 300 }, unpause(0)),
+        (
+            Cue::Unattended { seconds: 1800 },
+            Deed::Say(Verb::Unpause, 0),
+        ),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("patch mcp worker");
+    assert_eq!(telling.unasked, 0);
+}
+
+#[test]
+fn a_fleet_in_the_foreground_guards_a_cluster_that_waits_at_a_gate() {
+    let setting = Setting {
+        launch: Launch::Fleet(2),
+        is_served: false,
+        approves_all: false,
+        ..served_update()
+    };
+    let delay = Deed::Neighbour(Meddling::Trouble(Trouble::OperatorDegraded, 300), 1);
+    let events = [
+        (Cue::Later { minutes: 10 }, delay),
+        (Cue::Unattended { seconds: 7200 }, unpause(0)),
+        (
+            Cue::Unattended { seconds: 1800 },
+            Deed::Say(Verb::Approve, 0),
+        ),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("patch mcp worker");
+    assert_eq!(telling.unasked, 0);
+}
+
+#[test]
+fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
+    let mut workflows = WORKFLOWS.iter().map(|(_, it)| it);
+    let workflow = workflows.find(|it| it.name == "vsphere-hardware").unwrap();
+    for mishap in [Mishap::Restore, Mishap::Loss] {
+        let events = [
+            (Cue::VmStops, Deed::Machine(Mishap::Kill)),
+            (Cue::Unattended { seconds: 600 }, Deed::Machine(mishap)),
+            (Cue::Later { minutes: 30 }, Deed::Say(Verb::Cancel, 0)),
+        ];
+        let setting = Setting {
+            workflow,
+            ..served_update()
+        };
+        tell(setting, &events).assert_says("was off, and is started");
+    }
+    let events = [
+        (Cue::VmStops, Deed::Machine(Mishap::Kill)),
+        (Cue::Unattended { seconds: 600 }, Deed::Say(Verb::Pause, 0)),
+        (AT_ONCE, Deed::Machine(Mishap::Restart)),
+        (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+    ];
+    let telling = tell(
+        Setting {
+            workflow,
+            is_served: false,
+            ..served_update()
+        },
+        &events,
+    );
+    telling.assert_says("The VM of node master-0 may be off");
+    telling.assert_says("was off, and is started");
 }

@@ -141,6 +141,7 @@ impl Play {
             Cue::Unattended { seconds } => {
                 return self.pass(TimeDelta::seconds(seconds.into())).await;
             }
+            Cue::VmStops => return self.await_stopping_vm(began + CUE_LIMIT).await,
             Cue::Later { minutes } => began + TimeDelta::minutes(minutes.into()),
             Cue::Close => self.next_close() - TimeDelta::minutes(8),
             Cue::Write(_)
@@ -161,9 +162,23 @@ impl Play {
             }
             Cue::WaitForWindow => play.open_runs().any(waits_for_window),
             Cue::OpenPool => play.openings > openings,
-            Cue::Unattended { .. } | Cue::Later { .. } | Cue::Close | Cue::End => false,
+            Cue::Unattended { .. } | Cue::Later { .. } | Cue::Close | Cue::VmStops | Cue::End => {
+                false
+            }
         };
         self.attend(limit, has_come).await;
+    }
+
+    /// A call to vCenter ends no step of the play.
+    async fn await_stopping_vm(&mut self, limit: DateTime<Utc>) {
+        while self.now() < limit
+            && self.clusters[0]
+                .sim
+                .vsphere()
+                .is_some_and(|it| it.leftovers().is_empty())
+        {
+            self.pass(TimeDelta::seconds(5)).await;
+        }
     }
 
     fn next_close(&self) -> DateTime<Utc> {

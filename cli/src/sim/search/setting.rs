@@ -56,6 +56,7 @@ const OF_UPDATES: &[Choice] = &[
     ("canary", "30%"),
 ];
 pub(super) const GUARD: Choice = ("enforce-pause", "");
+pub(super) const NO_GUARD: Choice = ("no-enforce-pause", "");
 const HOP: Choice = ("expect-hop", "80m");
 const SHOP: Choice = ("cluster", "clusters/shop");
 const LEAVES: Choice = ("node", "control-plane-2");

@@ -2,7 +2,7 @@
 
 use windlass_sim::Rng;
 
-use super::setting::{GUARD, Hook, Launch, Setting};
+use super::setting::{GUARD, Hook, Launch, NO_GUARD, Setting};
 use super::setting_of;
 
 #[derive(Clone, Debug)]
@@ -31,6 +31,8 @@ pub(super) enum Cue {
     WaitForWindow,
     /// A pool that was paused has just been opened.
     OpenPool,
+    /// A guest has been told to shut down.
+    VmStops,
     /// Shortly before a window closes.
     Close,
     End,
@@ -152,8 +154,11 @@ impl Story {
             }
         }
         let is_guarded = setting_of("WINDLASS_SEARCH_GUARD").map_or(rng.chance(0.3), |it| it != 0);
-        if is_guarded && setting.is_update() {
-            setting.options.push(GUARD);
+        let has_default = setting_of("WINDLASS_SEARCH_GUARD").is_none() && rng.chance(0.2);
+        if setting.is_update() && !has_default {
+            setting
+                .options
+                .push(if is_guarded { GUARD } else { NO_GUARD });
         }
         Self {
             seed,

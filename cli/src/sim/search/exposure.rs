@@ -1,40 +1,18 @@
-//! The known faults. A pause is only a field, which a worker guards while it drives the run; see
-//! the limits of the rule in docs/gates.md. The story tells the judge when one of these applies, and
-//! the judge then excuses the reboots of that pool, that request or that virtual machine, and
-//! nothing else. While the guard of `--enforce-pause` stands, no neighbour's reboot is excused.
+//! The times in which the promise of docs/gates.md is weaker: a pool has no tickets and no worker
+//! that could pause it in time, or no worker can withdraw a request that is on record. The story tells
+//! the judge of them, and `accounts.rs` checks that the run reports what came of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use windlass_engine::OpenRun;
+use windlass_engine::{OpenRun, RunId};
 use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
-use windlass_sim::vsphere::Vcenter;
 
 use super::neighbours::paused_pools;
 use super::play::{Play, PlayedCluster};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum KnownFault {
-    /// The worker died, slept or lost the API while it had a pool open.
-    WorkerLostInRound,
-    /// Another controller unpaused a pool while no worker ran.
-    UnpausedWithoutWorker,
-    /// The same while the run was paused or parked, and its worker had started after that.
-    UnpausedAfterRestart,
-    /// The same while a fleet's command was busy with other clusters, and had left this one at a gate.
-    UnpausedBesideBusyFleet,
-    /// Another controller unpaused a pool again before the node controller had let go of it.
-    QuickReconciler,
-    /// A pool was created after the run had listed the pools for a hop.
-    PoolCreatedInHop,
-    /// The cluster accepted an update late, while its run was paused, or had no worker that knew
-    /// the time.
-    RequestUnattended,
-    /// The journal has lost the step that switched a virtual machine off.
-    VmForgotten,
-}
 
 /// The node controller acts five seconds after a change of its pool.
 const QUICK: TimeDelta = TimeDelta::seconds(5);
@@ -48,7 +26,10 @@ const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
 /// What leaves a cluster's pools unguarded.
 #[derive(Default)]
 pub(super) struct Exposure {
-    pub(super) faults: BTreeSet<KnownFault>,
+    /// How many disruptions came of it. Known at the end.
+    pub(super) unasked: usize,
+    /// When each run that has ended was surely open, by the cluster's clock.
+    pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
     /// When its worker was lost with a pool open.
     lost_at: Option<Moment>,
     /// The pools that another controller has unpaused, and since when they are open.
@@ -60,9 +41,6 @@ pub(super) struct Exposure {
     /// Whether the journal has lost history, and no worker has taken the cluster since. A process
     /// that only finds out about a restore guards nothing.
     pub(super) is_forgotten: bool,
-    /// Whether its latest run may have lost steps with a journal.
-    pub(super) has_lost_steps: bool,
-    pub(super) forgotten_vms: Vec<String>,
     /// Since when a request for an update has had no worker to withdraw it.
     request_left_at: Option<Moment>,
     api_away_until: Option<DateTime<Utc>>,
@@ -107,17 +85,6 @@ impl PlayedCluster {
         }
     }
 
-    /// A run is over. If it has lost history, it can't list what its lost steps have left.
-    pub(super) fn note_forgotten_vms(&mut self) {
-        if !std::mem::take(&mut self.exposure.has_lost_steps) {
-            return;
-        }
-        for left in self.sim.vsphere().into_iter().flat_map(Vcenter::leftovers) {
-            self.exposure.forgotten_vms.extend(left.names);
-            self.exposure.faults.insert(KnownFault::VmForgotten);
-        }
-    }
-
     /// Tells the judge which pools have been open and unguarded until then.
     pub(super) fn note_excused(&mut self, until: DateTime<Utc>) {
         for (pool, since) in &self.exposure.excused {
@@ -139,9 +106,7 @@ impl Play {
         for index in 0..self.clusters.len() {
             self.watch_request(index, is_at_work);
             let is_suspended = self.open_run(index).map(OpenRun::is_suspended);
-            let is_left = self.setting.is_fleet()
-                && !self.has_server()
-                && self.open_run(index).is_some_and(OpenRun::needs_input);
+            let has_server = self.has_server();
             let cluster = &mut self.clusters[index];
             let paused: BTreeSet<String> = paused_pools(&cluster.sim).into_iter().collect();
             if !cluster.paused_pools.is_subset(&paused) {
@@ -161,12 +126,10 @@ impl Play {
             exposure.is_unwatched &= is_suspended == Some(true);
             cluster.paused_pools = paused;
             let is_out_of_reach = exposure.is_forgotten || exposure.is_api_away(now);
-            if !is_at_work || is_suspended.is_none() || is_out_of_reach {
-                self.excuse_unpaused(index, KnownFault::UnpausedWithoutWorker);
-            } else if exposure.is_unwatched {
-                self.excuse_unpaused(index, KnownFault::UnpausedAfterRestart);
-            } else if is_left {
-                self.excuse_unpaused(index, KnownFault::UnpausedBesideBusyFleet);
+            // A command in the foreground does not take the cluster of a run that stands still.
+            let is_unclaimed = is_suspended.is_none() || exposure.is_unwatched && !has_server;
+            if !is_at_work || is_unclaimed || is_out_of_reach {
+                self.excuse_unpaused(index);
             }
         }
     }
@@ -177,7 +140,10 @@ impl Play {
         let exposure = &self.clusters[index].exposure;
         let is_on_time = self.machines[self.desk].state().skew.is_zero();
         let can_act = is_at_work && is_on_time && !exposure.is_api_away(now);
-        let is_left = |run: &OpenRun| run.is_suspended() || !(can_act || run.needs_input());
+        let is_left = |run: &OpenRun| {
+            let is_named = run.held.contains_key("update-request") || self.has_lost_history;
+            is_named && (run.is_suspended() || !(can_act || run.needs_input()))
+        };
         let is_left = exposure.is_forgotten || self.open_run(index).is_some_and(is_left);
         let cluster = &mut self.clusters[index];
         if !is_left {
@@ -192,7 +158,7 @@ impl Play {
         let now = self.now();
         self.clusters[cluster].exposure.unpaused.insert(pool, now);
         if every < QUICK && self.reconcilers.iter().any(|it| it.next_at <= now + QUICK) {
-            self.excuse_unpaused(cluster, KnownFault::QuickReconciler);
+            self.excuse_unpaused(cluster);
         }
         self.watch_pools();
     }
@@ -201,19 +167,18 @@ impl Play {
         let now = self.now();
         let cluster = &mut self.clusters[cluster];
         if is_in_hop(&cluster.sim) && !is_guarded(&cluster.sim) {
-            cluster.exposure.excused.insert(pool.to_owned(), now);
-            (cluster.exposure.faults).insert(KnownFault::PoolCreatedInHop);
+            cluster.exposure.unpaused.insert(pool.to_owned(), now);
+            self.watch_pools();
         }
     }
 
-    fn excuse_unpaused(&mut self, cluster: usize, fault: KnownFault) {
+    fn excuse_unpaused(&mut self, cluster: usize) {
         if is_guarded(&self.clusters[cluster].sim) {
             return;
         }
         let exposure = &mut self.clusters[cluster].exposure;
         for (pool, since) in std::mem::take(&mut exposure.unpaused) {
             exposure.excused.entry(pool).or_insert(since);
-            exposure.faults.insert(fault);
         }
     }
 

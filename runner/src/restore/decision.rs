@@ -1,6 +1,6 @@
 //! Brings a person's decision onto the leases, where it outlasts a restore of the journal.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -111,13 +111,23 @@ impl Runner {
                 return Ok(());
             }
             let clusters = runner.known_witnesses(&start)?;
+            let reader = runner.clone();
             let write = move |cluster: Arc<Cluster>| {
                 let history = history.clone();
+                let runner = reader.clone();
                 async move {
+                    let further = OnceLock::new();
                     let choose = |found: Option<&str>| {
-                        RunPosition::to_publish(&history, found).map(|it| it.text())
+                        let position = RunPosition::to_publish(&history, found);
+                        if position.is_none() {
+                            further.get_or_init(|| found.and_then(RunPosition::parse));
+                        }
+                        position.map(|it| it.text())
                     };
                     let written = lease::write_position(&cluster, run, &choose).await;
+                    if let Some(witness) = further.into_inner().flatten() {
+                        runner.refuse_if_behind(run, witness)?;
+                    }
                     written.map_err(|error| unanswered(&error))
                 }
             };
@@ -130,6 +140,21 @@ impl Runner {
             let message = "the cluster has no lease of windlass yet";
             Err(Failure::not_found(message, "windlass resume"))
         })
+    }
+
+    /// Reads the history again, since this journal's own worker may have moved the lease on.
+    fn refuse_if_behind(&self, run: RunId, witness: RunPosition) -> Result<(), Failure> {
+        let history = self.history(run)?;
+        let has_ended = history.last().is_some_and(|last| last.event.ends_run());
+        if has_ended || !RunCourse::of(&history, Some(witness)).is_stale() {
+            return Ok(());
+        }
+        let message = "its lease knows more of the run; see `windlass recover`";
+        Err(Failure::new(
+            FailureClass::Busy,
+            message,
+            "windlass recover",
+        ))
     }
 
     /// Empty for a run without a cluster.

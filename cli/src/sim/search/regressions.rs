@@ -480,3 +480,22 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
     telling.assert_says("The VM of node master-0 may be off");
     telling.assert_says("was off, and is started");
 }
+
+/// The person heeds the warning, and starts nothing from the other machine.
+#[test]
+fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
+    let mut workflows = WORKFLOWS.iter().map(|(_, it)| it);
+    let setting = Setting {
+        workflow: workflows.find(|it| it.name == "hosted-restart").unwrap(),
+        launch: Launch::File,
+        ..served_update()
+    };
+    let events = [
+        (Cue::End, Deed::Machine(Mishap::Restore)),
+        (AT_ONCE, Deed::Say(Verb::Pause, 0)),
+        (Cue::End, Deed::Say(Verb::TimerElsewhere, 0)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("windlass pause");
+    assert!(telling.script.iter().all(|it| !it.contains("laptop-2$")));
+}

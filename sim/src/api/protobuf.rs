@@ -20,11 +20,14 @@ enum ProtoType {
     Texts,
     Int,
     Bool,
+    /// A message with a number or a text; a plain value in JSON.
+    IntOrText,
     /// A map of strings.
     Map,
     /// A map of bytes; base64 in JSON.
     BytesMap,
     Message(&'static [ProtoField]),
+    Messages(&'static [ProtoField]),
 }
 
 const METADATA: &[ProtoField] = &[
@@ -82,6 +85,29 @@ const SECRET: &[ProtoField] = &[
     ProtoField(3, "type", ProtoType::Text),
     ProtoField(5, "immutable", ProtoType::Bool),
 ];
+const INT_OR_TEXT: &[ProtoField] = &[
+    ProtoField(2, "intVal", ProtoType::Int),
+    ProtoField(3, "strVal", ProtoType::Text),
+];
+const REQUIREMENT: &[ProtoField] = &[
+    ProtoField(1, "key", ProtoType::Text),
+    ProtoField(2, "operator", ProtoType::Text),
+    ProtoField(3, "values", ProtoType::Texts),
+];
+const SELECTOR: &[ProtoField] = &[
+    ProtoField(1, "matchLabels", ProtoType::Map),
+    ProtoField(2, "matchExpressions", ProtoType::Messages(REQUIREMENT)),
+];
+const BUDGET_SPEC: &[ProtoField] = &[
+    ProtoField(1, "minAvailable", ProtoType::IntOrText),
+    ProtoField(2, "selector", ProtoType::Message(SELECTOR)),
+    ProtoField(3, "maxUnavailable", ProtoType::IntOrText),
+    ProtoField(4, "unhealthyPodEvictionPolicy", ProtoType::Text),
+];
+const BUDGET: &[ProtoField] = &[
+    ProtoField(1, "metadata", ProtoType::Message(METADATA)),
+    ProtoField(2, "spec", ProtoType::Message(BUDGET_SPEC)),
+];
 
 /// The supported kinds; the others are too large to be worth it.
 const KINDS: &[(&str, &[ProtoField])] = &[
@@ -89,6 +115,7 @@ const KINDS: &[(&str, &[ProtoField])] = &[
     ("DeleteOptions", DELETE_OPTIONS),
     ("Eviction", EVICTION),
     ("Namespace", BARE),
+    ("PodDisruptionBudget", BUDGET),
     ("Secret", SECRET),
     ("SelfSubjectAccessReview", ACCESS_REVIEW),
     ("SelfSubjectReview", BARE),
@@ -204,13 +231,22 @@ fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
                     object[name] = inner;
                 }
             }
+            (ProtoType::Messages(fields), WireValue::Bytes(inner)) => {
+                push(&mut object[name], message(fields, inner)?);
+            }
+            (ProtoType::IntOrText, WireValue::Bytes(inner)) => {
+                let both = message(INT_OR_TEXT, inner)?;
+                object[name] = both.get("strVal").or(both.get("intVal"))?.clone();
+            }
             (ProtoType::Text, WireValue::Bytes(_)) => {}
             (
                 ProtoType::Text
                 | ProtoType::Texts
                 | ProtoType::Map
                 | ProtoType::BytesMap
-                | ProtoType::Message(_),
+                | ProtoType::IntOrText
+                | ProtoType::Message(_)
+                | ProtoType::Messages(_),
                 WireValue::Number(_),
             )
             | (ProtoType::Int | ProtoType::Bool, WireValue::Bytes(_)) => return None,
@@ -278,6 +314,30 @@ mod tests {
             decode(&body(kind, raw)).map_err(|e| e.code),
             expect,
             "{kind}"
+        );
+    }
+
+    #[test]
+    fn a_budget_has_numbers_or_percentages_and_a_selector() {
+        let half = [vec![8, 1, 16, 0], field(3, b"50%")].concat();
+        let none = [vec![8, 0, 16, 0], field(3, b"")].concat();
+        let among = [field(1, b"app"), field(2, b"In"), field(3, b"a")].concat();
+        let spec = [
+            field(1, &half),
+            field(2, &field(2, &among)),
+            field(3, &none),
+        ]
+        .concat();
+        let among = json!({ "key": "app", "operator": "In", "values": ["a"] });
+        let decoded = json!({
+            "minAvailable": "50%",
+            "selector": { "matchExpressions": [among] },
+            "maxUnavailable": 0,
+        });
+        check(
+            "PodDisruptionBudget",
+            &field(2, &spec),
+            &Ok(json!({ "spec": decoded })),
         );
     }
 

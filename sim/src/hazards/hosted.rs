@@ -1,5 +1,5 @@
 //! Hazards of hosted clusters' updates, node pools and operators: F71 to F80, F83, F94 to F99,
-//! F103, F108 and F111.
+//! F103, F108, F111, F136 and F137.
 
 use serde_json::{Value, json};
 
@@ -201,6 +201,27 @@ pub(super) const ALL: &[Hazard] = &[
             if let Some(pool) = target(shape, "web").pools.first_mut() {
                 pool.upgrade = UpgradeType::Replace;
                 pool.stuck_volumes = true;
+            }
+        },
+    ),
+    hazard(
+        136,
+        "an in-place update of shop takes one node more than its pool allows",
+        |shape| {
+            let pool = first_pool(shape);
+            pool.upgrade = UpgradeType::InPlace;
+            pool.overshoots = true;
+        },
+    ),
+    hazard(
+        137,
+        "web is behind a proxy, and its paused pools lose their user data at once",
+        |shape| {
+            managed(shape).user_data_minutes = 0.0;
+            let cluster = target(shape, "web");
+            cluster.proxy = true;
+            if let Some(pool) = cluster.pools.first_mut() {
+                pool.upgrade = UpgradeType::OnDelete;
             }
         },
     ),

@@ -14,7 +14,7 @@ use crate::store::resources::{CONTROLPLANECOMPONENTS, DEPLOYMENTS, PDBS, STATEFU
 use crate::world::graph::Release;
 use crate::world::json::{
     ConditionValue, annotate, annotation, condition, condition_is, has_annotation, name, namespace,
-    set_condition, text,
+    put, set_condition, text,
 };
 use crate::world::placement::{HOSTNAME, ZONE};
 
@@ -27,6 +27,8 @@ pub(super) const VERSION_OPERATOR: &str = "cluster-version-operator";
 const CONFIG_HASH: &str = "component.hypershift.openshift.io/config-hash";
 const ETCD: &str = "etcd";
 const OPENSHIFT_APISERVER: &str = "openshift-apiserver";
+/// The first minor release whose ControlPlaneComponents have `status.observedGeneration`.
+const REPORTS_GENERATION_SINCE: u64 = 22;
 /// The first minor release that does not require different zones on KubeVirt.
 const KUBEVIRT_SHARES_ZONES_SINCE: u64 = 18;
 /// The first minor release whose budgets hold no pod that is not ready.
@@ -202,7 +204,11 @@ fn report(
     ) else {
         return;
     };
-    let generation = &plane["metadata"]["generation"];
+    let generation = if release.ordinal() >= REPORTS_GENERATION_SINCE {
+        &plane["metadata"]["generation"]
+    } else {
+        &Value::Null
+    };
     let is_shown = |(kind, value): &(&str, ConditionValue)| {
         condition(&object, kind).is_some_and(|shown| shown["message"] == value.message)
     };
@@ -216,7 +222,11 @@ fn report(
         if condition_is(object, "RolloutComplete", "True") {
             object["status"]["version"] = json!(release.version);
         }
-        object["status"]["observedGeneration"] = generation.clone();
+        put(
+            &mut object["status"],
+            "observedGeneration",
+            generation.clone(),
+        );
     });
 }
 

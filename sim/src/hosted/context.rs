@@ -338,6 +338,8 @@ pub(crate) fn stamp(object: &mut Value, kind: &str, value: &ConditionValue, now:
         .flatten();
     if let Some(condition) = all.find(|condition| condition["type"] == kind) {
         condition["observedGeneration"] = generation;
+        // The CRDs require a message, if only an empty one.
+        condition["message"] = json!(value.message);
     }
 }
 

@@ -35,6 +35,10 @@ pub(super) struct GuestState {
     pub(super) targets: BTreeMap<String, String>,
     /// The user data for which the ignition server has no payload.
     pub(super) unserved: BTreeSet<String>,
+    /// The user data that paused pools use but no longer want, and since when.
+    pub(super) outdated: BTreeMap<String, DateTime<Utc>>,
+    /// By hash, the release of each configuration that was offered to nodes in place.
+    pub(super) payloads: BTreeMap<String, Release>,
     pub(super) kubeconfig: String,
     /// By the name of a workload claim, the uids of the claims that have had its data.
     pub(super) data_holders: BTreeMap<String, BTreeSet<String>>,

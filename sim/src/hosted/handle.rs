@@ -1,5 +1,6 @@
 //! The hosted clusters of a running simulation.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use chrono::TimeDelta;
@@ -153,6 +154,12 @@ impl Hosted {
             guest.lock().silent.extend(silent.then(|| node.to_owned()));
             self.state.wake();
         }
+    }
+
+    /// Gives a stale registry every release.
+    pub fn fill_mirror(&self) {
+        self.state.is_mirror_stale.store(false, Ordering::Release);
+        self.state.wake();
     }
 
     pub fn ledger(&self) -> HostedLedger {

@@ -189,20 +189,6 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
     } else {
         "HighlyAvailable"
     };
-    let platform = match shape.platform {
-        HostedPlatform::Agent => {
-            json!({ "type": "Agent", "agent": { "agentNamespace": AGENT_NAMESPACE } })
-        }
-        HostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
-        HostedPlatform::Aws => {
-            let access = if shape.private {
-                "PublicAndPrivate"
-            } else {
-                "Public"
-            };
-            json!({ "type": "AWS", "aws": { "region": REGION, "endpointAccess": access } })
-        }
-    };
     let volume = json!({ "size": "8Gi", "storageClassName": storage::CLASS });
     let mut storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
     if let Some(url) = shape.etcd.restore_url() {
@@ -215,7 +201,9 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
         "clusterID": rng.uuid().to_string(),
         "controllerAvailabilityPolicy": policy,
         "infrastructureAvailabilityPolicy": policy,
-        "platform": platform,
+        "platform": cluster_platform(shape),
+        "issuerURL": "https://kubernetes.default.svc",
+        "sshKey": {},
         "dns": { "baseDomain": "example.com" },
         "networking": {
             "networkType": "OVNKubernetes",
@@ -236,6 +224,43 @@ fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) ->
         spec["channel"] = json!(channel);
     }
     spec
+}
+
+fn cluster_platform(shape: &HostedClusterShape) -> Value {
+    match shape.platform {
+        HostedPlatform::Agent => {
+            json!({ "type": "Agent", "agent": { "agentNamespace": AGENT_NAMESPACE } })
+        }
+        HostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
+        HostedPlatform::Aws => {
+            let access = if shape.private {
+                "PublicAndPrivate"
+            } else {
+                "Public"
+            };
+            json!({
+                "type": "AWS",
+                "aws": { "region": REGION, "endpointAccess": access, "rolesRef": aws_roles(shape) },
+            })
+        }
+    }
+}
+
+fn aws_roles(shape: &HostedClusterShape) -> Value {
+    let mut roles = json!({});
+    for role in [
+        "controlPlaneOperator",
+        "imageRegistry",
+        "ingress",
+        "kubeCloudController",
+        "network",
+        "nodePoolManagement",
+        "storage",
+    ] {
+        let arn = format!("arn:aws:iam::123456789012:role/{}-{role}", shape.name);
+        roles[format!("{role}ARN")] = json!(arn);
+    }
+    roles
 }
 
 fn services(shape: &HostedClusterShape) -> Value {
@@ -280,7 +305,10 @@ fn node_pool(cluster: &HostedClusterShape, pool: &NodePoolShape, release: &Relea
             let compute = json!({ "cores": 4, "memory": "16Gi" });
             json!({ "type": "KubeVirt", "kubevirt": { "compute": compute } })
         }
-        HostedPlatform::Aws => json!({ "type": "AWS", "aws": { "instanceType": "m6i.xlarge" } }),
+        HostedPlatform::Aws => {
+            let subnet = json!({ "id": "subnet-0123456789abcdef0" });
+            json!({ "type": "AWS", "aws": { "instanceType": "m6i.xlarge", "subnet": subnet } })
+        }
     };
     json!({
         "metadata": { "name": pool.name, "namespace": cluster.namespace },

@@ -30,6 +30,10 @@ const PREVIOUS_RESTART_DATE: &str = "hypershift.openshift.io/previous-restart-da
 const RESTORED_FROM_BACKUP: &str = "hypershift.openshift.io/restored-from-backup";
 /// The first release of the operator that passes a pause on to Cluster API.
 const PAUSES_CAPI_SINCE: u64 = 18;
+/// The first release of the operator that reads the wanted release before it writes any status.
+const READS_RELEASE_FIRST_SINCE: u64 = 19;
+/// The first release of the operator that completes the status without a readable release.
+const SURVIVES_UNREADABLE_SINCE: u64 = 23;
 
 /// Conditions that are copied from the HostedControlPlane as they are.
 const COPIED: [&str; 10] = [
@@ -46,7 +50,8 @@ const COPIED: [&str; 10] = [
 ];
 
 /// Fields that the HostedControlPlane's spec shares with the HostedCluster's.
-const SHARED: [&str; 15] = [
+const SHARED: [&str; 16] = [
+    "issuerURL",
     "channel",
     "updateService",
     "pausedUntil",
@@ -72,7 +77,14 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         return;
     }
     let ns = key.control_plane();
-    let Some(cluster) = report(cx, key, &cluster) else {
+    let release = look_up(cx, &cluster, control_plane_image(&cluster));
+    if let Err(unreadable) = &release
+        && cx.state.operator_release(cx.site) < SURVIVES_UNREADABLE_SINCE
+    {
+        give_up(cx, key, &cluster, unreadable);
+        return;
+    }
+    let Some(cluster) = report(cx, key, &cluster, &release) else {
         return;
     };
     if cx.waits_for_pause(&cluster) {
@@ -85,10 +97,7 @@ pub(super) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
                 capi["spec"]["paused"] = json!(true);
             });
         }
-    } else if proceeds(&cluster)
-        && trust_bundle_error(cx, &cluster).is_none()
-        && ensure_namespace(cx, &ns)
-    {
+    } else if proceeds(&cluster) && ensure_namespace(cx, &ns) {
         apply_control_plane(cx, key, &cluster);
         apply_capi_cluster(cx, key, &cluster);
         copy_secrets(cx, key, &cluster);
@@ -108,18 +117,51 @@ pub(super) fn reconcile_components(cx: &HostedContext<'_>, key: &ClusterKey) {
 
 /// Whether the operator has judged the present spec and found nothing that blocks it.
 fn proceeds(cluster: &Value) -> bool {
-    condition(cluster, "Progressing").is_some_and(|progressing| {
-        progressing["reason"] != "Blocked"
-            && progressing["observedGeneration"] == cluster["metadata"]["generation"]
-    })
+    !condition_is(cluster, "ReconciliationSucceeded", "False")
+        && condition(cluster, "Progressing").is_some_and(|progressing| {
+            progressing["reason"] != "Blocked"
+                && progressing["observedGeneration"] == cluster["metadata"]["generation"]
+        })
+}
+
+/// Ends a round at a release that can't be read. Later conditions keep their old generation, and
+/// not even a pause is passed on.
+fn give_up(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value, unreadable: &ConditionValue) {
+    let plane = cx.get(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name);
+    let reads_first = cx.state.operator_release(cx.site) >= READS_RELEASE_FIRST_SINCE;
+    let why = if reads_first && unreadable.reason != "SecretNotFound" {
+        format!(
+            "failed to get controlPlaneOperatorImage: {}",
+            unreadable.message
+        )
+    } else {
+        unreadable.message.clone()
+    };
+    cx.edit(&HOSTEDCLUSTERS, seen, |cluster| {
+        if cluster["metadata"]["generation"] != seen["metadata"]["generation"] {
+            return;
+        }
+        if !reads_first {
+            copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
+            let active = reconciliation_active(cluster, "AsExpected", cx.now);
+            stamp(cluster, "ReconciliationActive", &active, cx.now);
+            stamp(cluster, "ValidReleaseImage", unreadable, cx.now);
+        }
+        let failed = no("ReconciliationError", why);
+        stamp(cluster, "ReconciliationSucceeded", &failed, cx.now);
+    });
 }
 
 /// Writes the status. Returns `None` if the spec changed meanwhile.
-fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std::sync::Arc<Value>> {
+fn report(
+    cx: &HostedContext<'_>,
+    key: &ClusterKey,
+    seen: &Value,
+    release: &Result<&Release, ConditionValue>,
+) -> Option<std::sync::Arc<Value>> {
     let plane = cx.get(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name);
     let kubeconfig = format!("{}-{ADMIN_KUBECONFIG}", key.name);
     let has_kubeconfig = cx.get(&SECRETS, &key.namespace, &kubeconfig).is_some();
-    let release = look_up(cx, seen, control_plane_image(seen));
     let migratable = live_migratable(cx, seen);
     let supported = supported(cx, seen);
     let bundle_error = trust_bundle_error(cx, seen);
@@ -134,7 +176,7 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value) -> Option<std:
         }
         copy_status(cx, cluster, plane.as_deref().unwrap_or(&Value::Null));
         stamp(cluster, "SupportedHostedCluster", &supported, cx.now);
-        judge(cx, cluster, &release, bundle_error);
+        judge(cx, cluster, release, bundle_error);
         if let Some(migratable) = &migratable {
             stamp(cluster, LIVE_MIGRATABLE, migratable, cx.now);
         }
@@ -370,7 +412,11 @@ fn ensure_namespace(cx: &HostedContext<'_>, ns: &str) -> bool {
 }
 
 fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
-    let fields = || json!({ "metadata": { "finalizers": [FINALIZER] }, "spec": {} });
+    let fields = || {
+        let mut plane = json!({ "metadata": { "finalizers": [FINALIZER] }, "spec": {} });
+        copy_spec(&cluster["spec"], &mut plane["spec"]);
+        plane
+    };
     let plane = cx.ensure(
         &HOSTEDCONTROLPLANES,
         &key.control_plane(),
@@ -381,7 +427,7 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
         return;
     };
     let wanted = text(cluster, "/spec/release/image");
-    if !["", wanted].contains(&text(&plane, "/spec/releaseImage"))
+    if wanted != text(&plane, "/spec/releaseImage")
         && let Some(guest) = cx.state.guests.get(key)
     {
         let release = cx.state.release(wanted);
@@ -411,28 +457,34 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
                 annotation(cluster, RESTORED_FROM_BACKUP),
             );
         }
-        let wanted = &cluster["spec"];
-        let spec = &mut plane["spec"];
-        for field in SHARED {
-            put(spec, field, wanted[field].clone());
-        }
-        spec["releaseImage"] = wanted["release"]["image"].clone();
-        for (field, copy) in [
-            ("pullSecret", "pull-secret"),
-            ("additionalTrustBundle", "user-ca-bundle"),
-            ("sshKey", "ssh-key"),
-        ] {
-            let reference = wanted[field]["name"]
-                .as_str()
-                .map(|_| json!({ "name": copy }));
-            put(spec, field, reference.unwrap_or_default());
-        }
-        put(
-            spec,
-            "controlPlaneReleaseImage",
-            wanted["controlPlaneRelease"]["image"].clone(),
-        );
+        copy_spec(&cluster["spec"], &mut plane["spec"]);
     });
+}
+
+/// Brings a HostedControlPlane's spec in line with its HostedCluster's.
+fn copy_spec(wanted: &Value, spec: &mut Value) {
+    for field in SHARED {
+        put(spec, field, wanted[field].clone());
+    }
+    spec["releaseImage"] = wanted["release"]["image"].clone();
+    for (field, copy) in [
+        ("pullSecret", "pull-secret"),
+        ("additionalTrustBundle", "user-ca-bundle"),
+        ("sshKey", "ssh-key"),
+    ] {
+        let reference = wanted[field]["name"]
+            .as_str()
+            .map(|_| json!({ "name": copy }));
+        put(spec, field, reference.unwrap_or_default());
+    }
+    put(
+        spec,
+        "controlPlaneReleaseImage",
+        wanted["controlPlaneRelease"]["image"].clone(),
+    );
+    if spec["sshKey"].is_null() {
+        spec["sshKey"] = json!({});
+    }
 }
 
 fn apply_capi_cluster(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
@@ -444,11 +496,15 @@ fn apply_capi_cluster(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value)
         _ => (&AWSCLUSTERS, &key.name),
     };
     let metadata = || json!({ "annotations": { CLUSTER: key.to_string() } });
+    let mut status = json!({ "ready": true });
+    if *infra == AGENTCLUSTERS {
+        status["clusterDeploymentReference"] = json!({ "namespace": ns, "name": infra_name });
+    }
     cx.ensure(
         infra,
         &ns,
         infra_name,
-        || json!({ "metadata": metadata(), "spec": {}, "status": { "ready": true } }),
+        || json!({ "metadata": metadata(), "spec": {}, "status": status }),
     );
     let reference = |r: &ResourceType, name: &str| {
         let version = r.api_version();

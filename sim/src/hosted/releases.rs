@@ -1,5 +1,7 @@
 //! How the hypershift operator reads and judges a release, for clusters and pools alike.
 
+use std::sync::atomic::Ordering;
+
 use serde_json::Value;
 
 use super::context::{HostedContext, no};
@@ -24,7 +26,7 @@ pub(super) fn look_up<'a>(
     let state = cx.state;
     let is_mirrored = |release: &&Release| {
         let mut clusters = state.shape.clusters.iter();
-        !state.shape.stale_mirror
+        !state.is_mirror_stale.load(Ordering::Acquire)
             || clusters.any(|cluster| {
                 state.first_version(cluster) == release.version
                     || cluster

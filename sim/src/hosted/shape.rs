@@ -29,6 +29,9 @@ pub struct HostedShape {
     pub spare_agents: usize,
     /// Whether the registry has only the releases that are installed at the start.
     pub stale_mirror: bool,
+    /// How long a paused pool keeps the user data of an outdated configuration, regardless of the
+    /// pace. A restart of the operator ends that time.
+    pub user_data_minutes: f64,
     pub storage: VolumeReach,
     pub backup: BackupShape,
 }
@@ -108,6 +111,8 @@ pub struct NodePoolShape {
     pub reboot_minutes: Option<f64>,
     /// Whether the first node to be updated in place degrades, until its state is reset.
     pub degrades: bool,
+    /// Whether its in-place update once takes one node more than `maxUnavailable` allows.
+    pub overshoots: bool,
     /// Whether its machines can be moved between management nodes, on KubeVirt.
     pub live_migratable: bool,
     /// Whether its first nodes have a volume that is never detached.
@@ -154,6 +159,8 @@ pub enum HostedMoment {
 
 /// The pace of [`HostedShape::only`].
 const QUICK: f64 = 0.1;
+/// The time between rotations of an ignition token, each of which wakes the janitor of Secrets.
+const TOKEN_ROTATION_MINUTES: f64 = 330.0;
 
 impl Default for HostedShape {
     fn default() -> Self {
@@ -191,6 +198,7 @@ impl Default for HostedShape {
             validates_pause: true,
             spare_agents: 2,
             stale_mirror: false,
+            user_data_minutes: TOKEN_ROTATION_MINUTES,
             storage: VolumeReach::Shared,
             backup: BackupShape::default(),
         }
@@ -254,6 +262,7 @@ impl NodePoolShape {
             auto_repair: true,
             reboot_minutes: None,
             degrades: false,
+            overshoots: false,
             live_migratable: true,
             stuck_volumes: false,
         }

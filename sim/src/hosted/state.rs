@@ -74,6 +74,8 @@ pub(crate) struct HostedState {
     pub(super) graph: Arc<Mutex<UpdateGraph>>,
     pub(super) woken: Notify,
     is_woken: AtomicBool,
+    /// Whether the registry has only the releases that were installed at the start.
+    pub(super) is_mirror_stale: AtomicBool,
     /// The last byte of the next load balancer's address.
     next_address: AtomicU8,
     /// What the multicluster engine of the first site supports. A copy, since controllers ask while
@@ -123,6 +125,7 @@ impl HostedState {
             graph: Arc::clone(graph),
             woken: Notify::new(),
             is_woken: AtomicBool::new(false),
+            is_mirror_stale: AtomicBool::new(shape.stale_mirror),
             next_address: AtomicU8::new(10),
             releases: releases.into_iter().map(by_digest).collect(),
             ledger,

@@ -21,7 +21,7 @@ use crate::world::json::{
     ConditionValue, condition, condition_is, drop_condition, label, name, node_ready, put,
     set_condition, text, time,
 };
-use crate::world::version::payload_loaded;
+use crate::world::version::{payload_loaded, version_hash};
 
 /// The cluster operators in the order of an update, and whether each has pods on nodes.
 const OPERATORS: [(&str, bool); 6] = [
@@ -107,6 +107,7 @@ pub(super) fn take_release(cx: &HostedContext<'_>, key: &ClusterKey) {
     history.insert(0, entry);
     inside.edit(&CLUSTERVERSIONS, &version, |version| {
         version["status"]["desired"] = desired;
+        version["status"]["versionHash"] = json!(version_hash(release));
         version["status"]["history"] = json!(history);
         let accepted = ConditionValue::new("True", "PayloadLoaded", payload_loaded(release));
         set_condition(version, "ReleaseAccepted", &accepted, cx.now);

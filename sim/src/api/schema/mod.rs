@@ -1,10 +1,10 @@
 //! Custom resource schemas: unknown fields are pruned, and known ones are type-checked.
 //!
-//! `fields.txt` has the names and types from the CRDs of `openshift/api`, merged across all
-//! supported releases. Each entry starts at the beginning of a line: the resource and its fields in
-//! braces. A suffix gives each field's type: none for a string, `?` boolean, `#` integer, `@` time,
-//! `%` number or string, `{…}` object, `[]` a list of what follows, `<>` a map to it, and `*`
-//! anything. Resources without an entry keep all fields.
+//! `fields.txt` has the names and types from the CRDs of `openshift/api`, HyperShift and Velero,
+//! merged across all supported releases. Each entry starts at the beginning of a line: the resource
+//! and its fields in braces. A suffix gives each field's type: none for a string, `?` boolean, `#`
+//! integer, `@` time, `%` number or string, `{…}` object, `[]` a list of what follows, `<>` a map
+//! to it, and `*` anything. Resources without an entry keep all fields.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
@@ -269,11 +269,7 @@ mod tests {
 
     #[test]
     fn every_entry_is_of_a_served_resource() {
-        let served = |name: &str| {
-            resources::ALL
-                .iter()
-                .any(|r| r.custom && r.qualified() == name)
-        };
+        let served = |name: &str| resources::every().any(|r| r.custom && r.qualified() == name);
         let strange: Vec<&&str> = SCHEMAS.keys().filter(|name| !served(name)).collect();
         assert!(strange.is_empty() && SCHEMAS.len() >= 20, "{strange:?}");
     }

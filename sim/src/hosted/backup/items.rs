@@ -197,6 +197,7 @@ impl ItemRestorer<'_> {
             "spec": {
                 "targetVolume": { "pvc": name(claim), "namespace": namespace(claim), "pv": "" },
                 "sourceNamespace": namespace(claim),
+                "snapshotID": text(claim, "/metadata/uid").replace('-', ""),
                 "backupStorageLocation": backup["storageLocation"],
                 "operationTimeout": backup["csiSnapshotTimeout"],
             },

@@ -19,6 +19,8 @@ use crate::world::json::{
 const MAX_SKEW: u64 = 3;
 /// The first release of the operator that has that condition.
 const REPORTS_SKEW_SINCE: u64 = 21;
+/// The first release of the operator that has `status.nodesInfo`.
+const REPORTS_NODES_SINCE: u64 = 22;
 
 pub(super) type PoolConditions = Vec<(&'static str, ConditionValue)>;
 
@@ -237,16 +239,17 @@ fn summed(pool: &Value, machines: &[Arc<Value>], kind: &str, state: &str) -> Con
 }
 
 /// `status.nodesInfo`.
-pub(super) fn nodes_info(machines: &[Arc<Value>]) -> Value {
+pub(super) fn nodes_info(cx: &HostedContext<'_>, pool: &Value, machines: &[Arc<Value>]) -> Value {
     let mut counts: BTreeMap<(&str, &str), [usize; 2]> = BTreeMap::new();
     for machine in machines
         .iter()
         .filter(|machine| !machine["status"]["nodeInfo"].is_null())
     {
-        let versions = (
-            annotation(machine, RELEASE_VERSION),
-            text(machine, "/status/nodeInfo/kubeletVersion"),
-        );
+        let release = match annotation(machine, RELEASE_VERSION) {
+            "" => text(pool, "/status/version"),
+            own => own,
+        };
+        let versions = (release, text(machine, "/status/nodeInfo/kubeletVersion"));
         counts.entry(versions).or_default()
             [usize::from(condition_is(machine, "NodeHealthy", "True"))] += 1;
     }
@@ -258,7 +261,7 @@ pub(super) fn nodes_info(machines: &[Arc<Value>]) -> Value {
             "unreadyNodeCount": unready,
         })
     };
-    if counts.is_empty() {
+    if counts.is_empty() || cx.state.operator_release(cx.site) < REPORTS_NODES_SINCE {
         return Value::Null;
     }
     json!({ "nodeVersions": counts.into_iter().map(entry).collect::<Vec<_>>() })

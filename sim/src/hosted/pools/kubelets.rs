@@ -111,11 +111,7 @@ fn node(
             "addresses": [{ "type": "Hostname", "address": instance.node }],
             "capacity": capacity(NodeSize::default()),
             "allocatable": allocatable(NodeSize::default()),
-            "nodeInfo": {
-                "architecture": "amd64",
-                "operatingSystem": "linux",
-                "bootID": boot_id(cx, &instance.node),
-            },
+            "nodeInfo": node_info(cx, id, &instance.node),
         },
     });
     put(&mut node["spec"], "taints", pool["spec"]["taints"].clone());
@@ -128,4 +124,18 @@ fn node(
     install(&mut node, &instance.release);
     kubelet_conditions(&mut node, cx.now);
     node
+}
+
+/// What a kubelet reports of its machine, apart from the release.
+fn node_info(cx: &HostedContext<'_>, id: &str, node: &str) -> Value {
+    let machine = Rng::new(cx.state.seed).fork(id).uuid();
+    json!({
+        "architecture": "amd64",
+        "operatingSystem": "linux",
+        "kernelVersion": "5.14.0-427.42.1.el9_4.x86_64",
+        "containerRuntimeVersion": "cri-o://1.29.10",
+        "machineID": machine.simple().to_string(),
+        "systemUUID": machine.to_string(),
+        "bootID": boot_id(cx, node),
+    })
 }

@@ -11,7 +11,7 @@ use super::common::{
 };
 use super::conditions::{self, PoolConditions};
 use super::config::PoolManifests;
-use super::{api_proxy, tuning};
+use super::{api_proxy, tuning, user_data};
 use crate::hosted::context::{
     CAPI_PAUSED, FINALIZER, HostedContext, content, count, is_deleting, no, reconciliation_active,
     spec_id, stamp, unannotate, yes,
@@ -19,6 +19,8 @@ use crate::hosted::context::{
 use crate::hosted::core_config::trust_bundle_error;
 use crate::hosted::guest::Guest;
 use crate::hosted::ledger::DestructionCause;
+use crate::hosted::operator::control_plane_image;
+use crate::hosted::releases::look_up;
 use crate::hosted::state::ClusterKey;
 use crate::store::ResourceType;
 use crate::store::resources::{
@@ -103,7 +105,7 @@ impl NodePoolRound<'_> {
             put(
                 &mut pool["status"],
                 "nodesInfo",
-                conditions::nodes_info(&machines),
+                conditions::nodes_info(cx, self.pool, &machines),
             );
             if let Some((group, target)) = &rolled {
                 report_rollout(pool, group, target);
@@ -163,6 +165,8 @@ impl NodePoolRound<'_> {
         if trust_bundle_error(cx, cluster).is_some() {
             return None;
         }
+        // The operator asks the control plane's wanted release what it can do.
+        look_up(cx, cluster, control_plane_image(cluster)).ok()?;
         let tuned = tuning::follow(cx, &self.ns, pool);
         validate(found, "ValidTuningConfig", "", tuned)?;
         self.apply(&target, found).map(|group| (group, target))
@@ -188,9 +192,7 @@ impl NodePoolRound<'_> {
             return None;
         }
         if cx.waits_for_pause(pool) {
-            cx.modify(r, &self.ns, name(pool), |group| {
-                annotate(group, CAPI_PAUSED, "true");
-            });
+            self.pause(target);
             return None;
         }
         api_proxy::config(cx, self.cluster, &target.version)?;
@@ -198,11 +200,16 @@ impl NodePoolRound<'_> {
             name(pool).to_owned(),
             format!("{} {}", target.config_version, target.template),
         );
+        user_data::write(cx, self.guest, &target.user_data(pool));
         if target.payload_error.is_some() {
             let user_data = target.user_data(pool);
             self.guest.lock().unserved.insert(user_data);
         }
-        cx.ensure(r, &self.ns, name(pool), || self.fields());
+        cx.ensure(r, &self.ns, name(pool), || {
+            let mut group = self.fields();
+            self.shape_group(&mut group, target);
+            group
+        });
         let group = cx.modify(r, &self.ns, name(pool), |group| {
             self.shape_group(group, target);
         })?;
@@ -223,6 +230,18 @@ impl NodePoolRound<'_> {
         }
         self.apply_health_check(found);
         Some(group)
+    }
+
+    fn pause(&self, target: &WantedNodes) {
+        let Self { cx, pool, .. } = *self;
+        let group = cx.modify(self.group_type(), &self.ns, name(pool), |group| {
+            annotate(group, CAPI_PAUSED, "true");
+        });
+        if let Some(group) = group
+            && user_data::is_swept(cx, self.cluster)
+        {
+            user_data::hold(cx, self.guest, &group, &target.user_data(pool));
+        }
     }
 
     /// The first fields of a Cluster API object of this pool.

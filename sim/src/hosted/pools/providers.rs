@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::common::{active_cluster, other_cause, pool_of};
+use super::user_data;
 use crate::hosted::addresses::bare_address;
 use crate::hosted::backup::lacks_identity;
 use crate::hosted::context::{
@@ -83,6 +84,9 @@ fn cloud_machine(
         }
         return;
     }
+    if known.is_empty() && waits_for_user_data(cx, guest, r, counterpart) {
+        return;
+    }
     let number = guest.lock().started;
     let (id, node) = if *r == AWSMACHINES {
         let id = format!(
@@ -102,6 +106,33 @@ fn cloud_machine(
         return;
     }
     report(cx, guest, r, finalizer, counterpart, &id);
+}
+
+/// Reports a machine that can't be started because its user data is gone.
+fn waits_for_user_data(
+    cx: &HostedContext<'_>,
+    guest: &Guest,
+    r: &ResourceType,
+    counterpart: &Value,
+) -> bool {
+    let machine = cx
+        .get(&CAPI_MACHINES, namespace(counterpart), name(counterpart))
+        .unwrap_or_default();
+    let secret = text(&machine, "/spec/bootstrap/dataSecretName");
+    if !user_data::is_lost(cx, guest, secret) {
+        return false;
+    }
+    let why = format!("failed to retrieve bootstrap data secret: Secret \"{secret}\" not found");
+    cx.edit(r, counterpart, |counterpart| {
+        counterpart["status"]["ready"] = json!(false);
+        set_condition(
+            counterpart,
+            "Ready",
+            &no("InstanceProvisionFailed", why),
+            cx.now,
+        );
+    });
+    true
 }
 
 /// Starts a machine with the release of its Machine; returns false if that is gone.
@@ -211,6 +242,9 @@ fn agent_machine(cx: &HostedContext<'_>, key: &ClusterKey, counterpart: &Value) 
     let known = text(counterpart, "/spec/providerID");
     let id = match own {
         Some(agent) => Some(provider_id(agent)),
+        None if known.is_empty() && waits_for_user_data(cx, guest, &AGENTMACHINES, counterpart) => {
+            return;
+        }
         None if known.is_empty() => reserve(cx, key, counterpart, &agents),
         None => Some(known.to_owned()),
     };

@@ -283,6 +283,52 @@ async fn an_older_control_plane_has_only_the_components_of_the_hypershift_operat
 }
 
 #[tokio::test(start_paused = true)]
+async fn which_condition_shows_a_missing_release_depends_on_the_operator() {
+    let kinds = [
+        "ReconciliationSucceeded",
+        "ValidReleaseImage",
+        "Progressing",
+    ];
+    // The generation that each has seen, and whether it names the cause.
+    for (operator, expect) in [
+        (18, [(2, true), (2, true), (1, false)]),
+        (19, [(2, true), (1, false), (1, false)]),
+        (23, [(2, false), (2, true), (2, true)]),
+    ] {
+        let sim = managing(HostedShape {
+            newest_supported: Some(operator),
+            stale_mirror: true,
+            ..HostedShape::only("shop")
+        });
+        request(&sim, SHOP, "4.16.25").await;
+        pass(&sim, 1).await;
+        let cluster = cluster(&sim, "shop");
+        let seen = kinds.map(|kind| {
+            let found = condition(&cluster, kind);
+            let names_cause = found["message"].to_string().contains("manifest unknown");
+            (found["observedGeneration"].as_u64().unwrap(), names_cause)
+        });
+        assert_eq!(seen, expect, "4.{operator}");
+        assert!(has_passed(&sim, "4.16.21"));
+        hosted(&sim).fill_mirror();
+        pass(&sim, 1).await;
+        assert!(has_passed(&sim, "4.16.25"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_release_of_the_control_plane_stops_its_pools() {
+    let sim = staged(97, "shop");
+    request(&sim, SHOP, "4.16.25").await;
+    set(&sim, "nodepools/shop-b", json!({ "replicas": 2 })).await;
+    pass(&sim, 5).await;
+    assert_eq!(hosted(&sim).instances("shop").len(), 3);
+    request(&sim, SHOP, "4.16.21").await;
+    pass(&sim, 5).await;
+    assert_eq!(hosted(&sim).instances("shop").len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
 async fn nothing_moves_without_the_operator_or_the_release() {
     let stopped = staged(96, "shop");
     let unmirrored = staged(97, "shop");
@@ -296,7 +342,6 @@ async fn nothing_moves_without_the_operator_or_the_release() {
         condition(&cluster(&stopped, "shop"), "Progressing")["observedGeneration"],
         1
     );
-    assert!(refusal(&unmirrored).contains("failed to lookup release image"));
     set(
         &unmirrored,
         SHOP,

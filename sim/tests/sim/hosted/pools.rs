@@ -18,16 +18,16 @@ use super::support::{
 };
 use crate::world_support::{patch, send};
 
-const CAPI: &str = "/apis/cluster.x-k8s.io/v1beta1/namespaces";
+pub const CAPI: &str = "/apis/cluster.x-k8s.io/v1beta1/namespaces";
 
-async fn until_at(sim: &Sim, name: &str, version: &str) {
+pub async fn until_at(sim: &Sim, name: &str, version: &str) {
     until(sim, "the pool is updated", || {
         pool(sim, name)["status"]["version"] == version
     })
     .await;
 }
 
-fn machines(sim: &Sim, pool: &str) -> Vec<Arc<Value>> {
+pub fn machines(sim: &Sim, pool: &str) -> Vec<Arc<Value>> {
     let mut all = sim.store().list(&CAPI_MACHINES);
     all.retain(|machine| {
         machine["metadata"]["annotations"]["hypershift.openshift.io/nodePool"]
@@ -36,7 +36,7 @@ fn machines(sim: &Sim, pool: &str) -> Vec<Arc<Value>> {
     all
 }
 
-fn name(object: &Value) -> &str {
+pub fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().expect("a name")
 }
 
@@ -49,7 +49,7 @@ fn causes(sim: &Sim) -> Vec<DestructionCause> {
         .collect()
 }
 
-fn ready_nodes(sim: &Sim, cluster: &str) -> usize {
+pub fn ready_nodes(sim: &Sim, cluster: &str) -> usize {
     inside(sim, cluster)
         .list(&NODES)
         .iter()
@@ -109,11 +109,19 @@ async fn each_node_rolls_once_on_every_platform_and_workloads_stay_available() {
             "{cluster} {upgrade:?}"
         );
         assert_eq!(inside(&sim, cluster).list(&NODES).len(), nodes);
-        let info = &pool(&sim, &own)["status"]["nodesInfo"]["nodeVersions"];
-        assert_eq!(
-            json!([info[0]["ocpVersion"], info[0]["readyNodeCount"], info[1]]),
-            json!(["4.17.11", 2, null])
-        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_newer_operator_counts_a_pools_nodes_by_release() {
+    for (operator, expect) in [(21, json!([null, null])), (22, json!(["4.16.25", 2]))] {
+        let mut shape = HostedShape::only("shop");
+        shape.newest_supported = Some(operator);
+        let sim = managing(shape);
+        request(&sim, "nodepools/shop-a", "4.16.25").await;
+        until_at(&sim, "shop-a", "4.16.25").await;
+        let info = &pool(&sim, "shop-a")["status"]["nodesInfo"]["nodeVersions"][0];
+        assert_eq!(json!([info["ocpVersion"], info["readyNodeCount"]]), expect);
     }
 }
 

@@ -16,7 +16,7 @@ use super::limits;
 use super::rbac::{GET_HOSTED, HOSTED_API, LIST_NODE_POOLS};
 use super::readiness::facts::{MachineFacts, OPERATOR_NAMESPACE, optional};
 use super::readiness::{management, pools};
-use super::state::{HostedObservation, READ_PLANE, RESTART_DATE};
+use super::state::{HostedObservation, READ_PLANE, RESTART_DATE, reconcile_failure};
 use super::target::HostedRef;
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::preflight::reconcilers::{REMEDY, managed, owned, restorer, verdict};
@@ -107,7 +107,12 @@ impl Activity for FindHostedInterference {
             HostedChange::EtcdRepair | HostedChange::Removal | HostedChange::Arrival => {
                 let operator = management.get(Some(OPERATOR_NAMESPACE), "operator").await;
                 let operator = optional(operator)?;
-                checks.push(management::operator_for(&operator, &self.cluster, None));
+                let name = &self.cluster.name;
+                let hosted = management.get::<HostedCluster>(Some(&name.namespace), &name.name);
+                let hosted = optional(hosted.await)?;
+                // An operator that fails early does not see the run's pause.
+                let failing = hosted.seen().filter(|it| reconcile_failure(it).is_some());
+                checks.push(management::operator_for(&operator, &self.cluster, failing));
             }
             HostedChange::Update { .. }
             | HostedChange::PoolRemoval(_)

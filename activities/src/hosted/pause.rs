@@ -16,6 +16,7 @@ use crate::hosted::rbac::{
     CAPI, CONTROL_PLANE, GET_CONTROL_PLANE, GET_HOSTED, HOSTED, HYPERSHIFT, LIST_NODE_POOLS,
     PATCH_HOSTED,
 };
+use crate::hosted::state::reconcile_reason;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, within};
@@ -237,6 +238,9 @@ impl AwaitHostedPause {
         let plane: Option<HostedControlPlane> =
             management.get(Some(&namespace), hosted.name()).await?;
         let mut reasons = Vec::from_iter(self.lagging(&hosted, "the HyperShift operator"));
+        if !reasons.is_empty() {
+            reasons.extend(reconcile_reason(&self.cluster, &hosted));
+        }
         let plane = plane.unwrap_or_default();
         let look = format!(
             "{} get deployment control-plane-operator",

@@ -139,6 +139,18 @@ pub(crate) fn about_hosted(cluster: &HostedRef, what: impl Into<String>) -> Reas
         .look(format!("{oc} describe hostedcluster {}", cluster.name.name))
 }
 
+/// The error at which the HyperShift operator stops with the current spec. It may come before any
+/// other condition is set, and before a pause is seen.
+pub(crate) fn reconcile_failure(hosted: &HostedCluster) -> Option<&Condition> {
+    let outcome = hosted.current("ReconciliationSucceeded", hosted.generation());
+    outcome.filter(|it| it.status == Status::False)
+}
+
+pub(crate) fn reconcile_reason(cluster: &HostedRef, hosted: &HostedCluster) -> Option<Reason> {
+    let what = format!("has {}", condition_text(reconcile_failure(hosted)?));
+    Some(about_hosted(cluster, what).graded(Concern::Slow))
+}
+
 /// Whether a `pausedUntil` is in effect. A value that can't be parsed pauses nothing.
 pub(crate) fn is_paused(until: Option<&str>, now: Timestamp) -> bool {
     until.is_some_and(|until| {
@@ -238,10 +250,15 @@ impl HostedObservation {
 
     /// The HostedCluster's conditions that report a problem.
     pub(crate) fn bad_conditions(&self) -> Vec<Reason> {
+        self.problems(self.has_nodes())
+    }
+
+    /// `with_nodes` adds the one that sums up the operators on the nodes.
+    fn problems(&self, with_nodes: bool) -> Vec<Reason> {
         let is_bad = |condition: &&Condition| match condition.kind.as_str() {
             "Available" => condition.status != Status::True,
             "Degraded" => condition.status == Status::True,
-            "ClusterVersionSucceeding" => condition.status == Status::False && self.has_nodes(),
+            "ClusterVersionSucceeding" => condition.status == Status::False && with_nodes,
             "ReconciliationSucceeded" => condition.status == Status::False,
             kind => PREREQUISITES.contains(&kind) && condition.status == Status::False,
         };
@@ -299,10 +316,19 @@ impl HostedObservation {
 
     /// Why the control plane is not healthy and at rest.
     pub(crate) fn plane_troubles(&self) -> Vec<Reason> {
+        self.troubles(self.has_nodes())
+    }
+
+    /// The same, without what a broken node causes.
+    pub(crate) fn own_troubles(&self) -> Vec<Reason> {
+        self.troubles(false)
+    }
+
+    fn troubles(&self, with_nodes: bool) -> Vec<Reason> {
         let mut reasons: Vec<Reason> = self.paused().into_iter().collect();
         reasons.extend(self.rollouts());
         reasons.extend(self.guest.outage());
-        reasons.extend(self.bad_conditions());
+        reasons.extend(self.problems(with_nodes));
         reasons
     }
 

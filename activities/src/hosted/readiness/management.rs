@@ -7,7 +7,7 @@ use windlass_cluster::views::{Conditions as _, ConfigMap, Deployment, Status, Vi
 use super::facts::{OPERATOR_NAMESPACE, PlaneFacts};
 use crate::condition::unschedulable;
 use crate::hosted::checks::HostedCheck;
-use crate::hosted::state::{HostedObservation, condition_text};
+use crate::hosted::state::{HostedObservation, condition_text, reconcile_failure};
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, OptionalRead};
 use crate::text::list;
@@ -109,7 +109,12 @@ pub(crate) fn operator_for(
             .current("ValidReleaseImage", hosted.generation())
             .is_none()
     };
-    if hosted.is_some_and(is_unseen) {
+    if let Some(failure) = hosted.and_then(reconcile_failure) {
+        found.warn([format!(
+            "the operator stops with {}",
+            condition_text(failure)
+        )]);
+    } else if hosted.is_some_and(is_unseen) {
         found.warn(["no operator has seen the last change to the hosted cluster".to_owned()]);
     }
     let remedy = format!(

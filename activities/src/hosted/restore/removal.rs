@@ -15,6 +15,7 @@ use crate::card::{
 use crate::condition::{Reason, Verdict};
 use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
+use crate::hosted::state::reconcile_reason;
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
 use crate::rbac::{Permission, on};
@@ -132,6 +133,9 @@ impl AwaitOperatorPause {
         if active.is_some_and(|active| active.status == Status::False) {
             let evidence = "the HyperShift operator reports it as paused".to_owned();
             return Ok(Verdict::Met { evidence });
+        }
+        if let Some(reason) = reconcile_reason(&self.cluster, &hosted) {
+            return Ok(Verdict::not_yet(reason));
         }
         let what = format!("does not report {} as paused yet", self.cluster);
         let look = format!(

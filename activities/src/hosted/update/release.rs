@@ -11,7 +11,7 @@ use crate::hosted::pools::hold::{HeldPool, rolls_with_control_plane};
 use crate::hosted::pools::observation::{
     NodePoolObservation, failed_validation, is_held, read_pool,
 };
-use crate::hosted::state::{PREREQUISITES, condition_text, read_plane};
+use crate::hosted::state::{PREREQUISITES, condition_text, read_plane, reconcile_failure};
 use crate::hosted::target::HostedRef;
 use crate::text::requests::patch_line;
 use crate::update::release::Release;
@@ -49,6 +49,8 @@ pub(super) enum OperatorAnswer {
     Accepted,
     /// It would still pass the release on once the cause is gone.
     Refused(String),
+    /// It has found the release valid and failed later, so it may be trying again at this moment.
+    Failing(String),
     /// It has seen the spec, without objection so far.
     Pending,
     Silent,
@@ -258,17 +260,10 @@ impl ReleaseChange {
         }
         let hosted = self.cluster.read(management).await?;
         let plane = read_plane(&self.cluster, management).await?;
-        let current = |kind: &str| hosted.current(kind, hosted.generation());
-        let failed = PREREQUISITES
-            .iter()
-            .filter_map(|kind| current(kind))
-            .find(|condition| condition.status == Status::False);
-        let blocked = current("Progressing").filter(|one| one.reason == "Blocked");
-        let answer = match failed.or(blocked) {
-            _ if plane.spec.release_image == self.to.image => OperatorAnswer::Accepted,
-            Some(refusal) => OperatorAnswer::Refused(condition_text(refusal)),
-            None if current("ValidReleaseImage").is_some() => OperatorAnswer::Pending,
-            None => OperatorAnswer::Silent,
+        let answer = if plane.spec.release_image == self.to.image {
+            OperatorAnswer::Accepted
+        } else {
+            unaccepted(&hosted)
         };
         Ok(ReleaseStatus {
             resource_version: hosted.meta_version().to_owned(),
@@ -301,10 +296,55 @@ impl ReleaseChange {
     }
 }
 
+/// Why the control plane does not have the release in the HostedCluster's spec.
+fn unaccepted(hosted: &HostedCluster) -> OperatorAnswer {
+    let current = |kind: &str| hosted.current(kind, hosted.generation());
+    let failed = PREREQUISITES
+        .iter()
+        .filter_map(|kind| current(kind))
+        .find(|condition| condition.status == Status::False);
+    let blocked = current("Progressing").filter(|one| one.reason == "Blocked");
+    if let Some(refusal) = failed.or(blocked) {
+        return OperatorAnswer::Refused(condition_text(refusal));
+    }
+    // Some operators pull the release before they judge it.
+    match (reconcile_failure(hosted), current("ValidReleaseImage")) {
+        (Some(failure), None) => OperatorAnswer::Refused(condition_text(failure)),
+        (Some(failure), Some(_)) => OperatorAnswer::Failing(condition_text(failure)),
+        (None, Some(_)) => OperatorAnswer::Pending,
+        (None, None) => OperatorAnswer::Silent,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hosted::testing::shop;
+    use crate::hosted::testing::{shop, view};
+
+    #[test]
+    fn a_failure_is_a_refusal_only_before_the_release_was_found_valid() {
+        let answer = |failed_at: i64, valid_at: i64| {
+            let conditions = json!([
+                {"type": "ReconciliationSucceeded", "status": "False", "observedGeneration": failed_at},
+                {"type": "ValidReleaseImage", "status": "True", "observedGeneration": valid_at},
+            ]);
+            unaccepted(&view(
+                json!({"metadata": {"generation": 2}, "status": {"conditions": conditions}}),
+            ))
+        };
+        assert!(matches!(answer(2, 1), OperatorAnswer::Refused(_)));
+        assert!(matches!(answer(2, 2), OperatorAnswer::Failing(_)));
+        assert!(matches!(answer(1, 2), OperatorAnswer::Pending));
+        assert!(matches!(answer(1, 1), OperatorAnswer::Silent));
+    }
+
+    #[test]
+    fn a_pool_without_its_ignition_endpoint_is_refused() {
+        let missing = json!({"type": "IgnitionEndpointAvailable", "status": "False", "observedGeneration": 1});
+        let pool =
+            view(json!({"metadata": {"generation": 1}, "status": {"conditions": [missing]}}));
+        assert!(failed_validation(&pool).is_some());
+    }
 
     #[test]
     fn a_held_pool_has_its_request_only_once_it_is_unpaused() {

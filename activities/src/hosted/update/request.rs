@@ -166,13 +166,24 @@ impl AwaitReleaseAccepted {
             return failed("retargeted", change.retargeted(&status.image));
         }
         let release = format!("{} for {}", change.what(), change.subject());
-        let look = format!("{} get pods", change.cluster.oc_in(OPERATOR_NAMESPACE));
+        let oc = change.cluster.oc_in(&change.cluster.name.namespace);
+        // Some errors of a pool show only in its events.
+        let look = match (&status.answer, &change.pool) {
+            (OperatorAnswer::Silent, _) => {
+                format!("{} get pods", change.cluster.oc_in(OPERATOR_NAMESPACE))
+            }
+            (_, Some(pool)) => format!("{oc} describe nodepool {pool}"),
+            (_, None) => format!("{oc} describe hostedcluster {}", change.cluster.name.name),
+        };
         let (what, limit) = match status.answer {
             OperatorAnswer::Accepted => {
                 let evidence = format!("the HyperShift operator has accepted {release}");
                 return Ok(Verdict::Met { evidence });
             }
             OperatorAnswer::Refused(why) => (format!("refuses {release}: {why}"), BRIEF_REFUSAL),
+            OperatorAnswer::Failing(why) => {
+                (format!("fails to pass on {release}: {why}"), LONGEST_ANSWER)
+            }
             OperatorAnswer::Pending => (format!("has not passed on {release}"), LONGEST_ANSWER),
             OperatorAnswer::Silent if waited < USUAL_ANSWER => (
                 format!("has not seen the request for {release} yet"),
@@ -316,13 +327,16 @@ impl Activity for WithdrawHostedRelease {
                 _ if !status.is_requested => return Ok(ReleaseWithdrawal::Withdrawn),
                 OperatorAnswer::Accepted => return Ok(ReleaseWithdrawal::TooLate),
                 // It may be passing the release on at this moment.
-                OperatorAnswer::Pending | OperatorAnswer::Silent
+                OperatorAnswer::Failing(_) | OperatorAnswer::Pending | OperatorAnswer::Silent
                     if cx.now().since(began) < USUAL_ANSWER =>
                 {
                     cx.progress("waiting for the HyperShift operator to accept or refuse");
                     cx.sleep(BETWEEN_READS).await;
                 }
-                OperatorAnswer::Refused(_) | OperatorAnswer::Pending | OperatorAnswer::Silent => {
+                OperatorAnswer::Refused(_)
+                | OperatorAnswer::Failing(_)
+                | OperatorAnswer::Pending
+                | OperatorAnswer::Silent => {
                     // The operator updates a HostedCluster's status before it passes a release on,
                     // so either that write or this one meets a conflict.
                     let patch = change.withdrawal_patch(Some(&status.resource_version));

@@ -314,6 +314,32 @@ async fn f97_an_unreadable_release_is_withdrawn_before_the_question() {
     assert_withdrawn(&trial);
 }
 
+/// upstream: pull-precedes-validation
+#[tokio::test(start_paused = true)]
+async fn a_release_that_the_operator_fails_to_pull_is_a_refusal() {
+    let mut shape = staged(97);
+    managed(&mut shape).newest_supported = Some(19);
+    let trial = HostedTrial::new(UPDATE, shape).await;
+    trial.start(&control_plane_only(PATCH), &[]).await;
+    assert_has(
+        &trial.at_gate("retry-hop-1"),
+        &[
+            "refuses",
+            "ReconciliationSucceeded=False",
+            "manifest unknown",
+        ],
+    );
+    assert_withdrawn(&trial);
+
+    // Such an operator sees no pause either, which a repair of etcd needs.
+    let image = hosted(&trial.cluster).image(PATCH).unwrap();
+    trial.edit_shop(|shop| shop["spec"]["release"]["image"] = json!(image));
+    trial.cluster.sim.clock().sleep(MINUTE).await;
+    let repair = json!({"terms": settings("shop"), "member": "etcd-1"});
+    let warnings = trial.next("hosted-etcd-replace").warnings(&repair).await;
+    assert_has(&warnings, &["the operator stops with", "manifest unknown"]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_pool_that_refuses_its_release_gets_the_old_one_back() {
     let mut shape = only("shop");

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::hosted::{HostedCluster, NodePool};
+use windlass_cluster::views::hosted::{CapiMachine, HostedCluster, NodePool};
 use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -11,7 +11,7 @@ use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
 use crate::condition::{Concern, Reason, Verdict};
-use crate::hosted::pools::observation::{is_held, unpause_advice};
+use crate::hosted::pools::observation::{LIST_MACHINES, is_held, read_machines, unpause_advice};
 use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
 use crate::hosted::target::HostedRef;
 use crate::hosted::wait::poll;
@@ -65,9 +65,10 @@ impl AwaitHostedServing {
             )
         }));
         reasons.extend(pools.iter().filter_map(|pool| self.of_pool(pool)));
-        let nodes: i32 = pools.iter().map(|pool| pool.status.replicas).sum();
+        let machines = read_machines(cluster, &management, None).await?;
+        reasons.extend(machines.iter().filter_map(|it| self.of_machine(it)));
         Ok(Verdict::from_reasons(reasons, || {
-            let nodes = count(usize::try_from(nodes).unwrap_or_default(), "ready node");
+            let nodes = count(machines.len(), "ready node");
             let held = pools.iter().filter(|pool| is_held(pool)).map(|pool| {
                 let advice = unpause_advice(cluster, pool);
                 format!("node pool {} stays paused: {advice}", pool.name())
@@ -107,7 +108,21 @@ impl AwaitHostedServing {
         reasons
     }
 
+    /// A restored machine has no conditions at first, and its pool counts that as healthy.
+    fn of_machine(&self, machine: &CapiMachine) -> Option<Reason> {
+        if machine.condition("NodeHealthy").is_some() {
+            return None;
+        }
+        let subject = format!("machine {}", machine.name());
+        let look = format!("{} logs deployment/cluster-api", self.cluster.oc());
+        Some(Reason::waiting(subject, "has not found its node yet").look(look))
+    }
+
     fn of_pool(&self, pool: &NodePool) -> Option<Reason> {
+        // It has no machines, and never reports a node.
+        if pool.spec.platform.kind == "None" {
+            return None;
+        }
         let ready = pool.status.replicas;
         let health = pool.condition("AllNodesHealthy");
         let is_healthy = pool.holds("AllNodesHealthy").is_some();
@@ -169,7 +184,7 @@ impl ClusterActivity for AwaitHostedServing {
 
     fn permissions() -> Vec<Permission> {
         let deployments = within(CONTROL_PLANE, "list", "apps", "deployments");
-        vec![GET_HOSTED, LIST_NODE_POOLS, deployments]
+        vec![GET_HOSTED, LIST_NODE_POOLS, LIST_MACHINES, deployments]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -182,5 +197,28 @@ impl ClusterActivity for AwaitHostedServing {
     /// New machines boot in parallel.
     fn limits(&self) -> ActivityOptions {
         waits(minutes(60))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::hosted::testing::{condition, shop, view};
+
+    /// upstream: silent-machine-is-healthy
+    #[test]
+    fn each_machine_must_report_its_node_and_a_pool_without_machines_need_not() {
+        let wait = AwaitHostedServing {
+            cluster: shop(),
+            pools_paused: true,
+        };
+        let healthy = json!({"status": {"conditions": [condition("NodeHealthy", "True", "", 1)]}});
+        assert!(wait.of_machine(&view(healthy)).is_none());
+        assert!(wait.of_machine(&CapiMachine::default()).is_some());
+        let pool = |kind: &str| view(json!({"spec": {"replicas": 2, "platform": {"type": kind}}}));
+        assert!(wait.of_pool(&pool("None")).is_none());
+        assert!(wait.of_pool(&pool("AWS")).is_some());
     }
 }

@@ -102,6 +102,10 @@ impl GuestObjects {
         })
     }
 
+    pub(crate) fn oc(&self) -> String {
+        hosted_oc(&self.name)
+    }
+
     pub(crate) fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name() == name)
     }

@@ -2,10 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
+use windlass_cluster::views::hosted::CapiMachine;
 use windlass_cluster::views::{Conditions as _, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::pools::observation::{is_held, paused_pool, pool_changes};
+use super::pools::is_down;
+use super::pools::observation::{
+    NodePoolObservation, READ_POOL, about_pool, is_held, paused_pool, read_machines,
+};
 use super::state::{HostedObservation, about_hosted, state_permissions};
 use super::target::HostedRef;
 use super::wait::poll;
@@ -29,6 +33,9 @@ pub struct AwaitHostedHealthy {
     /// A pool that must not be changing or paused, unless an update holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_pool: Option<String>,
+    /// Machines that the next step repairs. While one is down, so may the operators on the nodes be.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excused: Vec<String>,
 }
 
 /// Why the HyperShift operator would refuse a new minor release. It takes Unknown for False.
@@ -48,22 +55,56 @@ pub(crate) fn not_upgradeable(state: &HostedObservation) -> Option<Reason> {
     )
 }
 
+/// What these machines being down does not explain.
+fn troubles_besides(state: &HostedObservation, down: &[CapiMachine]) -> Vec<Reason> {
+    if down.is_empty() {
+        return [state.plane_troubles(), state.guest_troubles()].concat();
+    }
+    let mut reasons = state.own_troubles();
+    if let Some(guest) = state.guest.objects() {
+        for node in &guest.nodes {
+            if down.iter().all(|it| it.node() != Some(node.name())) {
+                reasons.extend(guest.not_ready(node));
+            }
+        }
+    }
+    reasons
+}
+
 impl AwaitHostedHealthy {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
         let state = HostedObservation::read(&self.cluster, world, self.with_api).await?;
-        let mut reasons = state.plane_troubles();
+        let management = self.cluster.management(world).await?;
+        let mut down = Vec::new();
+        if !self.excused.is_empty() {
+            down = read_machines(&self.cluster, &management, None).await?;
+            down.retain(|it| self.excused.iter().any(|name| name == it.name()));
+            down.retain(|it| is_down(it, &state.guest));
+        }
+        let mut reasons = troubles_besides(&state, &down);
         reasons.extend(not_upgradeable(&state).filter(|_| self.before_minor));
-        for pool in &state.pools {
-            if self.steady_pool.as_deref() == Some(pool.name()) && !is_held(pool) {
+        let mut pools = state.pools.iter();
+        if let Some(pool) = pools.find(|it| self.steady_pool.as_deref() == Some(it.name())) {
+            let seen = NodePoolObservation::read(&self.cluster, &management, pool.name()).await?;
+            if !is_held(pool) {
                 reasons.extend(paused_pool(&self.cluster, pool, state.now));
-                reasons.extend(pool_changes(&self.cluster, pool));
+                reasons.extend(seen.changes());
+                reasons.extend(seen.degraded(&state.guest));
+            } else if !reasons.is_empty() && seen.machines.iter().any(|it| it.node().is_none()) {
+                let what = "has a machine that may not boot while the pool is paused";
+                reasons.push(about_pool(&self.cluster, pool.name(), what).remedy(
+                    "if that is the cause, start the run again with --accept-check hosted-health",
+                ));
             }
         }
-        reasons.extend(state.guest_troubles());
         Ok(Verdict::from_reasons(reasons, || {
             let plane = count(state.workloads.len(), "component");
             match state.guest.objects() {
                 None => format!("{plane} available; the hosted API was not checked"),
+                Some(_) if !down.is_empty() => format!(
+                    "{plane} available; the operators were not checked, because the run repairs \
+                     machines that are down"
+                ),
                 Some(guest) if guest.nodes.is_empty() => format!("{plane} available, no nodes"),
                 Some(guest) => format!(
                     "{plane} and {} available, {} ready",
@@ -104,7 +145,7 @@ impl ClusterActivity for AwaitHostedHealthy {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        state_permissions()
+        [&state_permissions(), READ_POOL].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use windlass_cluster::HostedName;
 
 use crate::rbac::{Permission, on, within};
-use crate::registry::READ_RULES;
+use crate::registry::{READ_RESTRICTIONS, READ_RULES};
 
 /// Stands for the namespace of the HostedCluster and its NodePools.
 pub(crate) const HOSTED: &str = "<hosted>";
@@ -42,6 +42,8 @@ pub const OPTIONAL: &[Permission] = &[
     LIST_EVENTS,
     READ_RULES[0],
     READ_RULES[1],
+    READ_RESTRICTIONS[0],
+    READ_RESTRICTIONS[1],
 ];
 
 /// Widens the permissions in the control plane's namespace to all namespaces. A Role there is

@@ -84,6 +84,7 @@ async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedCo
         with_api: found.with_api,
         pools: &found.pools,
         held: &[],
+        down: &found.down,
         release: None,
         mirror: None,
         config: Some(&found.work),
@@ -96,14 +97,16 @@ async fn hosted_config(run: Run, input: HostedConfig) -> WorkflowResult<HostedCo
     }
     rollout.create_config_maps(&input.changes).await?;
     let mut evidence = Vec::from_iter(Box::pin(rollout.change_cluster(&input.changes)).await?);
+    let mut follow_up = Vec::from_iter(rollout.unpause(&found.work.unchanged).await?);
     evidence.extend(rollout.roll_pools().await?);
 
     evidence.extend(run.evidence());
+    follow_up.extend(rollout.leave_holds());
     Ok(HostedConfigReport {
         cluster: input.settings.cluster.clone(),
         pools: rollout.pool_names(),
         evidence,
-        follow_up: rollout.leave_holds(),
+        follow_up,
     })
 }
 

@@ -156,6 +156,7 @@ impl PoolReplacement<'_> {
             with_api: true,
             before_minor: false,
             steady_pool: Some(self.input.name.clone()),
+            excused: self.found.down.names(),
         };
         self.run.step(wait).or_ask(name).await
     }

@@ -9,11 +9,10 @@ use windlass_input::with_plain_spaces;
 
 use super::secrets::{line_with_secret, secret_part};
 use super::spec::{SpecPatch, short_hash};
-use crate::parse::read_yaml;
 
 pub(super) const CONFIG: &str = "config";
 pub(super) const TUNING: &str = "tuning";
-const PROFILE: &str = "PerformanceProfile";
+pub(super) const PROFILE: &str = "PerformanceProfile";
 
 /// What a node pool takes, and under which key of a ConfigMap.
 const KINDS: [(&str, &str); 8] = [
@@ -75,25 +74,6 @@ pub(super) fn is_version_of(reference: &str, name: &str) -> bool {
 /// The name without the hash of a content.
 pub(super) fn stem(name: &str) -> &str {
     name.rsplit_once(VERSION).map_or(name, |(stem, _)| stem)
-}
-
-/// `MachineConfig 50-chrony`, for each manifest that can be read.
-pub(super) fn manifest_names(data: &BTreeMap<String, String>) -> Vec<String> {
-    let all = data
-        .values()
-        .flat_map(|text| documents(text).unwrap_or_default());
-    let named = |(_, it): (String, Value)| {
-        Some(format!(
-            "{} {}",
-            it["kind"].as_str()?,
-            it["metadata"]["name"].as_str()?
-        ))
-    };
-    all.filter_map(named).collect()
-}
-
-pub(super) fn is_profile(tuning: &str) -> bool {
-    read_yaml::<Value>(tuning).is_ok_and(|manifest| manifest["kind"] == PROFILE)
 }
 
 impl ConfigChanges {
@@ -166,7 +146,7 @@ impl ConfigChanges {
 }
 
 /// Each document with its text. The operator reads some values, such as `0644`, in its own way.
-fn documents(yaml: &str) -> Result<Vec<(String, Value)>, String> {
+pub(super) fn documents(yaml: &str) -> Result<Vec<(String, Value)>, String> {
     let mut texts = vec![(0, String::new())];
     for (number, line) in (1..).zip(yaml.lines()) {
         match texts.last_mut() {

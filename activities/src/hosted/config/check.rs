@@ -10,7 +10,7 @@ use super::work::{ConfigScope, ConfigWork, PoolConfig};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::limits;
 use crate::hosted::pools::observation::{READ_POOL, is_held};
-use crate::hosted::pools::{NodePoolSummary, PoolChoice};
+use crate::hosted::pools::{DownMachines, NodePoolSummary, PoolChoice};
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::{cluster, management, pools};
 use crate::hosted::target::HostedRef;
@@ -33,6 +33,8 @@ pub struct ConfigFindings {
     /// Whether the hosted API answers.
     pub with_api: bool,
     pub single_replica: bool,
+    #[serde(default, skip_serializing_if = "DownMachines::is_empty")]
+    pub down: DownMachines,
 }
 
 impl Activity for CheckHostedConfig {
@@ -51,8 +53,7 @@ impl Activity for CheckHostedConfig {
         let mut chosen = self.pools.among(state)?;
         let machines = Box::pin(MachineFacts::read(cx.world(), state)).await?;
         let api = self.cluster.management(cx.world()).await?;
-        let image = &state.hosted.spec.release.image;
-        let scope = ConfigScope::read(&api, state, &machines, &self.changes, &chosen, image);
+        let scope = ConfigScope::read(&api, state, &machines, &self.changes, &chosen, None);
         let scope = Box::pin(scope).await?;
         let work = scope.work.clone();
         chosen.retain(|pool| work.pool(pool.name()).is_some());
@@ -104,6 +105,7 @@ impl Activity for CheckHostedConfig {
             findings: work.add_facts(findings),
             work,
             pools,
+            down: DownMachines::of(&chosen, &machines.machines, &state.guest),
             with_api: state.guest.objects().is_some(),
             single_replica: state.hosted.is_single_replica(),
         })

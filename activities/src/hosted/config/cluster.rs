@@ -117,7 +117,8 @@ impl AwaitHostedConfig {
             (_, None) => Some("waits for its control-plane operator to see the change"),
             (Some(_), Some(_)) => None,
         };
-        let mut reasons = state.plane_troubles();
+        // The change may be what repairs the nodes.
+        let mut reasons = state.own_troubles();
         reasons.extend(late.map(|what| about_hosted(cluster, what)));
         Ok(Verdict::from_reasons(reasons, || {
             format!("{cluster} has the new {}", spec.fields().join(", "))

@@ -4,6 +4,7 @@
 mod changes;
 mod check;
 mod cluster;
+mod manifests;
 mod maps;
 mod pool;
 mod secrets;

@@ -21,7 +21,7 @@ const FIELDS: [&str; 7] = [
     "configuration.proxy",
 ];
 
-/// An example of each of the [`FIELDS`]. `null` stands for anything.
+/// An example of each of the [`FIELDS`]. The server decides which of them its release has.
 fn shape() -> Value {
     let reference = json!({"name": ""});
     json!({
@@ -30,7 +30,13 @@ fn shape() -> Value {
         "pullSecret": reference,
         "sshKey": reference,
         "configuration": {
-            "apiServer": {"tlsSecurityProfile": null},
+            "apiServer": {"tlsSecurityProfile": {
+                "type": "",
+                "old": {},
+                "intermediate": {},
+                "modern": {},
+                "custom": {"ciphers": [""], "groups": [""], "minTLSVersion": ""},
+            }},
             "image": {
                 "additionalTrustedCA": reference,
                 "allowedRegistriesForImport": [{"domainName": "", "insecure": false}],
@@ -101,6 +107,10 @@ impl SpecPatch {
         has(spec, &self.to_value())
     }
 
+    pub(super) fn applied_to(&self, spec: &Value) -> Value {
+        merged(spec, &self.to_value())
+    }
+
     pub(super) async fn is_in_effect(
         &self,
         cluster: &HostedRef,
@@ -122,14 +132,12 @@ fn at<'a>(spec: &'a Value, field: &str) -> Option<&'a Value> {
     field.split('.').try_fold(spec, |value, key| value.get(key))
 }
 
-/// The API server would drop an unknown field without a word.
+/// Finds a wrong field without a server, and without the right to write.
 fn fits(value: &Value, shape: &Value, path: &str) -> Result<(), String> {
     let is_field = FIELDS.iter().any(|field| path.contains(field));
     match (value, shape) {
         (Value::Null, _) if is_field => Ok(()),
-        (_, Value::Null)
-        | (Value::String(_), Value::String(_))
-        | (Value::Bool(_), Value::Bool(_)) => Ok(()),
+        (Value::String(_), Value::String(_)) | (Value::Bool(_), Value::Bool(_)) => Ok(()),
         (Value::Array(items), Value::Array(_)) => {
             (items.iter()).try_for_each(|item| fits(item, &shape[0], path))
         }
@@ -162,6 +170,18 @@ fn pruned(value: &Value) -> Value {
         Value::Bool(true) | Value::Number(_) => value.clone(),
         Value::Array(_) | Value::String(_) | Value::Bool(false) | Value::Null => Value::Null,
     }
+}
+
+/// The result of a merge patch, where a removed field is `null`.
+fn merged(value: &Value, patch: &Value) -> Value {
+    let Some(changes) = patch.as_object() else {
+        return patch.clone();
+    };
+    let mut fields = value.as_object().cloned().unwrap_or_default();
+    for (key, change) in changes {
+        fields.insert(key.clone(), merged(&value[key], change));
+    }
+    Value::Object(fields)
 }
 
 /// Whether a merge patch would change nothing.

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
+use super::manifests::{MapData, have_same_values, manifests, objections};
 use super::spec::fingerprint;
 use super::*;
 
@@ -72,6 +73,10 @@ fn bad_input_is_refused_with_its_cause() {
         (wrapped("tuning", KUBELET), "wrong key; use config"),
         (wrapped("ca-bundle.crt", "x"), "must have one key"),
         (hosted("{configuration: {}}"), "changes nothing"),
+        (
+            hosted("{configuration: {apiServer: {tlsSecurityProfile: {custom: {cipher: [a]}}}}}"),
+            "keep only ciphers",
+        ),
         (hosted("{configuration: null}"), "wrong form"),
         (hosted("{release: {image: x}}"), "spec.release is not part"),
         (
@@ -159,4 +164,61 @@ fn empty_values_and_a_password_are_no_difference() {
     assert_ne!(of(json!({"noProxy": "a"})), of(json!({"noProxy": "b"})));
     let url = |password| json!({"httpProxy": format!("http://ana:{password}@proxy")});
     assert_eq!(of(url("one")), of(url("two")));
+}
+
+fn data(yaml: &str) -> MapData {
+    read(yaml).unwrap().maps.remove(0).data
+}
+
+#[test]
+fn layout_and_comments_are_no_difference_but_an_octal_number_is() {
+    let file = with_file("/etc/a", "data:,a");
+    for (other, is_same) in [
+        (format!("{file}\n"), true),
+        (format!("# no 1\n{file}"), true),
+        (file.replace("0644", "0644 # on 01 "), true),
+        (file.replace("spec:", "spec:  "), true),
+        (file.replace("0644", "644"), false),
+        (file.replace("0644", "'0644'"), false),
+        (file.replace(",a", ",b"), false),
+    ] {
+        assert_eq!(
+            have_same_values(&data(&file), &data(&other)),
+            is_same,
+            "{other}"
+        );
+    }
+}
+
+/// upstream: pool-manifests-unchecked, first-boot-only
+#[test]
+fn what_a_pool_would_refuse_ignore_or_break_on_is_found() {
+    let kept = [("old".to_owned(), data(KUBELET))].into();
+    let file = with_file("/etc/a", "data:,a");
+    let link = file.replace("files:", "links:");
+    for (yaml, is_in_place, expected) in [
+        (file.clone(), true, ""),
+        (link.clone(), false, ""),
+        (link, true, "storage.links"),
+        (
+            file.replace(" config:", " conf:"),
+            false,
+            "would ignore spec.conf of",
+        ),
+        (KUBELET.to_owned(), false, "KubeletConfig pods twice"),
+        (
+            KUBELET.replace("pods}", "more}"),
+            false,
+            "merge them, and add --remove-config old",
+        ),
+        (
+            KUBELET.replace("KubeletConfig", "PerformanceProfile"),
+            false,
+            "takes one",
+        ),
+    ] {
+        let found = objections(&manifests(&data(&yaml)), &kept, is_in_place).concat();
+        assert!(found.contains(expected), "{found}");
+        assert_eq!(found.is_empty(), expected.is_empty(), "{found}");
+    }
 }

@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
 use windlass_cluster::views::hosted::{LocalReference, NodePool};
-use windlass_cluster::views::{ConfigMap, TlsSecret, View as _};
+use windlass_cluster::views::{Conditions as _, ConfigMap, TlsSecret, View as _};
 use windlass_engine::ActivityError;
 
-use super::changes::{
-    CONFIG, ConfigChanges, NodeConfigMap, TUNING, is_profile, is_version_of, manifest_names, stem,
-};
+use super::changes::{CONFIG, ConfigChanges, NodeConfigMap, PROFILE, TUNING, is_version_of, stem};
+use super::manifests::{MapData, have_same_values, manifests, objections, reroll_map};
 use super::maps::name_taken;
 use super::spec::{SpecPatch, fingerprint, read_spec};
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::pools::hold::rolls_unless_paused;
+use crate::hosted::pools::in_place::REROLL;
 use crate::hosted::pools::observation::{
     NodePoolObservation, PAUSED_AT, is_held, is_held_for_config, rolled_out,
 };
@@ -56,6 +56,10 @@ impl ConfigLists {
         self.config.iter().chain(&self.tuning)
     }
 
+    fn has(&self, name: &str) -> bool {
+        self.all().any(|it| it == name)
+    }
+
     pub(super) fn remove(&mut self, name: &str) {
         self.config.retain(|it| !is_version_of(it, name));
         self.tuning.retain(|it| !is_version_of(it, name));
@@ -64,7 +68,7 @@ impl ConfigLists {
     /// It takes the place of its other versions.
     pub(super) fn add(&mut self, map: &NodeConfigMap, is_tuning: bool) {
         let stored = map.stored_name();
-        if !self.all().any(|it| *it == stored) {
+        if !self.has(&stored) {
             self.remove(stem(&map.name));
             let list = if is_tuning {
                 &mut self.tuning
@@ -183,6 +187,12 @@ pub struct ConfigWork {
     pub holds: Vec<HeldPool>,
     /// Nothing is left to do, and the changes are right for this hosted cluster.
     pub is_done: bool,
+    /// The empty MachineConfigs of the InPlace pools that are half rolled out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rerolls: Vec<NodeConfigMap>,
+    /// The held pools whose nodes have what the HostedCluster goes back to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchanged: Vec<String>,
 }
 
 impl ConfigWork {
@@ -201,6 +211,10 @@ impl ConfigWork {
         for pool in &self.pools {
             findings = findings.fact("changes", format!("{} {}", pool.name, pool.describe()));
         }
+        for pool in &self.unchanged {
+            let text = format!("{pool} is only unpaused: its nodes have these values");
+            findings = findings.fact("changes", text);
+        }
         findings
     }
 }
@@ -214,17 +228,17 @@ pub(crate) struct ConfigScope {
 }
 
 /// A ConfigMap of the changes, with its data.
-type Source<'a> = (&'a NodeConfigMap, BTreeMap<String, String>);
+type Source<'a> = (&'a NodeConfigMap, MapData);
 
 impl ConfigScope {
-    /// `image` is the release that the control plane has when the changes are made.
+    /// In an update, `updated_to` is the release image of the control plane when the changes are made.
     pub(crate) async fn read(
         management: &Cluster,
         state: &HostedObservation,
         machines: &MachineFacts,
         changes: &ConfigChanges,
         chosen: &[&NodePool],
-        image: &str,
+        updated_to: Option<&str>,
     ) -> Result<Self, ActivityError> {
         let cluster = &state.cluster;
         let spec = read_spec(cluster, management).await?;
@@ -251,25 +265,21 @@ impl ConfigScope {
             let line = "the capability NodeTuning is disabled, so no profile would be applied";
             scope.found.block([line.to_owned()]);
         }
-        let is_managed = |pool: &&NodePool| pool.spec.platform.kind != "None";
-        for pool in chosen.iter().copied().filter(is_managed) {
-            let mut config = scope.pool_config(pool, changes, &sources);
-            scope
-                .check_twins(cluster, management, &config, &sources)
-                .await?;
+        let image = updated_to.unwrap_or(&state.hosted.spec.release.image);
+        let afterwards = format!("{image}#{}", fingerprint(&changes.spec.applied_to(&spec)));
+        for pool in chosen.iter().filter(|it| it.spec.platform.kind != "None") {
             let seen = NodePoolObservation::read(cluster, management, pool.name()).await?;
-            let is_new = config.from != config.to || scope.is_affected(pool);
-            let is_rolling = seen.is_rolling() && !is_held(pool);
-            config.rolled_out.take_if(|_| is_rolling);
-            // This is also the way back from a change that breaks the nodes.
-            if is_new && is_rolling {
-                let name = pool.name();
-                let line = format!("node pool {name} is still rolling: some nodes roll again");
-                scope.found.warn([line]);
-            }
+            let mut config = scope
+                .pool_config(management, &seen, changes, &sources)
+                .await?;
+            scope.take_over_rollout(state, &seen, &mut config);
+            scope.check_lengths(&config);
             let mut checks = machines.machine_checks.iter();
             let is_left = checks.any(|it| it.name() == pool.name() && is_paused_by_a_run(it));
-            if is_new || is_rolling || is_left && !is_held(pool) {
+            let has_work = config.from != config.to || config.is_rolling();
+            if updated_to.is_none() && !has_work && !is_left && scope.returns(&seen, &afterwards) {
+                scope.work.unchanged.push(config.name);
+            } else if has_work || scope.is_affected(pool) || is_left && !is_held(pool) {
                 scope.work.pools.push(config);
             }
         }
@@ -281,11 +291,17 @@ impl ConfigScope {
                 scope.work.holds.push(hold);
             }
         }
-        if scope.work.pools.iter().all(|pool| pool.from == pool.to) {
-            scope.work.missing.clear();
+        let work = &mut scope.work;
+        for map in &changes.maps {
+            let stored = map.stored_name();
+            if !work.pools.iter().any(|pool| pool.to.has(&stored)) {
+                work.missing.retain(|name| *name != map.name);
+            }
         }
-        scope.work.is_done =
-            scope.work.spec.is_empty() && scope.work.pools.is_empty() && !scope.found.blocks();
+        work.is_done = work.spec.is_empty()
+            && work.pools.is_empty()
+            && work.unchanged.is_empty()
+            && !scope.found.blocks();
         scope.warn(state, changes);
         Ok(scope)
     }
@@ -294,6 +310,53 @@ impl ConfigScope {
     fn is_affected(&self, pool: &NodePool) -> bool {
         is_held_for_config(pool)
             || !self.work.spec.is_empty() && (is_held(pool) || rolls_unless_paused(pool))
+    }
+
+    /// Whether the HostedCluster goes back to what it had when the pool was held.
+    fn returns(&self, seen: &NodePoolObservation, afterwards: &str) -> bool {
+        let pool = &seen.pool;
+        // A paused pool reports no changed machine settings. `Ready` keeps the generation from before
+        // the pause, which shows whether anything else was written since.
+        let has_other_change = pool.current("Ready", pool.generation() - 1).is_none()
+            || pool.holds("UpdatingVersion").is_some()
+            || self.work.spec.is_empty() && pool.holds("UpdatingConfig").is_some();
+        is_held(pool)
+            && pool.annotation(PAUSED_AT) == Some(afterwards)
+            && !seen.is_rolling()
+            && !has_other_change
+    }
+
+    /// A pool may be half rolled out. This is also the way back from a change that breaks the nodes.
+    fn take_over_rollout(
+        &mut self,
+        state: &HostedObservation,
+        seen: &NodePoolObservation,
+        config: &mut PoolConfig,
+    ) {
+        let pool = &seen.pool;
+        let name = pool.name();
+        let has_strays = seen.strays(&state.guest).is_some();
+        let turns = seen.is_rolling() && (config.from != config.to || self.is_affected(pool));
+        if has_strays || seen.is_rolling() && !is_held(pool) {
+            config.rolled_out = None;
+        }
+        if turns {
+            let line = format!("node pool {name} is still rolling: some nodes roll again");
+            self.found.warn([line]);
+        }
+        // The upgrader does nothing for the hash that it last completed, whatever the nodes have.
+        if seen.is_in_place() && (turns || has_strays) {
+            let map = reroll_map(rolled_out(pool));
+            config.to.add(&map, false);
+            self.found.warn([format!(
+                "node pool {name} also gets the empty MachineConfig {REROLL}, or HyperShift would \
+                 take no node back; if a PDB holds one of its drains, accept hosted-drains, and \
+                 relax the PDB only some minutes after the run has unpaused the pool"
+            )]);
+            if !self.work.rerolls.contains(&map) {
+                self.work.rerolls.push(map);
+            }
+        }
     }
 
     async fn sources<'a>(
@@ -331,35 +394,20 @@ impl ConfigScope {
         Ok(sources)
     }
 
-    /// The operator joins a pool's manifests unchecked, and the old one of a name may win.
-    async fn check_twins(
+    /// The data of a pool's ConfigMaps, by name.
+    async fn read_maps(
         &mut self,
-        cluster: &HostedRef,
         management: &Cluster,
-        config: &PoolConfig,
-        sources: &[Source<'_>],
-    ) -> Result<(), ActivityError> {
-        let is_old = |name: &String| config.from.all().any(|it| it == name);
-        let new = sources
-            .iter()
-            .filter(|(map, _)| !is_old(&map.stored_name()));
-        let new: Vec<String> = new.flat_map(|(_, data)| manifest_names(data)).collect();
-        // Without the right to read ConfigMaps, the changes are blocked already.
-        if new.is_empty() || self.found.blocks() {
-            return Ok(());
+        namespace: &str,
+        lists: &ConfigLists,
+    ) -> Result<BTreeMap<String, MapData>, ActivityError> {
+        let mut all = BTreeMap::new();
+        for name in lists.all() {
+            let map = optional(management.get::<ConfigMap>(Some(namespace), name).await)?;
+            self.found.unread(&format!("ConfigMap {name}"), &map);
+            all.extend(map.seen().map(|it| (name.clone(), it.data.clone())));
         }
-        for name in config.to.all().filter(|name| is_old(name)) {
-            let kept = management.get::<ConfigMap>(Some(&cluster.name.namespace), name);
-            let old = kept.await?.map(|it| manifest_names(&it.data));
-            let twins = old.into_iter().flatten().filter(|it| new.contains(it));
-            self.found.block(twins.map(|twin| {
-                format!(
-                    "node pool {} would have {twin} twice; add --remove-config {name}",
-                    config.name
-                )
-            }));
-        }
-        Ok(())
+        Ok(all)
     }
 
     /// The operator stops at a reference to something that does not exist.
@@ -402,32 +450,49 @@ impl ConfigScope {
         }
     }
 
-    fn pool_config(
-        &mut self,
-        pool: &NodePool,
-        changes: &ConfigChanges,
-        sources: &[Source<'_>],
-    ) -> PoolConfig {
-        let name = pool.name().to_owned();
-        let from = ConfigLists::of(pool);
-        let mut to = from.clone();
-        for removed in &changes.removed {
-            to.remove(removed);
-        }
-        for (map, data) in sources {
-            to.add(map, data.contains_key(TUNING));
-        }
+    fn check_lengths(&mut self, config: &PoolConfig) {
+        let PoolConfig { name, to, .. } = config;
         if to.config.len().max(to.tuning.len()) > MAX_REFERENCES {
             self.found.block([format!(
                 "node pool {name} would name over {MAX_REFERENCES} ConfigMaps in one list; put \
                  several manifests into one"
             )]);
         }
+    }
+
+    async fn pool_config(
+        &mut self,
+        management: &Cluster,
+        seen: &NodePoolObservation,
+        changes: &ConfigChanges,
+        sources: &[Source<'_>],
+    ) -> Result<PoolConfig, ActivityError> {
+        let pool = &seen.pool;
+        let name = pool.name().to_owned();
+        let from = ConfigLists::of(pool);
+        let mut to = from.clone();
+        for removed in &changes.removed {
+            to.remove(removed);
+        }
+        let mut kept = BTreeMap::new();
+        if !sources.is_empty() {
+            kept = self
+                .read_maps(management, pool.namespace_name(), &to)
+                .await?;
+        }
+        let mut new = Vec::new();
+        for (map, data) in sources {
+            if !to.has(&map.stored_name()) && !has_equal_version(&kept, map) {
+                to.add(map, data.contains_key(TUNING));
+                new.extend(manifests(data));
+            }
+        }
+        kept.retain(|name, _| to.has(name));
+        let refused = objections(&new, &kept, seen.is_in_place()).into_iter();
+        self.found
+            .block(refused.map(|why| format!("node pool {name} {why}")));
         // An older operator keeps its copy of a profile for as long as the pool has any.
-        let gets_profile = sources.iter().any(|(map, data)| {
-            data.get(TUNING).is_some_and(|it| is_profile(it))
-                && !from.tuning.contains(&map.stored_name())
-        });
+        let gets_profile = new.iter().any(|it| it["kind"] == PROFILE);
         let lost = from.tuning.iter().filter(|it| !to.tuning.contains(it));
         self.found.block(lost.filter(|_| gets_profile).map(|old| {
             format!(
@@ -435,7 +500,7 @@ impl ConfigScope {
                  then keeps both; run --remove-config {old} first"
             )
         }));
-        PoolConfig {
+        Ok(PoolConfig {
             name,
             from,
             to,
@@ -444,7 +509,7 @@ impl ConfigScope {
             keeps_release: true,
             has_backlog: is_held_for_config(pool)
                 && (pool.annotation(PAUSED_AT)).is_some_and(|it| !it.ends_with(&self.fingerprint)),
-        }
+        })
     }
 
     fn warn(&mut self, state: &HostedObservation, changes: &ConfigChanges) {
@@ -453,7 +518,10 @@ impl ConfigScope {
             let mut references = work.pools.iter().flat_map(|pool| pool.from.all());
             references.any(|reference| is_version_of(reference, name))
         };
-        let unused = changes.removed.iter().filter(|name| !is_used(name));
+        let unused = changes
+            .removed
+            .iter()
+            .filter(|name| *name != REROLL && !is_used(name));
         found.warn(unused.map(|name| format!("no chosen node pool has {name}")));
         for pool in &state.pools {
             let name = pool.name();
@@ -462,6 +530,7 @@ impl ConfigScope {
                 _ if pool.spec.platform.kind == "None" => {
                     "is left alone: on the platform None its nodes are configured by hand"
                 }
+                _ if work.unchanged.iter().any(|it| it == name) => continue,
                 (Some(_), Some(_)) if is_early => "is paused until its gate, and does not scale",
                 (Some(_), None) => "is still paused after this run, and does not scale",
                 (None, _) if !work.spec.is_empty() && NodePoolSummary::of(pool).nodes > 0 => {
@@ -490,4 +559,12 @@ impl ConfigScope {
         };
         HostedCheck::CHANGES.judge(found, remedy)
     }
+}
+
+/// A stored name follows the text, so another layout of the same values has another name.
+fn has_equal_version(kept: &BTreeMap<String, MapData>, map: &NodeConfigMap) -> bool {
+    let mut versions = kept
+        .iter()
+        .filter(|(name, _)| **name != map.name && stem(name) == map.name);
+    !map.data.is_empty() && versions.any(|(_, data)| have_same_values(data, &map.data))
 }

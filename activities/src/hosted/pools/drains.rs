@@ -74,7 +74,11 @@ pub(crate) async fn explain_drain(
             .about_node(node, format!("does not drain: {drain}"))
             .since(since)
             .graded(Concern::BlockedDrain(name))
-            .remedy(held.remedy.clone());
+            .remedy(format!(
+                "in the hosted cluster ({}): {}",
+                guest.oc(),
+                held.remedy
+            ));
     }
     let stuck = pods
         .iter()

@@ -1,8 +1,8 @@
 //! The machines of a pool, and their deletion where the pool does not replace them by itself.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::View;
 use windlass_cluster::views::hosted::CapiMachine;
+use windlass_cluster::views::{Conditions as _, View};
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
@@ -31,6 +31,8 @@ pub struct PoolMachine {
     /// The version that it was created with.
     pub version: String,
     pub node: Option<NodeName>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unhealthy: bool,
 }
 
 impl Activity for ListPoolMachines {
@@ -52,6 +54,7 @@ impl Activity for ListPoolMachines {
             uid: machine.uid_text().to_owned(),
             version: machine.spec.version.clone(),
             node: machine.node().map(NodeName::new),
+            is_unhealthy: machine.holds("NodeHealthy").is_none(),
         };
         Ok(machines.iter().map(described).collect())
     }

@@ -2,17 +2,22 @@
 
 pub(crate) mod causes;
 mod choice;
+mod down;
 pub(crate) mod drains;
 pub(crate) mod hold;
+pub(crate) mod in_place;
 pub(crate) mod machines;
 pub(crate) mod observation;
 mod summary;
 mod wait;
 
 pub use choice::PoolChoice;
+pub use down::DownMachines;
+pub(crate) use down::is_down;
 pub use drains::CheckPoolDrains;
 pub use hold::{AwaitPoolsPaused, HeldPool, HoldNodePool, UnpauseUnchangedPool};
 pub use machines::{DeletePoolMachine, ListPoolMachines, PoolMachine, ReadPoolTarget};
 pub use observation::HELD_UNTIL;
 pub use summary::{NodePoolSummary, RolloutStyle};
+pub(crate) use wait::PoolWaitMemory;
 pub use wait::{AwaitNodePool, NodePoolGoal};

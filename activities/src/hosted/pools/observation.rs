@@ -21,11 +21,15 @@ pub(crate) const LIST_MACHINES: Permission = within(CONTROL_PLANE, "list", CAPI,
 /// Agents live in a namespace of their own.
 pub(crate) const LIST_AGENTS: Permission = on("list", "agent-install.openshift.io", "agents");
 
+pub(crate) const GET_MACHINE_DEPLOYMENT: Permission =
+    within(CONTROL_PLANE, "get", CAPI, "machinedeployments");
+pub(crate) const GET_MACHINE_SET: Permission = within(CONTROL_PLANE, "get", CAPI, "machinesets");
+
 pub(crate) const READ_POOL: &[Permission] = &[
     GET_POOL,
     LIST_MACHINES,
-    within(CONTROL_PLANE, "get", CAPI, "machinedeployments"),
-    within(CONTROL_PLANE, "get", CAPI, "machinesets"),
+    GET_MACHINE_DEPLOYMENT,
+    GET_MACHINE_SET,
 ];
 
 /// The `pausedUntil` of a hold. Unlike an annotation, it can't outlive the pause. Go's durations end
@@ -225,7 +229,10 @@ pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
     let is_validation = |kind: &str| {
         kind.starts_with("Valid")
             && !matches!(kind, "ValidGeneratedPayload" | "ValidPlatformConfig")
-            || matches!(kind, "UpdateManagementEnabled" | "ReconciliationActive")
+            || matches!(
+                kind,
+                "UpdateManagementEnabled" | "ReconciliationActive" | "IgnitionEndpointAvailable"
+            )
     };
     pool.conditions().iter().find(|condition| {
         is_validation(&condition.kind)
@@ -268,6 +275,34 @@ impl NodePoolObservation {
         name: &str,
     ) -> Result<Self, ActivityError> {
         let pool = read_pool(cluster, management, name).await?;
+        let mut seen = Self::without_machines(cluster, management, pool).await?;
+        seen.machines = read_machines(cluster, management, Some(name)).await?;
+        Ok(seen)
+    }
+
+    /// For pools and machines that were read already.
+    pub(crate) async fn of_all(
+        cluster: &HostedRef,
+        management: &Cluster,
+        pools: &[NodePool],
+        machines: &[CapiMachine],
+    ) -> Result<Vec<Self>, CallError> {
+        let mut all = Vec::new();
+        for pool in pools {
+            let mut seen = Self::without_machines(cluster, management, pool.clone()).await?;
+            let own = machines.iter().filter(|it| it.pool() == Some(pool.name()));
+            seen.machines = own.cloned().collect();
+            all.push(seen);
+        }
+        Ok(all)
+    }
+
+    async fn without_machines(
+        cluster: &HostedRef,
+        management: &Cluster,
+        pool: NodePool,
+    ) -> Result<Self, CallError> {
+        let name = pool.name();
         let namespace = cluster.name.control_plane_namespace();
         let mut is_observed = true;
         let group = if pool.spec.management.upgrade_type == "InPlace" {
@@ -299,7 +334,7 @@ impl NodePoolObservation {
             refusal: conditions
                 .find(|one| one.status == Status::False && one.reason.ends_with("Failed")),
             cluster: cluster.clone(),
-            machines: read_machines(cluster, management, Some(name)).await?,
+            machines: Vec::new(),
             pool,
             group,
             is_observed,
@@ -313,10 +348,37 @@ impl NodePoolObservation {
         Some(&template.bootstrap.data_secret_name)
     }
 
-    /// Whether some of its nodes lack that.
+    pub(crate) fn is_in_place(&self) -> bool {
+        self.pool.spec.management.upgrade_type == "InPlace"
+    }
+
+    /// Whether a machine was made for another target.
+    pub(crate) fn is_outdated(&self, machine: &CapiMachine) -> bool {
+        self.target()
+            .is_some_and(|it| it != machine.spec.bootstrap.data_secret_name)
+    }
+
+    /// Whether the target is another one than this hash.
+    pub(crate) fn differs_from(&self, hash: &str) -> bool {
+        self.target()
+            .is_some_and(|it| !it.ends_with(&format!("-{hash}")))
+    }
+
+    /// Whether its nodes are on their way to the target. On the way back from half a rollout, only
+    /// the machines show that.
     pub(crate) fn is_rolling(&self) -> bool {
-        let current = format!("-{}", rolled_out(&self.pool));
-        self.target().is_some_and(|it| !it.ends_with(&current))
+        self.differs_from(rolled_out(&self.pool))
+            || !self.is_in_place() && self.machines.iter().any(|it| self.is_outdated(it))
+    }
+
+    /// Like [`pool_changes`], with the rollouts that no condition reports.
+    pub(crate) fn changes(&self) -> Vec<Reason> {
+        let mut reasons = pool_changes(&self.cluster, &self.pool);
+        if reasons.is_empty() && self.is_rolling() {
+            let what = "is rolling out a changed configuration, such as a proxy or image settings";
+            reasons.push(about_pool(&self.cluster, self.pool.name(), what));
+        }
+        reasons
     }
 
     /// Whether its machines were told to move to a version. From then on nodes are drained.

@@ -11,6 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::causes::MachineCauses;
 use super::drains::{explain_drain, pods_on};
+use super::in_place::{degraded_remedy, finish_command};
 use super::observation::{
     LIST_AGENTS, NodePoolObservation, READ_POOL, about_pool, failed_validation, in_place_failure,
     paused_pool, rolled_out,
@@ -19,7 +20,7 @@ use super::summary::NodePoolSummary;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict, pod_trouble};
 use crate::hosted::config::{PoolConfig, TUNING_TIME};
-use crate::hosted::guest::{CONNECT, GuestObjects, GuestState, hosted_oc};
+use crate::hosted::guest::{CONNECT, GuestObjects, GuestState};
 use crate::hosted::limits;
 use crate::hosted::state::{condition_text, paused_reason};
 use crate::hosted::target::HostedRef;
@@ -31,6 +32,8 @@ use crate::update::release::Release;
 
 /// After a repair, the pool reports the old failure until the upgrader has looked again.
 const STALE_FAILURE: Duration = Duration::from_secs(2 * 60);
+
+const PROFILE_DEGRADED: &str = "performance.operator.openshift.io/Degraded";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNodePool {
@@ -54,6 +57,16 @@ pub enum NodePoolGoal {
     },
     /// The nodes have all that the unpaused pool names. That may have taken no rollout.
     Configured(Box<PoolConfig>),
+    /// Only that Cluster API has seen the target, so that a deleted machine's successor gets it.
+    TakenUp,
+}
+
+/// What a wait keeps from one observation to the next.
+#[derive(Default)]
+pub(crate) struct PoolWaitMemory {
+    /// What the pool was first seen to roll out.
+    first_target: OnceLock<String>,
+    overshoot: OnceLock<String>,
 }
 
 /// What the reasons are derived from.
@@ -65,18 +78,21 @@ struct PoolWaitFacts {
 }
 
 impl AwaitNodePool {
-    /// `first_target` keeps what the pool was first seen to roll out.
     pub(crate) async fn observe(
         &self,
         world: &Cluster,
         waited: Duration,
-        first_target: &OnceLock<String>,
+        memory: &PoolWaitMemory,
     ) -> Result<Verdict, ActivityError> {
         let management = self.cluster.management(world).await?;
         let hosted = self.cluster.read(&management).await?;
         let seen = NodePoolObservation::read(&self.cluster, &management, &self.pool).await?;
         if let Some(failure) = self.failure(&seen, waited) {
             return Ok(failure);
+        }
+        if self.goal == NodePoolGoal::TakenUp && seen.is_observed && seen.is_paused == Some(false) {
+            let evidence = format!("Cluster API has the target of node pool {}", self.pool);
+            return Ok(Verdict::Met { evidence });
         }
         if let NodePoolGoal::Configured(config) = &self.goal
             && let Some(message) = config
@@ -101,7 +117,13 @@ impl AwaitNodePool {
             guest,
             seen,
         };
-        let mut reasons = self.goal_reasons(&facts.seen, first_target);
+        let mut reasons = self.goal_reasons(&facts.seen, &memory.first_target);
+        reasons.extend(self.unapplied(&facts));
+        reasons.extend(facts.seen.degraded(&facts.guest));
+        if let Some(what) = facts.seen.overshoot(&facts.guest) {
+            memory.overshoot.get_or_init(|| what.clone());
+            reasons.push(about_pool(&self.cluster, &self.pool, what).graded(Concern::Odd));
+        }
         for machine in &facts.seen.machines {
             reasons.extend(facts.machine_reason(machine).await);
         }
@@ -111,28 +133,56 @@ impl AwaitNodePool {
             reasons.extend(paused_pool(&self.cluster, &facts.seen.pool, facts.now));
         }
         Ok(Verdict::from_reasons(reasons, || {
-            let nodes = count(facts.seen.machines.len(), "node");
-            match &self.goal {
-                NodePoolGoal::Updated(release) => {
-                    format!(
-                        "node pool {}: {nodes} ready at {}",
-                        self.pool, release.version
-                    )
-                }
-                NodePoolGoal::Configured(config) => {
-                    let how = if config.rolled_out.as_deref() == Some(rolled_out(&facts.seen.pool))
-                    {
-                        "; none had to roll"
-                    } else {
-                        " with the new configuration"
-                    };
-                    format!("node pool {}: {nodes} ready{how}", self.pool)
-                }
-                NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } => {
-                    format!("node pool {}: {nodes} ready", self.pool)
-                }
-            }
+            self.evidence(&facts.seen, memory)
         }))
+    }
+
+    fn evidence(&self, seen: &NodePoolObservation, memory: &PoolWaitMemory) -> String {
+        let how = match &self.goal {
+            NodePoolGoal::Updated(release) => format!(" at {}", release.version),
+            NodePoolGoal::Configured(config)
+                if config.rolled_out.as_deref() == Some(rolled_out(&seen.pool)) =>
+            {
+                "; none had to roll".to_owned()
+            }
+            NodePoolGoal::Configured(_) => " with the new configuration".to_owned(),
+            NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } | NodePoolGoal::TakenUp => {
+                String::new()
+            }
+        };
+        let nodes = count(seen.machines.len(), "node");
+        let mut parts = vec![format!("node pool {}: {nodes} ready{how}", self.pool)];
+        parts.extend(memory.overshoot.get().map(|what| format!("it {what}")));
+        if !self.with_api {
+            parts.push("the nodes themselves were not checked".to_owned());
+        }
+        parts.join("; ")
+    }
+
+    /// What the nodes lack although the pool counts as rolled out.
+    fn unapplied(&self, facts: &PoolWaitFacts) -> Option<Reason> {
+        let broken =
+            |what: String| about_pool(&self.cluster, &self.pool, what).graded(Concern::Broken);
+        let is_tuned = match &self.goal {
+            NodePoolGoal::Configured(config) => config.is_tuned(),
+            NodePoolGoal::Updated(_) => false,
+            NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } | NodePoolGoal::TakenUp => {
+                return None;
+            }
+        };
+        if is_tuned && let Some(degraded) = facts.seen.pool.holds(PROFILE_DEGRADED) {
+            let what = format!(
+                "can't apply its PerformanceProfile: {}",
+                degraded.explanation()
+            );
+            return Some(
+                broken(what)
+                    .remedy("cancel this run, and take the profile out with --remove-config"),
+            );
+        }
+        let strays = facts.seen.strays(&facts.guest)?;
+        let command = finish_command(&self.cluster, &self.pool);
+        Some(broken(strays).remedy(format!("cancel this run, then run {command}")))
     }
 
     fn failure(&self, seen: &NodePoolObservation, waited: Duration) -> Option<Verdict> {
@@ -151,10 +201,10 @@ impl AwaitNodePool {
         Some(Verdict::Failed {
             code: "node-degraded",
             message: format!(
-                "node pool {} has stopped: {}; repair the node, see `{} get nodes`",
+                "node pool {} has stopped: {}; {}",
                 self.pool,
                 failed.explanation(),
-                hosted_oc(&self.cluster.name)
+                degraded_remedy(&self.cluster, "NAME")
             ),
         })
     }
@@ -166,7 +216,7 @@ impl AwaitNodePool {
     ) -> Vec<Reason> {
         let about = |what: String| about_pool(&self.cluster, &self.pool, what);
         let version = match &self.goal {
-            NodePoolGoal::Ready => return Vec::new(),
+            NodePoolGoal::Ready | NodePoolGoal::TakenUp => return Vec::new(),
             NodePoolGoal::MachineReplaced { name, uid } => {
                 let is_there = seen.machines.iter().any(|one| one.uid_text() == uid);
                 let there = is_there.then(|| about(format!("still has machine {name}")));
@@ -176,7 +226,7 @@ impl AwaitNodePool {
             NodePoolGoal::Updated(release) => release.version.to_string(),
         };
         let mut reasons = Vec::new();
-        let is_in_place = NodePoolSummary::of(&seen.pool).is_in_place();
+        let is_in_place = seen.is_in_place();
         let is_new = |one: &&CapiMachine| one.spec.version == version;
         let new = seen.machines.iter().filter(is_new).count();
         let old = seen.machines.len() - new;
@@ -221,7 +271,7 @@ fn unconfigured(seen: &NodePoolObservation) -> Option<String> {
     let updating = seen.pool.holds("UpdatingConfig");
     if seen.is_paused == Some(true) {
         Some("has machines that are still paused".to_owned())
-    } else if old > 0 && !NodePoolSummary::of(&seen.pool).is_in_place() {
+    } else if old > 0 && !seen.is_in_place() {
         let new = count(seen.machines.len() - old, "machine");
         Some(format!(
             "has {new} with the new configuration, and {old} to replace"
@@ -287,7 +337,7 @@ impl PoolWaitFacts {
             return Some(causes.leaving(self.guest.objects(), machine).await);
         }
         let Some(name) = machine.node() else {
-            return Some(causes.starting(machine));
+            return Some(self.without_node(machine));
         };
         match self.guest.objects() {
             Some(guest) => self.node_reason(guest, name).await,
@@ -298,16 +348,29 @@ impl PoolWaitFacts {
         }
     }
 
+    fn without_node(&self, machine: &CapiMachine) -> Reason {
+        let reason = self.causes.starting(machine);
+        if reason.remedy.is_some() || !self.seen.is_outdated(machine) {
+            return reason;
+        }
+        reason.remedy(format!(
+            "its user data is outdated, and may be gone; if it does not boot, run {} delete \
+             machines.cluster.x-k8s.io {}",
+            self.seen.cluster.oc(),
+            machine.name()
+        ))
+    }
+
     async fn node_reason(&self, guest: &GuestObjects, name: &str) -> Option<Reason> {
         let Some(node) = guest.node(name) else {
             return Some(guest.about_node(name, "is not registered"));
         };
-        if !NodePoolSummary::of(&self.seen.pool).is_in_place() {
+        if !self.seen.is_in_place() {
             return self.not_ready(guest, node);
         }
+        // It is named with its remedy already.
         if node.config_state() == "Degraded" {
-            let what = format!("is degraded: {}", node.config_reason());
-            return Some(guest.about_node(name, what).graded(Concern::Broken));
+            return None;
         }
         if node.is_draining() {
             return Some(explain_drain(guest, name, node.cordoned_at(), self.now).await);
@@ -361,6 +424,9 @@ impl Activity for AwaitNodePool {
         let pool = &self.pool;
         match &self.goal {
             NodePoolGoal::Ready => format!("wait until the nodes of node pool {pool} are ready"),
+            NodePoolGoal::TakenUp => {
+                format!("wait until Cluster API has the target of node pool {pool}")
+            }
             NodePoolGoal::Updated(release) => {
                 format!("wait until node pool {pool} is at {}", release.version)
             }
@@ -379,12 +445,12 @@ impl Activity for AwaitNodePool {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        let first_target = OnceLock::new();
+        let memory = PoolWaitMemory::default();
         // An older operator passes a profile on only once the pool is unpaused.
         let is_tuned = matches!(&self.goal, NodePoolGoal::Configured(config) if config.is_tuned());
         let samples = if is_tuned { samples_in(TUNING_TIME) } else { 2 };
         poll(&cx, samples, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began), &first_target))
+            Box::pin(self.observe(cx.world(), cx.now().since(began), &memory))
         })
         .await
     }

@@ -16,7 +16,10 @@ use super::certificate::CertificateValidity;
 use crate::drain::ClusterCapacity;
 use crate::hosted::guest::GuestState;
 use crate::hosted::pools::drains::DrainForecast;
-use crate::hosted::pools::observation::{LIST_AGENTS, LIST_MACHINES, read_agents, read_machines};
+use crate::hosted::pools::observation::{
+    GET_MACHINE_DEPLOYMENT, GET_MACHINE_SET, LIST_AGENTS, LIST_MACHINES, NodePoolObservation,
+    read_agents, read_machines,
+};
 use crate::hosted::rbac::{CAPI, CONTROL_PLANE, HOSTED_API};
 use crate::hosted::remediation::{LIST_CHECKS, node_health_checks};
 use crate::hosted::state::{HostedObservation, READ_PLANE};
@@ -157,6 +160,8 @@ async fn cramped(
 /// What concerns the machines and nodes.
 pub(crate) struct MachineFacts {
     pub(crate) machines: Vec<CapiMachine>,
+    /// The roles of `hosted-move` in earlier releases lack these reads.
+    pub(crate) pools: OptionalRead<Vec<NodePoolObservation>>,
     pub(crate) machine_checks: Vec<CapiHealthCheck>,
     pub(crate) agents: OptionalRead<Vec<HostAgent>>,
     pub(crate) node_checks: Vec<NodeHealthCheck>,
@@ -165,8 +170,14 @@ pub(crate) struct MachineFacts {
 }
 
 impl MachineFacts {
-    pub(crate) const PERMISSIONS: &[Permission] =
-        &[HOSTED_API, LIST_MACHINES, LIST_CHECKS, LIST_AGENTS];
+    pub(crate) const PERMISSIONS: &[Permission] = &[
+        HOSTED_API,
+        LIST_MACHINES,
+        LIST_CHECKS,
+        LIST_AGENTS,
+        GET_MACHINE_DEPLOYMENT,
+        GET_MACHINE_SET,
+    ];
 
     pub(crate) async fn read(
         world: &Cluster,
@@ -174,8 +185,12 @@ impl MachineFacts {
     ) -> Result<Self, ActivityError> {
         let cluster = &state.cluster;
         let management = cluster.management(world).await?;
+        let machines = read_machines(cluster, &management, None).await?;
+        let pools =
+            NodePoolObservation::of_all(cluster, &management, &state.pools, &machines).await;
         let mut facts = Self {
-            machines: read_machines(cluster, &management, None).await?,
+            machines,
+            pools: OptionalRead::of(pools)?,
             machine_checks: management
                 .list_if_served(&cluster.in_control_plane(None))
                 .await?,

@@ -9,11 +9,12 @@ use super::cluster::lines;
 use super::facts::MachineFacts;
 use crate::hosted::checks::HostedCheck;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
+use crate::hosted::pools::in_place::finish_command;
 use crate::hosted::pools::observation::{
-    failed_validation, free_agents, is_held, pool_changes, selector_text,
+    NodePoolObservation, failed_validation, free_agents, is_held, pool_changes, selector_text,
 };
 use crate::hosted::pools::{NodePoolSummary, RolloutStyle};
-use crate::hosted::remediation::CAPI_PAUSED;
+use crate::hosted::remediation::{CAPI_PAUSED, is_paused_by_a_run};
 use crate::hosted::state::{HostedObservation, condition_text};
 use crate::parse;
 use crate::preflight::{Check, CheckFindings};
@@ -26,11 +27,17 @@ const SHORT_DRAIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued: &[&str]) -> Check {
     let mut found = CheckFindings::default();
     for pool in &state.pools {
-        let mut changes = lines(pool_changes(&state.cluster, pool));
-        changes.extend(unsteady(pool, &facts.machines));
+        let mut all = facts.pools.all().iter();
+        let mut changes = match all.find(|it| it.pool.name() == pool.name()) {
+            Some(seen) => {
+                found.warn(hidden_faults(state, seen));
+                rollouts(state, seen)
+            }
+            None => lines(pool_changes(&state.cluster, pool)),
+        };
         // An autoscaled pool is often between two sizes.
-        let only_scales =
-            pool.spec.auto_scaling.is_some() && pool_changes(&state.cluster, pool).is_empty();
+        let only_scales = pool.spec.auto_scaling.is_some() && changes.is_empty();
+        changes.extend(unsteady(pool, &facts.machines));
         if is_held(pool) {
             let lasting = |line| format!("{line}; it is paused, and settles only once updated");
             found.warn(changes.into_iter().map(lasting));
@@ -40,17 +47,93 @@ pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued:
             found.block(changes);
         }
     }
-    found.fine(format!("{} at rest", count(state.pools.len(), "node pool")));
-    let remedy = format!(
-        "wait until the pool has settled; see `{} get nodepools`",
-        state.cluster.oc_in(&state.cluster.name.namespace)
+    found.unread(
+        "the pools' MachineDeployments and MachineSets",
+        &facts.pools,
     );
+    let has_in_place = facts
+        .pools
+        .all()
+        .iter()
+        .any(NodePoolObservation::is_in_place);
+    if has_in_place && state.guest.outage().is_some() {
+        found.unknown(
+            "the nodes of InPlace pools are in the hosted API",
+            "make the hosted API reachable",
+        );
+    }
+    found.fine(format!("{} at rest", count(state.pools.len(), "node pool")));
+    let oc = state.cluster.oc_in(&state.cluster.name.namespace);
+    let remedy = if found.blocks() {
+        format!(
+            "wait until the pool has settled (`{oc} get nodepools`); if this run is to repair its \
+             nodes, accept this check and hosted-health"
+        )
+    } else {
+        format!("see `{oc} get nodepools`")
+    };
     HostedCheck::POOLS_STEADY.judge(found, &remedy)
+}
+
+/// What the pool is rolling out, and what keeps a rollout from ending.
+fn rollouts(state: &HostedObservation, seen: &NodePoolObservation) -> Vec<String> {
+    let name = seen.pool.name();
+    let mut found = lines(seen.changes());
+    if seen.is_rolling() && NodePoolSummary::of(&seen.pool).style == RolloutStyle::OnDelete {
+        found.push(format!(
+            "node pool {name} goes on only as its machines are deleted, for example by {}",
+            finish_command(&state.cluster, name)
+        ));
+    }
+    for node in seen.degraded(&state.guest) {
+        let remedy = node.remedy.unwrap_or_default();
+        found.push(format!("{} {}; {remedy}", node.subject, node.what));
+    }
+    found
+}
+
+/// The faults of a pool that may look settled.
+fn hidden_faults(state: &HostedObservation, seen: &NodePoolObservation) -> Vec<String> {
+    let name = seen.pool.name();
+    let mut found = Vec::new();
+    if let Some(strays) = seen.strays(&state.guest) {
+        found.push(format!(
+            "node pool {name} {strays}; its next rollout repairs that, and so does {}",
+            finish_command(&state.cluster, name)
+        ));
+    }
+    let summary = NodePoolSummary::of(&seen.pool);
+    if let RolloutStyle::InPlace { unavailable } = summary.style
+        && (1..unavailable).contains(&summary.nodes)
+    {
+        found.push(format!(
+            "node pool {name} has fewer nodes than its maxUnavailable of {unavailable}, which \
+             crashes HyperShift's upgrader; set spec.management.inPlace.maxUnavailable to 1"
+        ));
+    }
+    if let Some(payload) = seen.pool.condition("ValidGeneratedPayload")
+        && payload.reason == "InvalidConfig"
+    {
+        found.push(format!(
+            "node pool {name} can't roll until its configuration is corrected: {}",
+            payload.explanation()
+        ));
+    }
+    found
 }
 
 fn unsteady(pool: &NodePool, machines: &[CapiMachine]) -> Vec<String> {
     let name = pool.name();
-    let available = pool.status.replicas;
+    let own = || machines.iter().filter(|one| one.pool() == Some(name));
+    // A paused pool does not update its count.
+    let joined = own().filter(|one| one.node().is_some()).count();
+    let available = pool
+        .status
+        .replicas
+        .min(joined.try_into().unwrap_or(i32::MAX));
+    let lost = own()
+        .filter(|one| is_held(pool) && one.node().is_none())
+        .map(|one| format!("node pool {name} has no node on machine {}", one.name()));
     let short = pool
         .spec
         .replicas
@@ -59,11 +142,15 @@ fn unsteady(pool: &NodePool, machines: &[CapiMachine]) -> Vec<String> {
     let invalid = failed_validation(pool)
         .filter(|condition| condition.kind != "ReconciliationActive")
         .map(|condition| format!("node pool {name} has {}", condition_text(condition)));
-    let leaving = machines
-        .iter()
-        .filter(|one| one.pool() == Some(name) && one.metadata.deletion_timestamp.is_some())
+    let leaving = own()
+        .filter(|one| one.metadata.deletion_timestamp.is_some())
         .map(|one| format!("machine {} is being deleted", one.name()));
-    short.into_iter().chain(invalid).chain(leaving).collect()
+    short
+        .into_iter()
+        .chain(lost)
+        .chain(invalid)
+        .chain(leaving)
+        .collect()
 }
 
 /// `obstacles` is `None` without the hosted API.
@@ -96,8 +183,13 @@ pub(crate) fn remediation(facts: &MachineFacts) -> Check {
     found.block(marked.map(|one| format!("machine {} is being remediated", one.name())));
     found.warn(facts.machine_checks.iter().filter_map(|check| {
         let by = check.annotation(CAPI_PAUSED)?;
+        let until = if is_paused_by_a_run(check) {
+            "until a run has rolled its pool or updated the control plane"
+        } else {
+            "and stays so"
+        };
         Some(format!(
-            "machine health check {} is paused by {by:?}, and stays so",
+            "machine health check {} is paused by {by:?}, {until}",
             check.name()
         ))
     }));

@@ -10,9 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::design::{PoolChanges, REPLACES};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::limits;
-use crate::hosted::pools::NodePoolSummary;
 use crate::hosted::pools::drains::{DrainObstacles, NodeFate};
 use crate::hosted::pools::observation::{GET_POOL, read_pool};
+use crate::hosted::pools::{DownMachines, NodePoolSummary};
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::pools::SpareNeed;
 use crate::hosted::readiness::{cluster, management, pools};
@@ -42,6 +42,8 @@ pub struct ReplacementFindings {
     pub manifest: Value,
     /// Whether the hosted API answers.
     pub with_api: bool,
+    #[serde(default, skip_serializing_if = "DownMachines::is_empty")]
+    pub down: DownMachines,
 }
 
 fn impossible(message: String) -> ActivityError {
@@ -211,6 +213,7 @@ impl Activity for CheckPoolReplacement {
         findings.nodes = old_summary.nodes as usize;
         Ok(ReplacementFindings {
             findings,
+            down: DownMachines::of(&[&old], &machines.machines, &state.guest),
             old: old_summary,
             old_uid: old.uid_text().to_owned(),
             new: new_summary,

@@ -1,7 +1,7 @@
 //! Drains cordoned nodes of a hosted cluster. It heeds every PDB, and never forces.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::views::{Conditions as _, Node, Pod, Status, View as _};
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
@@ -70,7 +70,7 @@ impl DrainHostedNodes {
                     evict(&guest.api, pod).await?;
                 }
             }
-            if !movable.is_empty() {
+            if movable.iter().any(|pod| !is_stranded(pod, node)) {
                 reasons.push(explain_drain(guest, name, Some(began), management.time()).await);
             }
         }
@@ -86,6 +86,14 @@ impl DrainHostedNodes {
     fn names(&self) -> String {
         list::and_more(&self.nodes, self.nodes.len())
     }
+}
+
+/// An evicted pod on an unreachable node goes only with its machine.
+pub(super) fn is_stranded(pod: &Pod, node: &Node) -> bool {
+    pod.metadata.deletion_timestamp.is_some()
+        && node
+            .condition("Ready")
+            .is_some_and(|it| it.status == Status::Unknown)
 }
 
 impl Activity for DrainHostedNodes {

@@ -1,6 +1,5 @@
 //! Creates the new pool, and deletes the old one.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +12,7 @@ use windlass_engine::{
 };
 
 use super::design::{PoolChanges, REPLACES};
+use super::drain::is_stranded;
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::Verdict;
 use crate::hosted::guest::{CONNECT, GuestState, connect, hosted_oc};
@@ -21,7 +21,7 @@ use crate::hosted::pools::causes::MachineCauses;
 use crate::hosted::pools::drains::pods_on;
 use crate::hosted::pools::machines::{deletion_of, deletion_outcome};
 use crate::hosted::pools::observation::{GET_POOL, LIST_MACHINES, about_pool, read_machines};
-use crate::hosted::pools::{AwaitNodePool, NodePoolGoal};
+use crate::hosted::pools::{AwaitNodePool, NodePoolGoal, PoolWaitMemory};
 use crate::hosted::rbac::{HOSTED, HYPERSHIFT};
 use crate::hosted::state::paused_reason;
 use crate::hosted::target::HostedRef;
@@ -115,7 +115,11 @@ pub struct DeleteNodePool {
 
 /// Whether nothing that could move is on a node, or can come back to it.
 fn is_drained(node: Option<&Node>, pods: &[Pod]) -> bool {
-    node.is_none_or(|node| node.spec.unschedulable) && !pods.iter().any(Pod::has_controller)
+    let mut movable = pods.iter().filter(|pod| pod.has_controller());
+    match node {
+        Some(node) => node.spec.unschedulable && movable.all(|pod| is_stranded(pod, node)),
+        None => movable.next().is_none(),
+    }
 }
 
 impl DeleteNodePool {
@@ -134,7 +138,8 @@ impl DeleteNodePool {
             with_api: true,
             expected: Spread::ZERO,
         };
-        let verdict = Box::pin(successor.observe(world, Duration::MAX, &OnceLock::new())).await?;
+        let verdict =
+            Box::pin(successor.observe(world, Duration::MAX, &PoolWaitMemory::default())).await?;
         if !verdict.is_met() {
             let message = format!("node pool {} is not ready: {verdict}", self.successor);
             return Err(ActivityError::permanent("successor-not-ready", message));
@@ -296,7 +301,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::hosted::testing::view;
+    use crate::hosted::testing::{ago, condition, view};
 
     #[test]
     fn a_pool_goes_only_if_its_nodes_are_cordoned_and_have_no_pod_that_could_move() {
@@ -305,7 +310,18 @@ mod tests {
             "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "a", "uid": "1", "controller": true,
         });
         let movable: Pod = view(json!({"metadata": {"ownerReferences": [owner]}}));
-        let cases: [(Option<Node>, Vec<Pod>, bool); 6] = [
+        let evicted: Pod =
+            view(json!({"metadata": {"ownerReferences": [owner], "deletionTimestamp": ago(9)}}));
+        let status = json!({"conditions": [condition("Ready", "Unknown", "", 9)]});
+        let silent = || {
+            Some(view(
+                json!({"spec": {"unschedulable": true}, "status": status}),
+            ))
+        };
+        let cases: [(Option<Node>, Vec<Pod>, bool); 9] = [
+            (silent(), vec![evicted.clone()], true),
+            (silent(), vec![movable.clone()], false),
+            (node(true), vec![evicted], false),
             (node(true), vec![], true),
             (node(true), vec![Pod::default()], true),
             (None, vec![], true),

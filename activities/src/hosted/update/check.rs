@@ -15,7 +15,7 @@ use crate::hosted::config::{ConfigChanges, ConfigScope, ConfigWork};
 use crate::hosted::health::not_upgradeable;
 use crate::hosted::limits;
 use crate::hosted::pools::observation::{is_held, is_held_for_config};
-use crate::hosted::pools::{HeldPool, NodePoolSummary, PoolChoice};
+use crate::hosted::pools::{DownMachines, HeldPool, NodePoolSummary, PoolChoice};
 use crate::hosted::readiness::cluster::FORCE_UPGRADE;
 use crate::hosted::readiness::facts::{MachineFacts, PlaneFacts};
 use crate::hosted::readiness::{cluster, management, pools};
@@ -23,7 +23,7 @@ use crate::hosted::state::HostedObservation;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{Check, CheckFindings, PlanFindings};
 use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
-use crate::registry::READ_RULES;
+use crate::registry::{READ_RESTRICTIONS, READ_RULES};
 use crate::update::mirrored::MirrorFindings;
 use crate::update::release::{Minor, Release};
 
@@ -67,6 +67,8 @@ pub struct UpdateFindings {
     /// What is left to do of the changes, if any were given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<ConfigWork>,
+    #[serde(default, skip_serializing_if = "DownMachines::is_empty")]
+    pub down: DownMachines,
 }
 
 impl Activity for CheckHostedUpdate {
@@ -99,8 +101,14 @@ impl Activity for CheckHostedUpdate {
         if !self.changes.is_empty() {
             let last = path.iter().flat_map(|path| &path.hops).last();
             let image = last.map_or(&state.hosted.spec.release.image, |hop| &hop.image);
-            let read =
-                ConfigScope::read(&management, state, &machines, &self.changes, &chosen, image);
+            let read = ConfigScope::read(
+                &management,
+                state,
+                &machines,
+                &self.changes,
+                &chosen,
+                Some(image),
+            );
             config = Some(Box::pin(read).await?);
         }
         let scope = UpdateScope::new(&plane, &machines, path, &chosen, config);
@@ -128,6 +136,7 @@ impl Activity for CheckHostedUpdate {
             with_api: state.guest.objects().is_some(),
             single_replica: state.hosted.is_single_replica(),
             forced: state.hosted.annotation(FORCE_UPGRADE).map(str::to_owned),
+            down: DownMachines::of(&scope.pools, &machines.machines, &state.guest),
             held: scope.held(),
             config: scope.config.map(|config| config.work),
             path: scope.path.ok(),
@@ -146,6 +155,7 @@ impl ClusterActivity for CheckHostedUpdate {
             MachineFacts::PERMISSIONS,
             READ_GRAPH,
             READ_RULES,
+            READ_RESTRICTIONS,
         ]
         .concat();
         all.retain(|permission| *permission != READ_VERSION);

@@ -2,6 +2,7 @@
 //! the management cluster, and the nodes their own. upstream: hosted-mirrors
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use windlass_cluster::Cluster;
 use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::views::hosted::HostedCluster;
@@ -9,11 +10,14 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card};
 use crate::hosted::checks::HostedCheck;
+use crate::hosted::config::spec::read_spec;
 use crate::hosted::rbac::GET_HOSTED;
 use crate::hosted::target::HostedRef;
 use crate::preflight::{AcceptedCheck, OptionalRead, PlanFindings};
 use crate::rbac::Permission;
-use crate::registry::{MirrorRules, READ_RULES, RegistryAccess};
+use crate::registry::{
+    MirrorRules, PullRestrictions, READ_RESTRICTIONS, READ_RULES, RegistryAccess,
+};
 use crate::update::mirrored::{ImagePuller, MirrorFindings, MirrorSurvey, limits, reaches_vendor};
 use crate::update::release::Release;
 
@@ -48,6 +52,14 @@ pub(super) async fn survey(
         };
         let mut puller = ImagePuller::new(rules, version, &hosted.spec.release.image);
         puller.verifies = false;
+        if is_on_management {
+            puller.restrictions = PullRestrictions::read(management).await?;
+            survey.note_unread(&puller.restrictions);
+        } else {
+            let spec = read_spec(&hosted.hosted_name().into(), management).await?;
+            let config = json!({"spec": spec["configuration"]["image"]});
+            puller.restrictions.config = OptionalRead::Seen(config);
+        }
         for release in releases {
             if puller.is_concerned(release) {
                 is_mirrored = true;
@@ -60,7 +72,8 @@ pub(super) async fn survey(
     let mut found = survey.into_findings();
     found.unread("the management cluster's mirror rules", &own);
     let remedy = "mirror the releases; the management cluster and spec.imageContentSources each \
-         need a rule for every repository";
+         need a rule for every repository; the image settings of the nodes are in \
+         spec.configuration.image";
     Ok(is_mirrored.then(|| MirrorFindings {
         findings: PlanFindings::of(vec![HostedCheck::IMAGES.judge(found, remedy)]),
         is_mirrored,
@@ -110,7 +123,7 @@ impl ClusterActivity for FindHostedPruned {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [&[GET_HOSTED], READ_RULES].concat()
+        [&[GET_HOSTED], READ_RULES, READ_RESTRICTIONS].concat()
     }
 
     fn limits(&self) -> ActivityOptions {

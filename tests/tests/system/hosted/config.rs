@@ -12,22 +12,22 @@ use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, assert_rule, proofs}
 use super::roles::assert_within_roles;
 use super::update::proxy::{paused, rolled};
 use super::update::support::{
-    HostedTrial, assert_changes_recorded, assert_has, hosted, names, only, settings,
+    HostedTrial, accepting, assert_changes_recorded, assert_has, hosted, names, only, settings,
 };
 
-const CONFIG: &str = "hosted-config";
-const GATES: [&str; 2] = ["pool-shop-a", "pool-shop-b"];
+pub(super) const CONFIG: &str = "hosted-config";
+pub(super) const GATES: [&str; 2] = ["pool-shop-a", "pool-shop-b"];
 const NONE: [&str; 0] = [];
 
-const KUBELET: &str = "apiVersion: machineconfiguration.openshift.io/v1\nkind: KubeletConfig\n\
+pub(super) const KUBELET: &str = "apiVersion: machineconfiguration.openshift.io/v1\nkind: KubeletConfig\n\
     metadata: {name: pods}\nspec: {kubeletConfig: {maxPods: 500}}\n";
 /// No condition of a pool shows this change.
-const IMAGE: &str = "kind: HostedCluster\n\
+pub(super) const IMAGE: &str = "kind: HostedCluster\n\
     spec: {configuration: {image: {registrySources: {blockedRegistries: [bad.example.com]}}}}\n";
 const MIRRORS: &str = "kind: HostedCluster\n\
     spec: {imageContentSources: [{source: quay.io/a, mirrors: [mirror.example.com/a]}]}\n";
 
-fn tuned(section: &str) -> String {
+pub(super) fn tuned(section: &str) -> String {
     let profile = json!({"name": "ours", "data": format!("[main]\n{section}\n")});
     let spec = json!({"profile": [profile], "recommend": [{"priority": 20, "profile": "ours"}]});
     let metadata = json!({"name": "ours"});
@@ -35,7 +35,7 @@ fn tuned(section: &str) -> String {
         .to_string()
 }
 
-fn input(manifests: &[&str]) -> Value {
+pub(super) fn input(manifests: &[&str]) -> Value {
     let mut changes = ConfigChanges::default();
     for manifest in manifests {
         changes.read(manifest).expect("valid changes");
@@ -44,7 +44,7 @@ fn input(manifests: &[&str]) -> Value {
 }
 
 /// `shop-b` is smaller, and updates in place.
-fn shop(upgrade_type: UpgradeType) -> ClusterShape {
+pub(super) fn shop(upgrade_type: UpgradeType) -> ClusterShape {
     let mut shape = only("shop");
     managed(&mut shape).pace = 0.2;
     target(&mut shape, "shop").pools = vec![
@@ -169,6 +169,7 @@ async fn an_early_end_leaves_the_pools_paused_and_a_second_run_continues() {
     let trial = trial.next(CONFIG);
     let unrelated = trial.cluster.plan(&self::input(&[KUBELET])).await.unwrap();
     assert_has(&unrelated.facts.concat(), &["since an earlier run paused"]);
+    assert_has(&unrelated.warnings.concat(), &["until a run has rolled"]);
     trial.start(&input, &GATES).await;
     trial.completed();
     assert_eq!(
@@ -198,7 +199,15 @@ async fn a_change_that_another_client_takes_back_is_reported_and_rolls_nothing()
 async fn a_configuration_that_the_operator_refuses_is_taken_back_before_the_question() {
     let trial = trial().await;
     let second = KUBELET.replace("name: pods", "name: more");
-    trial.start(&input(&[KUBELET, &second]), &GATES).await;
+    let both = input(&[KUBELET, &second]);
+    let blockers = trial.cluster.blockers(&both).await.unwrap();
+    assert_has(
+        &blockers.concat(),
+        &["merge KubeletConfig pods and KubeletConfig more"],
+    );
+    trial
+        .start(&accepting(both, "hosted-changes"), &GATES)
+        .await;
     assert_has(
         &trial.at_gate("retry-pool-shop-b"),
         &["ValidMachineConfig=False", "no node was rolled"],
@@ -224,7 +233,13 @@ async fn a_canary_that_gets_no_new_nodes_is_taken_back_by_a_second_run() {
 
     let trial = trial.next(CONFIG);
     let remove = json!({"terms": settings("shop"), "changes": {"removed": ["bad"]}});
-    assert_has(&trial.warnings(&remove).await, &["shop-a is still rolling"]);
+    assert_has(
+        &trial.warnings(&remove).await,
+        &[
+            "shop-a is still rolling",
+            "until its configuration is corrected",
+        ],
+    );
     trial.start(&remove, &GATES).await;
     assert_has(&trial.completed(), &[r#""pools":["shop-a"]"#]);
     assert_eq!(trial.before.check_reverted(&trial.cluster.sim), []);
@@ -314,4 +329,49 @@ async fn an_update_carries_the_changes_and_each_node_rolls_once() {
     trial.start(&update, &GATES).await;
     assert_has(&trial.completed(), &["Node pool shop-a stays paused"]);
     assert_eq!(rolled(&trial).await[3..], ["shop-b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_layout_of_the_same_values_is_nothing_to_do() {
+    let trial = trial().await;
+    trial.start(&input(&[KUBELET]), &GATES).await;
+    trial.completed();
+    let edited = input(&[&format!("# ours\n{KUBELET} \n\n")]);
+    let blockers = trial.cluster.blockers(&edited).await.unwrap();
+    assert_has(&blockers.concat(), &["there is nothing to do"]);
+    let other = input(&[&KUBELET.replace("500", "400")]);
+    assert_eq!(trial.cluster.blockers(&other).await.unwrap(), NONE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn going_back_before_any_pool_has_rolled_only_unpauses() {
+    let trial = trial().await;
+    trial.start(&input(&[MIRRORS]), &[]).await;
+    trial.reject("pool-shop-b").await;
+    let trial = trial.next(CONFIG);
+    let back = input(&["kind: HostedCluster\nspec: {imageContentSources: null}\n"]);
+    let plan = trial.cluster.plan(&back).await.unwrap();
+    assert_has(&plan.facts.concat(), &["shop-a is only unpaused"]);
+    trial.start(&back, &[]).await;
+    assert_has(&trial.completed(), &[r#""pools":[]"#]);
+    assert_eq!(paused(&trial.cluster), NONE);
+    assert_eq!(rolled(&trial).await, NONE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_field_that_the_server_does_not_know_blocks_the_plan() {
+    let unknown =
+        "kind: HostedCluster\nspec: {configuration: {image: {imageStreamImportMode: Legacy}}}\n";
+    let mut input = input(&[unknown]);
+    let mut trial = trial().await;
+    for workflow in [CONFIG, "hosted-update"] {
+        trial = trial.next(workflow);
+        let blockers = trial.cluster.blockers(&input).await.unwrap().concat();
+        assert_has(
+            &blockers,
+            &["spec.configuration.image.imageStreamImportMode"],
+        );
+        assert!(!blockers.contains("pullSecret"), "{blockers}");
+        input["to"] = json!("4.16.25");
+    }
 }

@@ -1,6 +1,7 @@
 //! Hosted control planes.
 
 mod backup;
+mod broken_pools;
 mod config;
 mod etcd;
 mod management;

@@ -4,6 +4,7 @@ use windlass_activities::hosted::config::{
     AwaitHostedConfig, AwaitPoolConfigValid, CONFIG_TIME, ChangeHostedConfig, ConfigChanges,
     CreateNodeConfigMap, PoolConfig, SetPoolConfig,
 };
+use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_engine::{WorkflowError, WorkflowResult};
 
 use super::PoolRollout;
@@ -21,12 +22,17 @@ impl PoolRollout<'_> {
 
     /// They stay, whatever becomes of the run: other hosted clusters may use them by then.
     pub(crate) async fn create_config_maps(&self, changes: &ConfigChanges) -> WorkflowResult<()> {
-        for map in &changes.maps {
-            if self.config.is_some_and(|it| it.missing.contains(&map.name)) {
-                let cluster = self.run.target();
-                let map = map.clone();
-                self.run.step(CreateNodeConfigMap { cluster, map }).await?;
-            }
+        let Some(work) = self.config else {
+            return Ok(());
+        };
+        let missing = changes
+            .maps
+            .iter()
+            .filter(|it| work.missing.contains(&it.name));
+        let maps: Vec<_> = missing.chain(&work.rerolls).cloned().collect();
+        for map in maps {
+            let cluster = self.run.target();
+            self.run.step(CreateNodeConfigMap { cluster, map }).await?;
         }
         Ok(())
     }
@@ -47,9 +53,13 @@ impl PoolRollout<'_> {
             // While the step waits for another window, holds that nothing needs yet are lifted.
             let is_first = run.pending(Rank::HostedPause).is_empty();
             let lifted: &[Rank] = if is_first { &[Rank::HostedPause] } else { &[] };
+            let health = || AwaitHostedHealthy {
+                excused: self.excused(None),
+                ..self.health()
+            };
             let disruption = run
                 .disruption("config", &what, p90(CONFIG_TIME))
-                .checking(|_| self.healthy_before("config", self.health()))
+                .checking(|_| self.healthy_before("config", health()))
                 .relying_on(lifted, pause);
             let clearance = disruption.ready(Basis::Nothing).await?;
             clearance.enter().await?;

@@ -103,6 +103,22 @@ impl PoolRollout<'_> {
         wait.fail_when_exhausted().await.map(drop)
     }
 
+    /// Ends the holds of pools that have nothing to roll out. Returns a task if one has after all.
+    pub(crate) async fn unpause(&self, pools: &[String]) -> WorkflowResult<Option<String>> {
+        let run = self.run;
+        for pool in self.holds().filter(|pool| pools.contains(&pool.name)) {
+            run.revert_one(&hold_key(&run.cluster, pool)).await?;
+        }
+        if pools.is_empty() || !run.has_left(Rank::HostedPause) {
+            return Ok(None);
+        }
+        let names: Vec<&str> = pools.iter().map(String::as_str).collect();
+        Ok(Some(format!(
+            "A node pool stays paused, because another change would roll its nodes. To update it: {}",
+            self.start_command(&names)
+        )))
+    }
+
     /// Leaves the pools that were not updated paused and on record, and names them.
     pub(crate) fn leave_holds(&self) -> Vec<String> {
         let cluster = &self.run.cluster;

@@ -6,10 +6,11 @@ mod holds;
 mod pool;
 
 use windlass_activities::card::Spread;
-use windlass_activities::hosted::config::ConfigWork;
+use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::config::{ConfigWork, PoolConfig};
 use windlass_activities::hosted::guest::InHosted;
 use windlass_activities::hosted::health::AwaitHostedHealthy;
-use windlass_activities::hosted::pools::{HeldPool, NodePoolSummary};
+use windlass_activities::hosted::pools::{DownMachines, HeldPool, NodePoolSummary};
 use windlass_activities::hosted::update::FindHostedPruned;
 use windlass_activities::preflight::PlanFindings;
 use windlass_activities::registry::RegistryAccess;
@@ -59,6 +60,7 @@ pub(super) struct PoolRollout<'a> {
     pub(super) pools: &'a [NodePoolSummary],
     /// The pools that an update holds before its first hop, or takes over.
     pub(super) held: &'a [HeldPool],
+    pub(super) down: &'a DownMachines,
     pub(super) release: Option<&'a Release>,
     pub(super) config: Option<&'a ConfigWork>,
     /// What the mirrors had at the start of an update, and how they are read.
@@ -92,7 +94,22 @@ impl PoolRollout<'_> {
             with_api: self.with_api,
             before_minor: false,
             steady_pool: None,
+            excused: Vec::new(),
         }
+    }
+
+    /// The machines that are not awaited before a pool, or before the change of the HostedCluster.
+    /// A sound pool waits for all; two broken ones must not wait for each other.
+    pub(crate) fn excused(&self, pool: Option<&str>) -> Vec<String> {
+        let mut accepted = self.run.settings.accepted_checks.iter();
+        let is_repair = accepted.any(|it| it.check == HostedCheck::HEALTH.id)
+            || self
+                .config
+                .is_some_and(|work| work.pools.iter().any(PoolConfig::is_rolling));
+        if !is_repair || pool.is_some_and(|name| self.down.in_pool(name).is_empty()) {
+            return Vec::new();
+        }
+        self.down.names()
     }
 
     /// Asks the mirrors again for the releases that `step` and the later steps need.

@@ -8,7 +8,7 @@ use windlass_activities::hosted::config::{PoolConfig, TUNING_TIME};
 use windlass_activities::hosted::health::AwaitHostedHealthy;
 use windlass_activities::hosted::pools::{
     AwaitNodePool, CheckPoolDrains, DeletePoolMachine, ListPoolMachines, NodePoolGoal,
-    NodePoolSummary, ReadPoolTarget, RolloutStyle,
+    NodePoolSummary, PoolMachine, ReadPoolTarget, RolloutStyle,
 };
 use windlass_activities::hosted::update::ReleaseChange;
 use windlass_activities::update::release::Release;
@@ -73,6 +73,7 @@ impl PoolRollout<'_> {
         let steady_pool = Latest::new(is_steady.then(|| pool.name.clone()));
         let health = || AwaitHostedHealthy {
             steady_pool: steady_pool.get(),
+            excused: self.excused(Some(&pool.name)),
             ..self.health()
         };
         let name = format!("pool-{}", pool.name);
@@ -151,42 +152,110 @@ impl PoolRollout<'_> {
     ) -> WorkflowResult<()> {
         let run = self.run;
         is_at_rest(run);
-        self.await_goal(pool, NodePoolGoal::Ready, Spread::SETTLE)
-            .await?;
-        let mut list = ListPoolMachines {
+        let broken = self.broken_machines(pool).await?;
+        for machine in &broken {
+            self.delete_machine(pool, machine, approval, clearance)
+                .await?;
+        }
+        let first = if broken.is_empty() {
+            Spread::SETTLE
+        } else {
+            time
+        };
+        self.await_goal(pool, NodePoolGoal::Ready, first).await?;
+        is_at_rest(run);
+        let mut machines = self.outdated_machines(pool).await?;
+        // A plan still finds them.
+        machines.retain(|machine| !broken.contains(machine));
+        for (index, machine) in machines.into_iter().enumerate() {
+            if index > 0 || !broken.is_empty() {
+                self.resume_health_checks().await?;
+                clearance.renew(Basis::Nothing).await?;
+                self.pause_health_checks(Some(&pool.name)).await?;
+            }
+            self.delete_machine(pool, &machine, approval, clearance)
+                .await?;
+            let PoolMachine { name, uid, .. } = machine;
+            self.await_goal(pool, NodePoolGoal::MachineReplaced { name, uid }, time)
+                .await?;
+            is_at_rest(run);
+        }
+        Ok(())
+    }
+
+    fn list_machines(&self, pool: &NodePoolSummary) -> ListPoolMachines {
+        ListPoolMachines {
             cluster: self.run.target(),
             pool: pool.name.clone(),
             except: None,
-        };
+        }
+    }
+
+    async fn outdated_machines(&self, pool: &NodePoolSummary) -> WorkflowResult<Vec<PoolMachine>> {
+        let mut list = self.list_machines(pool);
         let mut version = self.release.map(|release| release.version.to_string());
         if self.config_of(&pool.name).is_some() {
             let read = ReadPoolTarget {
                 cluster: self.run.target(),
                 pool: pool.name.clone(),
             };
-            list.except = Some(run.step(read).await?);
+            list.except = Some(self.run.step(read).await?);
             version = None;
         }
-        let mut machines = run.step(list).await?;
+        let mut machines = self.run.step(list).await?;
         machines.retain(|machine| Some(&machine.version) != version.as_ref());
-        for (index, machine) in machines.into_iter().enumerate() {
-            if index > 0 {
-                self.resume_health_checks().await?;
-                clearance.renew(Basis::Nothing).await?;
-                self.pause_health_checks(Some(&pool.name)).await?;
-            }
-            let name = machine.name.clone();
-            let uid = machine.uid.clone();
-            let cluster = self.run.target();
-            let delete = run.step(DeletePoolMachine { cluster, machine });
-            let delete = delete.approved(approval).starts(clearance);
-            delete.or_ask(format!("pool-{}", pool.name)).await?;
-            is_under_way(run, format!("The replacement of machine {name}"));
-            self.await_goal(pool, NodePoolGoal::MachineReplaced { name, uid }, time)
-                .await?;
-            is_at_rest(run);
+        Ok(machines)
+    }
+
+    /// The outdated machines that have no node, or have been down since the preflight. Nothing else
+    /// would replace them: the pool's health check is paused.
+    async fn broken_machines(&self, pool: &NodePoolSummary) -> WorkflowResult<Vec<PoolMachine>> {
+        if !self.run.patched_onward("broken-machines-first") {
+            return Ok(Vec::new());
         }
+        // Cluster API also calls a ready node unhealthy, so only the hosted API tells.
+        let down = self.down.in_pool(&pool.name);
+        let is_broken = |it: &PoolMachine| {
+            it.node.is_none() || self.with_api && it.is_unhealthy && down.contains(&it.name)
+        };
+        let all = self.run.step(self.list_machines(pool)).await?;
+        if !all.iter().any(is_broken) {
+            return Ok(Vec::new());
+        }
+        self.await_goal(pool, NodePoolGoal::TakenUp, Spread::RECONCILE)
+            .await?;
+        let mut machines = self.outdated_machines(pool).await?;
+        machines.retain(is_broken);
+        Ok(machines)
+    }
+
+    async fn delete_machine(
+        &self,
+        pool: &NodePoolSummary,
+        machine: &PoolMachine,
+        approval: &Approval,
+        clearance: &Clearance<'_>,
+    ) -> WorkflowResult<()> {
+        let run = self.run;
+        let delete = DeletePoolMachine {
+            cluster: run.target(),
+            machine: machine.clone(),
+        };
+        let delete = run.step(delete).approved(approval).starts(clearance);
+        delete.or_ask(format!("pool-{}", pool.name)).await?;
+        is_under_way(run, format!("The replacement of machine {}", machine.name));
         Ok(())
+    }
+
+    /// A paused pool does not report the nodes that it has lost.
+    async fn losses(&self, pool: &NodePoolSummary) -> WorkflowResult<Option<String>> {
+        if !self.run.patched_onward("held-pool-losses") {
+            return Ok(None);
+        }
+        let machines = self.run.step(self.list_machines(pool)).await?;
+        let joined = machines.iter().filter(|it| it.node.is_some()).count();
+        let wanted = pool.nodes as usize;
+        Ok((joined < wanted).then(|| format!("It has only {joined} of {wanted} nodes now.")))
     }
 
     pub(crate) async fn approve_pool(&self, pool: &NodePoolSummary) -> WorkflowResult<Approval> {
@@ -224,6 +293,11 @@ impl PoolRollout<'_> {
         );
         if (change.held.iter()).any(|held| config.is_none() || self.is_holding(held)) {
             lines.push(format!("It is paused until then. {WHILE_HELD}"));
+            lines.extend(self.losses(pool).await?);
+        }
+        let down = self.down.in_pool(&pool.name).join(", ");
+        if pool.style == RolloutStyle::OnDelete && !down.is_empty() {
+            lines.push(format!("These machines go first, and together, if they are outdated and still down: {down}."));
         }
         let mut hanging = Vec::new();
         if self.with_api {

@@ -83,6 +83,7 @@ impl<'a> Update<'a> {
             with_api: found.with_api,
             pools: &found.pools,
             held: &found.held,
+            down: &found.down,
             release: Some(path.target()),
             config: found.config.as_ref(),
             mirror: found.mirror.as_ref().map(|it| (it, &input.query.registry)),

@@ -153,6 +153,13 @@ async fn nodes_are_not_taken_to_reach_what_the_management_cluster_does() {
     let evidence: Vec<String> = checks.into_iter().flat_map(|it| it.evidence).collect();
     let words = ["for the nodes: no mirror rule covers"];
     assert_has(&evidence.join("\n"), &words);
+
+    let image = json!({"registrySources": {"allowedRegistries": ["mirror.example.com"]}});
+    trial.edit_shop(|shop| shop["spec"]["configuration"]["image"] = image);
+    assert_has(
+        &blockers(&trial, &input("shop", PATCH)).await,
+        &["for the nodes: nodes refuse"],
+    );
 }
 
 /// Older control planes copy the tag into the status.

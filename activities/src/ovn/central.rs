@@ -15,9 +15,10 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::Deployment;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::guard::allow_along;
 use super::observe::{CentralObservation, look};
 use super::template::AddressVariable;
-use super::{Central, Database, DisruptiveAction, OvnNamespace, allow};
+use super::{Central, Database, DisruptiveAction, OvnNamespace};
 
 /// The Deployment's name, and its pods' `app` label.
 pub(super) const NAME: &str = "ovn-central";
@@ -35,13 +36,14 @@ pub(super) async fn permitted(
     cx: &ActivityContext<Cluster>,
     namespace: &OvnNamespace,
     act: DisruptiveAction,
+    leaving: &[IpAddr],
 ) -> Result<CentralObservation, ActivityError> {
     let mut looks = 1;
     loop {
         let look = look(cx.world(), namespace).await?;
         match Database::BOTH
             .into_iter()
-            .try_for_each(|database| allowed(&look.central, database, act))
+            .try_for_each(|database| allowed(&look.central, database, act, leaving))
         {
             Ok(()) => return Ok(look),
             Err(refusal) if looks == POLLS => return Err(refusal),
@@ -56,6 +58,7 @@ fn allowed(
     central: &Central,
     database: Database,
     act: DisruptiveAction,
+    leaving: &[IpAddr],
 ) -> Result<(), ActivityError> {
     let unseen = || {
         ActivityError::transient(
@@ -63,7 +66,7 @@ fn allowed(
             format!("the {database} database was not found; check ovn-central"),
         )
     };
-    allow(central.raft(database).ok_or_else(unseen)?, act)?;
+    allow_along(central.raft(database).ok_or_else(unseen)?, act, leaving)?;
     Ok(())
 }
 

@@ -15,6 +15,7 @@ use crate::ovn::rbac::READ_CENTRAL;
 use crate::preflight::{CheckFamily, CheckIds, PlanFindings};
 use crate::rbac::Permission;
 
+mod disks;
 mod judge;
 mod lists;
 mod repair;
@@ -25,11 +26,14 @@ pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
     id: "ovn-central",
     title: "ovn-central and both of its databases",
     why_firm: "a database could lose its quorum or its data",
-    others: &["reconcilers", "webhooks", UNKNOWN_VERSION],
+    others: &["reconcilers", "webhooks", UNKNOWN_VERSION, DISK_PRESSURE],
 };
 
 /// The user may know the version that the image does not show.
 const UNKNOWN_VERSION: &str = "unknown-version";
+
+/// The databases may be on another disk than the one that the kubelet watches.
+const DISK_PRESSURE: &str = "disk-pressure";
 
 /// Checks whether a membership change is safe.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -93,17 +97,16 @@ impl CentralReport {
             .unwrap_or_default()
     }
 
+    fn members_afterwards(&self) -> Vec<IpAddr> {
+        let mut members = self.central.node_ips.clone();
+        members.retain(|member| self.all_leaving().all(|it| it.address != *member));
+        members.extend(self.joining);
+        members
+    }
+
     /// How to keep the next Kube-OVN upgrade from undoing the change.
     pub fn upgrade_advice(&self) -> Option<String> {
-        let stays = |member: &IpAddr| self.all_leaving().all(|it| it.address != *member);
-        let members: Vec<IpAddr> = self
-            .central
-            .node_ips
-            .iter()
-            .copied()
-            .filter(stays)
-            .chain(self.joining)
-            .collect();
+        let members = self.members_afterwards();
         Some(
             self.installation
                 .as_ref()?

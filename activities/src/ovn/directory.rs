@@ -6,6 +6,7 @@ mod inspect;
 mod location;
 mod path;
 mod pod;
+mod ports;
 mod ssh;
 mod sweep;
 

@@ -2,7 +2,7 @@
 //! servers.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -89,6 +89,11 @@ pub enum RaftProblemKind {
     Foreign,
     /// A membership or election timer change is in progress.
     Changing,
+    /// A server asks to join, or receives the log. That can last indefinitely, and no commit waits
+    /// for it.
+    Joining,
+    /// Two members have no connection to each other.
+    Unlinked,
     /// The leader is processing entries; transient.
     Busy,
     /// A server's member list differs from the leader's.
@@ -168,6 +173,9 @@ impl fmt::Display for RaftMemberState {
 impl RaftProblem {
     /// Whether removing these servers would resolve it.
     pub fn is_only_about(&self, servers: &[IpAddr]) -> bool {
+        if self.kind == RaftProblemKind::Unlinked {
+            return self.concerns.iter().any(|end| servers.contains(end));
+        }
         !self.concerns.is_empty() && self.concerns.iter().all(|server| servers.contains(server))
     }
 }
@@ -211,6 +219,12 @@ impl RaftMember {
         } else {
             format!("{} ({})", self.address, self.short)
         }
+    }
+
+    /// Where it listens for other members.
+    pub fn socket(&self) -> Option<SocketAddr> {
+        let (_, port) = self.raft_address.rsplit_once(':')?;
+        Some(SocketAddr::new(self.address, port.parse().ok()?))
     }
 
     /// Address, ID and state.

@@ -28,6 +28,8 @@ pub(crate) enum MemberFixture {
     Foreign,
     /// Has requested to leave.
     Leaving,
+    /// Is listed, but asks to join.
+    Joining,
 }
 
 pub(crate) const CLUSTER: Uuid = Uuid::from_u128(0xaf0d_3812_a907_40a2_b06c_2657_3f91_e464);
@@ -140,6 +142,9 @@ fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
 fn membership(is: MemberFixture) -> Membership {
     match is {
         MemberFixture::Cut => Membership::Disconnected,
+        MemberFixture::Joining => Membership::Joining {
+            remotes: Vec::new(),
+        },
         MemberFixture::Leaving => Membership::Leaving,
         MemberFixture::Leading
         | MemberFixture::Following

@@ -169,7 +169,12 @@ fn tolerates(raft: &Raft, act: DisruptiveAction, along: &[IpAddr], trouble: &Raf
         DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => {
             is_about(address) || spares_voters()
         }
-        DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => spares_voters(),
+        // A removed node may get another pod, which asks to join, until this very rollout.
+        DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => {
+            let is_given_up =
+                trouble.kind == RaftProblemKind::Joining && trouble.is_only_about(along);
+            is_given_up || spares_voters()
+        }
     }
 }
 

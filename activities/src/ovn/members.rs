@@ -13,7 +13,9 @@ use windlass_engine::{
 
 use super::guard::counts;
 use super::observe::{PAUSE, look_at};
-use super::{Database, OvnNamespace, Raft, RaftProblem, RaftProblemKind};
+use super::{
+    CHECK_RAFT_PORTS, Database, OvnNamespace, Raft, RaftMemberState, RaftProblem, RaftProblemKind,
+};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
@@ -216,6 +218,14 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
             .filter(|trouble| !tolerated(trouble))
             .map(ToString::to_string),
     );
+    for server in &raft.servers {
+        if server.standing == RaftMemberState::Joining && members.contains(&server.address) {
+            why.push(format!(
+                "if {} keeps asking, {CHECK_RAFT_PORTS}",
+                server.address
+            ));
+        }
+    }
     if why.is_empty() && raft.leader.is_some() && raft.voters().all(counts) {
         return MembershipVerdict::Met(raft.describe());
     }
@@ -224,12 +234,10 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
 
 impl AwaitMembers {
     fn foreign(&self, trouble: &RaftProblem) -> ActivityError {
-        let namespace = &self.namespace;
         let text = format!(
             "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty \
-             network: remove its address from NODE_IPS of deployment/ovn-central (`kubectl set \
-             env -n {namespace} deployment/ovn-central NODE_IPS=…`), move its databases aside on \
-             its node, then retry",
+             network. Cancel this run; then `windlass start ovn-central-replace --node NODE --with \
+             NODE` lets its node join again with empty databases",
             self.database, self.cluster
         );
         ActivityError::permanent("foreign-cluster", text)
@@ -239,7 +247,9 @@ impl AwaitMembers {
         let namespace = &self.namespace;
         let text = format!(
             "waited {} minutes for the members of the {} database to be {}: {not_yet}; see \
-             `kubectl logs -n {namespace} -l app=ovn-central`, fix the cause, then retry",
+             `kubectl logs -n {namespace} -l app=ovn-central`, fix the cause, then retry. To give \
+             up on a member, cancel this run, then run `windlass start ovn-central-remove --node \
+             NODE`",
             LIMIT.as_secs() / 60,
             self.database,
             super::list(&self.members),

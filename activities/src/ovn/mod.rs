@@ -46,6 +46,10 @@ pub use status::{
 /// The default namespace of Kube-OVN.
 pub const NAMESPACE: &str = "kube-system";
 
+/// The usual cause of a join that does not end.
+const CHECK_RAFT_PORTS: &str =
+    "check that it reaches the other members on the Raft ports, by default TCP 6643 and 6644";
+
 /// Defaults are left out of inputs, so that runs recorded before a field existed replay.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()

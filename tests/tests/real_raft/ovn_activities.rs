@@ -15,7 +15,7 @@ use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::kick::{KickServer, ServerKicked};
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{
-    Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember,
+    Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember, RaftProblemKind,
 };
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
@@ -472,15 +472,12 @@ async fn one_that_founded_its_own_cluster_stops_the_wait(harness: &Harness) -> R
     std::fs::remove_dir_all(kube_ovn.directory(&node(0)).context("a directory")?)?;
     kube_ovn.kill(&node(0));
     let foreign = |central: &Central| {
-        let first = |raft: &Raft| {
-            raft.servers
-                .iter()
-                .any(|server| server.address == central.node_ips[0] && server.id.is_some())
-        };
-        central
-            .databases
-            .iter()
-            .all(|raft| first(raft) && raft.cluster != Some(cluster))
+        // The old cluster stays the majority's while the other two answer.
+        central.raft(Database::Northbound).is_some_and(|raft| {
+            let mut troubles = raft.troubles.iter();
+            raft.cluster.is_some_and(|id| id != cluster)
+                || troubles.any(|it| it.kind == RaftProblemKind::Foreign && !it.concerns.is_empty())
+        })
     };
     harness
         .until("the first to found a cluster", foreign)

@@ -33,6 +33,7 @@ fn address(last: u8) -> IpAddr {
 
 fn look(node: &str, last: u8) -> LookAtDirectory {
     LookAtDirectory {
+        peers: Vec::new(),
         node: node.into(),
         address: address(last),
         access: access(),

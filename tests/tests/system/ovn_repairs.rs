@@ -12,11 +12,11 @@ use windlass_engine::{Activity as _, ActivityError, AttemptHook, AttemptInfo, Be
 use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
+use windlass_sim::store::resources::{DEPLOYMENTS, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-use Damage::{Foreign, Frozen, Ghost, Gone, Kicked, Label, Off, Replicas, Unlabel};
+use Damage::{Foreign, Frozen, Ghost, Gone, Joining, Kicked, Label, Off, Replicas, Unlabel, Wiped};
 
 #[derive(Clone, Copy, Debug)]
 enum Damage {
@@ -32,6 +32,10 @@ enum Damage {
     Kicked(&'static str, &'static [Database]),
     /// It has the files of another cluster.
     Foreign(&'static str),
+    /// It is listed, but keeps asking to join.
+    Joining(&'static str),
+    /// It has lost its files, and has joined again under new IDs.
+    Wiped(&'static str),
     Unlabel(&'static str),
     Label(&'static str),
     Replicas(u32),
@@ -58,6 +62,8 @@ const REPAIRABLE: &[(usize, &[Damage], &[&str])] = &[
     (3, &[Kicked(THIRD, &[Database::Southbound])], &[REJOIN]),
     (3, &[Kicked(THIRD, &Database::BOTH)], &[REJOIN]),
     (3, &[Foreign(THIRD)], &[REJOIN]),
+    (3, &[Joining(THIRD)], &[REJOIN]),
+    (3, &[Wiped(THIRD)], &["kubectl exec", "kubectl exec"]),
     (3, &[Unlabel(THIRD)], &["kubectl label"]),
     (3, &[Label("worker-1")], &["kubectl label"]),
     (3, &[Ghost, Unlabel(THIRD)], &["kubectl label", REMOVE]),
@@ -127,6 +133,11 @@ async fn apply(cluster: &TestCluster, damage: Damage) {
             let address = "172.18.0.5".parse().unwrap();
             ovn.model().unwrap().leave_files(&files, address);
         }
+        Joining(node) => ovn(cluster).stick_joining(node),
+        Wiped(node) => {
+            ovn(cluster).kill(node);
+            std::fs::remove_dir_all(ovn(cluster).directory(node).unwrap()).unwrap();
+        }
         Unlabel(node) => relabel(node, &|all| drop(all.remove(LABEL))),
         Label(node) => relabel(node, &|all| drop(all.insert(LABEL.into(), json!("master")))),
         Replicas(count) => {
@@ -190,6 +201,26 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
         ["kubectl", "label", "node", node, "kube-ovn/role=master", _] => {
             apply(&cluster, Label(name(node))).await;
         }
+        [
+            "kubectl",
+            "exec",
+            "-n",
+            namespace,
+            pod,
+            "-c",
+            container,
+            "--",
+            ref words @ ..,
+        ] => {
+            let pod = cluster
+                .sim
+                .store()
+                .get(&PODS, Some(namespace), pod)
+                .unwrap();
+            let words = words.iter().map(ToString::to_string).collect();
+            let answer = ovn(&cluster).run(pod, container.to_owned(), words).await;
+            assert_eq!(answer.expect("an answer").code, 0);
+        }
         ["kubectl", "scale", .., "--replicas=3"] => apply(&cluster, Replicas(3)).await,
         _ => panic!("an unknown command: {command}"),
     }
@@ -248,6 +279,60 @@ fn a_state_without_a_safe_command_gets_none() {
             }
         });
     }
+}
+
+/// upstream: central-joining-is-ready
+#[test]
+fn closed_raft_ports_are_found_before_the_first_kick() {
+    for with in ["worker-0", THIRD] {
+        on_paused_time(async {
+            let cluster = damaged(3, &[]).await.next_run("ovn-central-replace");
+            ovn(&cluster).close_raft_ports(with, true);
+            settle().await;
+            let input = json!({"node": THIRD, "with": with});
+            let gates = [format!("kick-{THIRD}")];
+            cluster.start(&input, &gates, None, None).await.unwrap();
+            assert!(ovn(&cluster).kicks().is_empty());
+            let retry = format!("retry-look-{with}");
+            let question = cluster.gate_text(&retry);
+            let ports = "172.18.0.3:6643, 172.18.0.4:6643, 172.18.0.3:6644, 172.18.0.4:6644;";
+            assert!(question.contains(ports), "{question}");
+
+            ovn(&cluster).close_raft_ports(with, false);
+            settle().await;
+            cluster.approve(&retry).await.unwrap();
+            assert_eq!(cluster.ending(), RunOutcome::Completed);
+        });
+    }
+}
+
+#[test]
+fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
+    on_paused_time(async {
+        let cluster = damaged(3, &[]).await.next_run("ovn-central-replace");
+        let input = json!({"node": THIRD, "with": "worker-1"});
+        cluster.start(&input, &[], None, None).await.unwrap();
+        ovn(&cluster).close_raft_ports("worker-1", true);
+        cluster.approve(&format!("kick-{THIRD}")).await.unwrap();
+        let question = cluster.gate_text("retry-members-northbound-with-worker-1");
+        assert!(
+            question.contains("6643 and 6644") && question.contains(REMOVE),
+            "{question}"
+        );
+
+        cluster.send(Action::Cancel).unwrap().unwrap();
+        cluster.resume(None).await.unwrap();
+        let left = format!("{:?}", cluster.state().unwrap().held);
+        assert!(left.contains(REMOVE) && !left.contains("resume"), "{left}");
+
+        let cluster = cluster.next_run("ovn-central-add");
+        let command = format!("{REMOVE} --node worker-1");
+        let refusal = advice(&cluster).await.expect("a refusal");
+        assert!(refusal.contains(&command), "{refusal}");
+        let cluster = Box::pin(follow(cluster, &command)).await;
+        let cluster = Box::pin(run(cluster, json!({"node": "worker-0"}))).await;
+        assert_eq!(ovn(&cluster).violations().await, [""; 0]);
+    });
 }
 
 struct RefuseLabel;

@@ -21,7 +21,7 @@ pub async fn ovn_central_add(run: Run, input: OvnCentralAdd) -> WorkflowResult<C
     let mut central = Central::preflight(&run, &input.settings, change).await?;
     central.approve_new_node_selector_if_needed().await?;
     let new = central.joining(&input.node)?;
-    let is_stale = central.has_stale_files(&new).await?;
+    let is_stale = central.check_joining_node(&new).await?;
 
     central.await_window_and_repeat_preflight().await?;
     central.back_up_databases().await?;

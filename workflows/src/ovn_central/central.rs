@@ -1,6 +1,6 @@
 //! The steps before and after a change of members, and those that adding and removing share.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use uuid::Uuid;
@@ -10,7 +10,7 @@ use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
 use windlass_activities::ovn::clients::OvnClient;
 use windlass_activities::ovn::interference::FindCentralInterference;
 use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{Database, MemberPlacement};
+use windlass_activities::ovn::{Database, MemberPlacement, Raft, RaftMember};
 use windlass_cluster::shell::quote;
 use windlass_engine::{Timestamp, WorkflowError, WorkflowResult};
 
@@ -121,6 +121,15 @@ impl<'a> Central<'a> {
         change.within(self.settings.windows.as_ref(), needs)
     }
 
+    /// The Raft ports of the servers that are members when the new one joins.
+    pub(super) fn peers_at_join(&self) -> Vec<SocketAddr> {
+        let voters = self.found.central.databases.iter().flat_map(Raft::voters);
+        voters
+            .filter(|it| self.wanted.add_first || self.stays(it.address))
+            .filter_map(RaftMember::socket)
+            .collect()
+    }
+
     fn needs_per_change(&self) -> Duration {
         let restarts_pods = self.clients.iter().any(|client| client.on_delete);
         CHANGE_P90 + OVS_POD_P90 * self.found.nodes * u32::from(restarts_pods)
@@ -164,8 +173,9 @@ impl<'a> Central<'a> {
     /// inconsistent.
     pub(super) fn record_unfinished(&self) -> WorkflowResult<()> {
         let text = "the change of ovn-central's members is not finished: its databases, NODE_IPS, \
-             labels and clients may differ. To continue: windlass resume. By hand: see \
-             docs/ovn-central.md";
+             labels and clients may differ. If this run has ended, `windlass start \
+             ovn-central-remove --node NODE` takes out a member that is half removed or has not \
+             joined; see docs/ovn-central.md";
         self.run.hold(UNFINISHED_KEY, text, &self.node_ips)
     }
 

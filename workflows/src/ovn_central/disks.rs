@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use windlass_activities::ovn::check::Leaving;
 use windlass_activities::ovn::directory::{
-    DatabaseDirectory, LookAtDirectory, MoveDirectoryAside, SweepHostPods,
+    DatabaseDirectory, DirectoryFound, LookAtDirectory, MoveDirectoryAside, SweepHostPods,
 };
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
@@ -16,26 +16,28 @@ use crate::run::{Change, Rank, Reverted};
 /// The key that records the pods that reach disks.
 const HOST_PODS: &str = "host-pods";
 
+/// Marks the runs that test the Raft ports.
+const RAFT_PORTS: &str = "raft-ports";
+
 pub(super) struct Host {
     pub(super) node: NodeName,
     pub(super) address: IpAddr,
 }
 
 impl Central<'_> {
-    /// Old files stop the run, unless it may move them. Returns whether they are still to be moved,
-    /// once the window opens.
-    pub(super) async fn has_stale_files(&self, host: &Host) -> WorkflowResult<bool> {
+    /// Closed Raft ports stop the run. So do old files, unless it may move them. Returns whether
+    /// they are still to be moved, once the window opens.
+    pub(super) async fn check_joining_node(&self, host: &Host) -> WorkflowResult<bool> {
         let run = self.run;
         let node = &host.node;
-        run.status(format!("checking the disk of {node} for old databases"));
-        let look = run.step(LookAtDirectory {
-            node: node.clone(),
-            address: host.address,
-            access: self.reach_disks()?,
-            namespace: self.found.namespace(),
-            directory: self.directory(),
-        });
-        let found = look.or_ask(format!("look-{node}")).await?;
+        // A node that replaces itself gives up its database files when it leaves.
+        if self.found.all_leaving().any(|old| old.node == *node) {
+            if run.patched(RAFT_PORTS) {
+                self.inspect(host).await?;
+            }
+            return Ok(false);
+        }
+        let found = self.inspect(host).await?;
         if found.stale.is_empty() {
             return Ok(false);
         }
@@ -57,6 +59,31 @@ impl Central<'_> {
              aside, or move them by hand. Nothing was changed",
             found.stale.join(", "),
         )))
+    }
+
+    async fn inspect(&self, host: &Host) -> WorkflowResult<DirectoryFound> {
+        let run = self.run;
+        let node = &host.node;
+        run.status(format!("checking the disk of {node} for old databases"));
+        let mut peers = Vec::new();
+        if run.patched(RAFT_PORTS) {
+            peers = self.peers_at_join();
+        }
+        let look = run.step(LookAtDirectory {
+            node: node.clone(),
+            address: host.address,
+            access: self.reach_disks()?,
+            namespace: self.found.namespace(),
+            directory: self.directory(),
+            peers,
+        });
+        let found = look.or_ask(format!("look-{node}")).await?;
+        if let Some(why) = &found.untested {
+            run.add_evidence(format!(
+                "the Raft ports were not checked from {node}: {why}"
+            ));
+        }
+        Ok(found)
     }
 
     pub(super) async fn move_files_of_former_member(&self, old: &Leaving) -> WorkflowResult<()> {

@@ -60,7 +60,7 @@ impl Central<'_> {
         self.move_files_of_former_member(old).await
     }
 
-    fn stays(&self, member: IpAddr) -> bool {
+    pub(super) fn stays(&self, member: IpAddr) -> bool {
         self.found.all_leaving().all(|it| it.address != member)
     }
 

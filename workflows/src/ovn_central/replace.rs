@@ -20,8 +20,7 @@ pub async fn ovn_central_replace(
     central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
     let new = central.joining(&input.with)?;
-    // A node that replaces itself gives up its database files when it leaves.
-    let is_stale = input.node != input.with && central.has_stale_files(&new).await?;
+    let is_stale = central.check_joining_node(&new).await?;
     central.approve_removal(&old).await?;
 
     central.await_window_and_repeat_preflight().await?;

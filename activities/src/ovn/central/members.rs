@@ -99,7 +99,9 @@ impl Activity for SetCentralMembers {
                 already: true,
             });
         };
-        let look = permitted(&cx, &self.namespace, DisruptiveAction::RestartAll).await?;
+        let mut leaving = self.was.clone();
+        leaving.retain(|address| !self.node_ips.contains(address));
+        let look = permitted(&cx, &self.namespace, DisruptiveAction::RestartAll, &leaving).await?;
         self.keeps_members(&look.central).map_err(permanent)?;
         placement::guard(
             look.template(),
@@ -180,13 +182,16 @@ impl SetCentralMembers {
         else {
             return Ok(());
         };
-        let state = if pod.ready {
-            "is ready but not a member"
+        let (state, next) = if pod.ready {
+            (
+                "is ready but not a member",
+                "delete it, then retry before its successor is ready",
+            )
         } else {
-            "is a member but not ready"
+            ("is a member but not ready", "check it, then retry")
         };
         let message = format!(
-            "pod {} {state}, so scaling down could delete a member's pod; check it, then retry",
+            "pod {} {state}, so scaling down could delete a member's pod; {next}",
             pod.name
         );
         Err(ActivityError::transient("quorum-guard", message))

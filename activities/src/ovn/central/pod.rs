@@ -75,6 +75,7 @@ impl Activity for RemoveCentralPod {
                 DisruptiveAction::Delete {
                     address: self.address,
                 },
+                &[],
             )
             .await?;
             match cx

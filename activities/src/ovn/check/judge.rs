@@ -83,6 +83,7 @@ fn assess(
     if let Some(node) = &check.add {
         report.add(node, check, look, &installation.placement);
     }
+    report.check_disks(look);
     report.order(check);
     if !report.is_firmly_blocked() {
         report.eligibility(look, &installation.placement, &stages);
@@ -337,7 +338,9 @@ impl CentralReport {
                  written until a new leader is elected, up to {} ms",
                 raft.election_timer_ms.saturating_mul(2)
             )),
-            RaftMemberState::Silent { .. } | RaftMemberState::Down { .. } => {
+            RaftMemberState::Silent { .. }
+            | RaftMemberState::Down { .. }
+            | RaftMemberState::Joining => {
                 self.warnings.push(format!(
                     "{} in the {database} database {}; it is removed by {}",
                     server.label(),
@@ -350,7 +353,6 @@ impl CentralReport {
             }
             RaftMemberState::Follower
             | RaftMemberState::Candidate
-            | RaftMemberState::Joining
             | RaftMemberState::Leaving
             | RaftMemberState::Left => {}
         }

@@ -9,10 +9,10 @@ use windlass_cluster::NodeName;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
 
-use super::super::guard::counts;
+use super::super::guard::{counts, quorum};
 use super::super::observe::{CentralObservation, address_of};
 use super::super::placement::required_label;
-use super::super::{Central, RaftProblemKind};
+use super::super::{CHECK_RAFT_PORTS, Central, Raft, RaftMemberState, RaftProblemKind};
 use super::CheckCentral;
 use super::lists::{named, voter, voters};
 
@@ -61,6 +61,18 @@ pub(super) fn advice(
     let step = relabelling(look, &damaged)
         .or_else(|| scaling(look))
         .or_else(removal)
+        .or_else(|| {
+            central
+                .databases
+                .iter()
+                .find_map(|raft| earlier_membership(raft, look))
+        })
+        .or_else(|| {
+            central
+                .databases
+                .iter()
+                .find_map(|raft| endless_leave(raft, look))
+        })
         .or_else(|| without_command(look, &damaged))?;
     Some(format!("to repair ovn-central: {step}"))
 }
@@ -114,18 +126,74 @@ fn removal(
         add_first: false,
     };
     let name = quote(&name);
-    if node.is_some_and(is_ready) && accepts(&change(true)) {
+    // Empty databases would not help a server that has just started with them.
+    let is_shut_out = look.central.databases.iter().any(|raft| {
+        raft.at(address)
+            .is_some_and(|it| !it.votes && it.standing == RaftMemberState::Joining)
+    });
+    if !is_shut_out && node.is_some_and(is_ready) && accepts(&change(true)) {
         return Some(format!(
             "if {name} does not recover, `windlass start ovn-central-replace --node {name} --with \
              {name}` lets it join again with empty databases"
         ));
     }
     let state = match node {
+        Some(_) if is_shut_out => format!("{name} has not joined; {CHECK_RAFT_PORTS}. Otherwise"),
         Some(_) => format!("if {name} does not come back,"),
         None => format!("{name} has no node any more;"),
     };
     accepts(&change(false))
         .then(|| format!("{state} `windlass start ovn-central-remove --node {name}` removes it"))
+}
+
+/// A host that lost its files joins under a new ID, and its old server keeps a vote. Workflows know
+/// members by address, so they can't remove only that one.
+fn earlier_membership(raft: &Raft, look: &CentralObservation) -> Option<String> {
+    let old = raft.voters().find(|old| {
+        old.pod.is_none()
+            && raft
+                .voters()
+                .any(|new| new.address == old.address && counts(new))
+    })?;
+    let leader = raft
+        .voters()
+        .find(|it| it.standing == RaftMemberState::Leader)?;
+    Some(format!(
+        "{} has joined again under a new ID, so remove the old one with `kubectl exec -n {} {} -c \
+         ovn-central -- ovn-appctl -t {} cluster/kick {} {}`; then plan again",
+        old.address,
+        look.namespace,
+        quote(leader.pod.as_ref()?),
+        raft.database.control(),
+        raft.database.schema(),
+        quote(&old.short)
+    ))
+}
+
+/// A server forgets at a restart that it wanted to leave. That is advised only if both databases
+/// keep their quorum without it.
+///
+/// upstream: raft-stuck-changes
+fn endless_leave(raft: &Raft, look: &CentralObservation) -> Option<String> {
+    let server = raft
+        .servers
+        .iter()
+        .find(|it| it.standing == RaftMemberState::Leaving)?;
+    for raft in &look.central.databases {
+        let others = raft
+            .voters()
+            .filter(|it| it.address != server.address && counts(it));
+        if others.count() < quorum(raft.voters().count()) {
+            return None;
+        }
+    }
+    Some(format!(
+        "a change is in progress; wait a minute. If {} still asks to leave, restart it with \
+         `kubectl delete pod -n {} {}`; then plan again",
+        server.address,
+        look.namespace,
+        quote(server.pod.as_ref()?)
+    ))
 }
 
 /// The advice when no workflow would be accepted.
@@ -144,11 +212,15 @@ fn without_command(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Opt
             "a change is in progress; wait until it has ended, then plan again".to_owned(),
         );
     }
-    let is_healthy = look
+    let mut troubles = look
         .central
         .databases
         .iter()
-        .all(super::super::Raft::is_healthy);
+        .flat_map(|raft| &raft.troubles);
+    if damaged.is_empty() && troubles.any(|it| it.kind == RaftProblemKind::Joining) {
+        return Some("a server outside NODE_IPS is joining; stop it, then plan again".to_owned());
+    }
+    let is_healthy = look.central.databases.iter().all(Raft::is_healthy);
     (!damaged.is_empty() || !is_healthy).then(|| {
         format!(
             "no command of windlass is safe in this state. Fix what is named above (see `kubectl \

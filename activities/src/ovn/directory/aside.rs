@@ -149,6 +149,7 @@ impl MoveDirectoryAside {
             DisruptiveAction::MoveDirectory {
                 address: self.address,
             },
+            &[],
         )
         .await?
         .central;

@@ -1,13 +1,13 @@
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::DatabaseDirectory;
 use super::host::HostDisk;
 use super::location::DiskLocation;
+use super::{DatabaseDirectory, ports};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
@@ -15,7 +15,7 @@ use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::rbac::Permission;
 
-/// Lists database files left on a node by an earlier membership.
+/// Lists database files left on a node by an earlier membership, and tests its way to the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LookAtDirectory {
     pub node: NodeName,
@@ -26,14 +26,20 @@ pub struct LookAtDirectory {
     /// The planned directory, if recorded. The Deployment is authoritative.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub directory: Option<DatabaseDirectory>,
+    /// The Raft ports that the node must reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<SocketAddr>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct DirectoryFound {
     /// Database files, headers and their copies; empty if a new member can start here.
     pub stale: Vec<String>,
     /// The Raft address of each database file, where available.
     pub belongs_to: Vec<String>,
+    /// Why the Raft ports could not be tested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub untested: Option<String>,
 }
 
 impl Activity for LookAtDirectory {
@@ -54,10 +60,7 @@ impl Activity for LookAtDirectory {
     }
 
     fn assumed(&self) -> Option<DirectoryFound> {
-        Some(DirectoryFound {
-            stale: Vec::new(),
-            belongs_to: Vec::new(),
-        })
+        Some(DirectoryFound::default())
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DirectoryFound, ActivityError> {
@@ -66,7 +69,7 @@ impl Activity for LookAtDirectory {
         let place = self.place(&directory);
         place.check(cx.world(), &self.access).await?;
         let host = HostDisk::new(&cx, place, &self.access)?;
-        let found = found(&host, place).await;
+        let found = found(&host, place, &self.peers).await;
         host.close(found).await
     }
 }
@@ -103,8 +106,10 @@ impl LookAtDirectory {
 async fn found(
     host: &HostDisk<'_>,
     place: DiskLocation<'_>,
+    peers: &[SocketAddr],
 ) -> Result<DirectoryFound, ActivityError> {
     host.open(place).await?;
+    let untested = ports::check(host, place.node, peers).await?;
     if !host
         .names("")
         .await?
@@ -112,15 +117,19 @@ async fn found(
         .any(|name| name == place.directory.name())
     {
         return Ok(DirectoryFound {
-            stale: Vec::new(),
-            belongs_to: Vec::new(),
+            untested,
+            ..DirectoryFound::default()
         });
     }
     let mut stale = host.names(place.directory.name()).await?;
     stale.retain(|name| is_stale(name));
     stale.sort();
     let belongs_to = host.owners(place.directory.name(), &stale).await?;
-    Ok(DirectoryFound { stale, belongs_to })
+    Ok(DirectoryFound {
+        stale,
+        belongs_to,
+        untested,
+    })
 }
 
 /// Whether the start script would use the file as a database, or to rejoin one.

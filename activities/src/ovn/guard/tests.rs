@@ -365,3 +365,56 @@ fn nothing_else_is_done_while_members_change() {
         });
     });
 }
+
+fn three_healthy() -> Vec<StatusResponse> {
+    use MemberFixture::{Following as F, Leading as L};
+    answers(&[L, F, F])
+}
+
+/// The members of three that may be kicked.
+fn removable(raft: &Raft) -> Vec<u8> {
+    let kick = |member| DisruptiveAction::Kick {
+        address: address(member),
+    };
+    (1..=3)
+        .filter(|it| allow(raft, kick(*it)).is_ok())
+        .collect()
+}
+
+/// upstream: raft-stuck-changes
+#[test]
+fn a_member_that_keeps_joining_is_the_only_one_that_may_go() {
+    use MemberFixture::{Following as F, Joining, Leading as L};
+    assert_eq!(removable(&raft(&[L, F, Joining])), [3]);
+    for mut states in (1..=3).flat_map(cases) {
+        states.push(Joining);
+        every_act(&states, &raft(&states));
+    }
+}
+
+#[test]
+fn either_end_of_a_broken_link_may_go() {
+    let mut answers = three_healthy();
+    edit(&mut answers, 2, |status| status.connections.truncate(1));
+    let raft = Raft::of(Database::Northbound, &answers);
+    assert_eq!(removable(&raft), [2, 3]);
+    assert!(allow(&raft, DisruptiveAction::RestartAll).is_err());
+}
+
+#[test]
+fn a_server_that_never_caught_up_does_not_hold_up_its_own_removal() {
+    let allows = |phase, leaving| {
+        let mut answers = three_healthy();
+        let change = super::super::PendingMemberChange {
+            server: "4444".to_owned(),
+            address: super::super::fixtures::raft_address(4),
+            phase,
+        };
+        edit(&mut answers, 1, |status| status.changes.push(change));
+        let raft = Raft::of(Database::Northbound, &answers);
+        allow_along(&raft, DisruptiveAction::RestartAll, &[address(leaving)]).is_ok()
+    };
+    assert!(allows(ChangePhase::CatchUp, 4));
+    assert!(!allows(ChangePhase::CatchUp, 5));
+    assert!(!allows(ChangePhase::Committing, 4));
+}

@@ -39,8 +39,10 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     }
     let under_way = raft.troubles.iter().find(|trouble| match trouble.kind {
         RaftProblemKind::Changing | RaftProblemKind::Busy => true,
-        RaftProblemKind::Disagree => !trouble.is_only_about(&kick.leaving()),
-        RaftProblemKind::Foreign | RaftProblemKind::Amiss => false,
+        RaftProblemKind::Disagree | RaftProblemKind::Joining => {
+            !trouble.is_only_about(&kick.leaving())
+        }
+        RaftProblemKind::Foreign | RaftProblemKind::Unlinked | RaftProblemKind::Amiss => false,
     });
     if let Some(trouble) = under_way {
         return KickOutcome::NotYet(trouble.to_string());

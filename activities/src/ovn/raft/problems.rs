@@ -117,19 +117,10 @@ impl<'a> RaftViews<'a> {
                         .any(|view| Some(view.status.server) == server.id)
             })
             .map(|server| {
-                let moves = matches!(
-                    server.standing,
-                    RaftMemberState::Joining | RaftMemberState::Leaving
-                );
-                let kind = if moves {
-                    RaftProblemKind::Changing
-                } else {
-                    RaftProblemKind::Amiss
-                };
                 (
                     server.address,
                     format!("{} is not a member and {}", server.label(), server.standing),
-                    kind,
+                    kind_of(&server.standing),
                 )
             })
             .collect();
@@ -203,7 +194,7 @@ impl<'a> RaftViews<'a> {
                     .any(|link| link.up && is_prefix(&link.server, &to.short));
                 if !up {
                     let text = format!("{} has no connection to {}", from.label(), to.label());
-                    raft.amiss([from.address, to.address], text);
+                    raft.trouble(RaftProblemKind::Unlinked, [from.address, to.address], text);
                 }
             }
         }
@@ -281,7 +272,12 @@ fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
                 describe(phase),
                 view.address
             );
-            raft.trouble(RaftProblemKind::Changing, address_of(address), text);
+            let kind = if phase == ChangePhase::CatchUp {
+                RaftProblemKind::Joining
+            } else {
+                RaftProblemKind::Changing
+            };
+            raft.trouble(kind, address_of(address), text);
         }
         if let Some(next) = view.status.election_timer_next {
             let text = format!(
@@ -294,27 +290,28 @@ fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
     }
 }
 
+/// For a server that takes no part in consensus.
+///
+/// upstream: raft-stuck-changes
+fn kind_of(state: &RaftMemberState) -> RaftProblemKind {
+    match state {
+        RaftMemberState::Joining => RaftProblemKind::Joining,
+        RaftMemberState::Leaving => RaftProblemKind::Changing,
+        RaftMemberState::Leader
+        | RaftMemberState::Follower
+        | RaftMemberState::Candidate
+        | RaftMemberState::Left
+        | RaftMemberState::Down { .. }
+        | RaftMemberState::Silent { .. } => RaftProblemKind::Amiss,
+    }
+}
+
 fn voters(raft: &mut Raft) {
     let voters: Vec<RaftMember> = raft.voters().cloned().collect();
     for server in &voters {
-        match server.standing {
-            RaftMemberState::Leader | RaftMemberState::Follower => {}
-            RaftMemberState::Leaving | RaftMemberState::Joining => {
-                raft.trouble(
-                    RaftProblemKind::Changing,
-                    [server.address],
-                    format!("{} {}", server.label(), server.standing),
-                );
-            }
-            RaftMemberState::Candidate
-            | RaftMemberState::Left
-            | RaftMemberState::Down { .. }
-            | RaftMemberState::Silent { .. } => {
-                raft.amiss(
-                    [server.address],
-                    format!("{} {}", server.label(), server.standing),
-                );
-            }
+        if !server.is_live() {
+            let text = format!("{} {}", server.label(), server.standing);
+            raft.trouble(kind_of(&server.standing), [server.address], text);
         }
         if let Some(behind) = server.behind.filter(|behind| *behind > MAX_BEHIND) {
             raft.amiss(

@@ -506,3 +506,37 @@ fn a_member_that_is_leaving_is_waited_for_and_a_foreign_one_rejoins() {
         assert!(advice(state).contains("replace --node node-3 --with node-3`"));
     }
 }
+
+/// upstream: central-full-disk
+#[test]
+fn a_full_disk_blocks_unless_its_member_leaves() {
+    let mut look = observation(&HEALTHY);
+    for node in &mut look.nodes[1..] {
+        let full = json!({"type": "DiskPressure", "status": "True"});
+        node.status
+            .conditions
+            .push(serde_json::from_value(full).unwrap());
+    }
+    let report = judge(&replace("node-3", "node-4"), &look);
+    lines(
+        &report.blockers,
+        &["node-2 has disk pressure", "node-4 has disk pressure"],
+    );
+    assert!(!report.is_firmly_blocked());
+    assert!(
+        report
+            .warnings
+            .concat()
+            .contains("node-3 has disk pressure")
+    );
+}
+
+#[test]
+fn a_server_that_keeps_leaving_is_restarted_only_if_it_can_be_spared() {
+    use MemberFixture::{Following as F, Lagging, Leading as L, Leaving};
+    let advice =
+        |states: &[MemberFixture]| repair::advice(&observation(states), |_| false).unwrap();
+    let restart = "`kubectl delete pod -n kube-system ovn-central-3`";
+    assert!(advice(&[L, F, Leaving]).contains(restart));
+    assert!(!advice(&[L, Lagging(500), Leaving]).contains(restart));
+}

@@ -112,7 +112,8 @@ impl Activity for PullRelease {
                 delete_pods(cluster).await?;
                 let message = format!(
                     "{node} can't pull {}: {why}; check that the cluster's pull secret has a login \
-                     for the mirror, and that additionalTrustedCA of image.config/cluster has its CA",
+                     for the mirror, that additionalTrustedCA of image.config/cluster has its CA, \
+                     and that its registrySources allow the release",
                     self.release
                 );
                 return Err(ActivityError::permanent("not-pulled", message));

@@ -16,13 +16,16 @@ use super::{MIRROR_CHECKS, MirrorRegistry, MirroredRelease, PAUSED_POOLS};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow, waits,
 };
-use crate::preflight::{CheckIds, PlanFindings, shared};
+use crate::preflight::{CheckIds, OptionalRead, PlanFindings, shared};
 use crate::rbac::{
-    CONFIG, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP, Permission, READ_VERSION, WAIT, on,
+    CONFIG, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP, Permission, READ_VERSION, on,
 };
-use crate::registry::{MirrorRules, READ_RULES, Repository};
+use crate::registry::{
+    MirrorRules, READ_RESTRICTIONS, READ_RULES, Repository, image_config, tag_rules,
+};
 use crate::update::pool::{AwaitPool, PoolState, rollout_limit};
 use crate::update::release::{Minor, present};
+use crate::update::rendering::{FailedSettings, LIST_SETTINGS, WAITS_SINCE, obstacles};
 
 pub(super) const TAG_MIRRORS: &str = "tag-mirrors";
 
@@ -31,14 +34,6 @@ const NEVER: &str = "NeverContactSource";
 const SETS: &str = "imagedigestmirrorsets";
 const POLICIES: &str = "imagecontentsourcepolicies";
 
-const TAG_SETS: ApiResource<'_> = ApiResource {
-    api_version: "config.openshift.io/v1",
-    plural: "imagetagmirrorsets",
-};
-const IMAGE_CONFIG: ApiResource<'_> = ApiResource {
-    api_version: "config.openshift.io/v1",
-    plural: "images",
-};
 const MACHINE_CONFIGURATION: ApiResource<'_> = ApiResource {
     api_version: "operator.openshift.io/v1",
     plural: "machineconfigurations",
@@ -55,11 +50,9 @@ fn reads() -> Vec<Permission> {
         READ_VERSION,
         LIST_POOLS,
         LIST_OS_CONFIGS,
-        on("list", CONFIG, TAG_SETS.plural),
-        on("get", CONFIG, "images").named("cluster"),
         on("get", OPERATOR_GROUP, "machineconfigurations").named("cluster"),
     ];
-    [READ_RULES, &own].concat()
+    [READ_RULES, READ_RESTRICTIONS, &LIST_SETTINGS, &own].concat()
 }
 
 /// A source, and its mirror.
@@ -104,9 +97,11 @@ impl FindRules {
     /// upstream: mirror-rules-add
     fn lacking(&self, present: &MirrorRules, by_tag: &[MirrorRule]) -> Vec<Value> {
         let routes = self.routes.iter();
-        let routes = routes.filter(|(source, to)| !present.mirrors(source).contains(to));
+        let routes = routes.filter(|route| !is_in_effect(route, present, by_tag));
         let rule = |(source, to): &Route| {
-            let mirrors = [vec![to.clone()], present.mirrors(source)].concat();
+            let mut mirrors = present.mirrors(source);
+            mirrors.retain(|mirror| mirror != to);
+            mirrors.insert(0, to.clone());
             let mut rule = json!({"source": source, "mirrors": mirrors});
             let same = (present.all().chain(by_tag)).filter(|it| it.source == source.as_str());
             let is_blocked = same.map(|it| it.mirror_source_policy == NEVER).max();
@@ -120,8 +115,9 @@ impl FindRules {
 
     /// A source that gets its first rule no longer follows a wider one by tag.
     fn hidden(&self, present: &MirrorRules, by_tag: &[MirrorRule]) -> Vec<String> {
-        let new = self.routes.iter().filter(|(source, to)| {
-            !present.mirrors(source).contains(to)
+        let new = self.routes.iter().filter(|route| {
+            let (source, _) = route;
+            !is_in_effect(route, present, by_tag)
                 && (present.all().chain(by_tag)).all(|rule| rule.source != source.as_str())
         });
         let line = |(source, _): &Route| {
@@ -141,18 +137,14 @@ impl FindRules {
         let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         pools.retain(|pool| pool.status.machine_count > 0);
         pools.sort_by(|a, b| a.name().cmp(b.name()));
-        let mut by_tag: Vec<MirrorRule> = Vec::new();
-        for set in cluster.list_untyped(TAG_SETS, None).await? {
-            let rules = set.spec["imageTagMirrors"].as_array().into_iter().flatten();
-            by_tag.extend(rules.flat_map(MirrorRule::deserialize));
-        }
+        let by_tag = tag_rules(cluster).await?;
         let rules = self.lacking(&present, &by_tag);
         let mut drains = None;
         if !rules.is_empty() {
             let built: Vec<MachineOsConfig> = cluster.list_if_served(&Query::default()).await?;
-            let read = |kind| cluster.get_value(kind, None, "cluster");
-            let images = read(IMAGE_CONFIG).await?.unwrap_or_default();
-            let machines = read(MACHINE_CONFIGURATION).await?.unwrap_or_default();
+            let images = image_config(cluster).await?;
+            let machines = cluster.get_value(MACHINE_CONFIGURATION, None, "cluster");
+            let machines = machines.await?.unwrap_or_default();
             let why = why_drains(&rules, &images, &machines);
             let why = why.or_else(|| shared_with_tags(&rules, &present, &by_tag));
             drains = why.or_else(|| {
@@ -160,19 +152,33 @@ impl FindRules {
                 Some(format!("MachineOSConfig {name} builds their image"))
             });
         }
-        let mut findings = judge_pools(&pools, !rules.is_empty());
+        let mut failed = OptionalRead::Absent;
+        if Minor::of(&version) >= WAITS_SINCE {
+            failed = OptionalRead::of(FailedSettings::list(cluster).await)?;
+        }
+        let mut findings = judge_pools(&pools, &failed, !rules.is_empty());
         findings.merge(MIRROR_CHECKS.blocked(TAG_MIRRORS, &self.hidden(&present, &by_tag)));
-        let has_sets = Minor::of(&version) >= Minor::new(4, 13);
         let unpaused = pools.iter().filter(|pool| !pool.spec.paused);
         Ok(RuleChange {
+            is_legacy: is_legacy(Minor::of(&version), &present, &rules),
             version,
-            is_legacy: present.sets.is_empty() && (!has_sets || !present.policies.is_empty()),
             pools: unpaused.map(PoolState::of).collect(),
             findings,
             rules,
             drains,
         })
     }
+}
+
+/// The older kind has no field for a policy.
+fn is_legacy(release: Minor, present: &MirrorRules, rules: &[Value]) -> bool {
+    let has_sets = release >= Minor::new(4, 13);
+    let has_policy = rules.iter().any(|rule| rule["mirrorSourcePolicy"] == NEVER);
+    present.sets.is_empty() && !has_policy && (!has_sets || !present.policies.is_empty())
+}
+
+fn is_in_effect((source, to): &Route, present: &MirrorRules, by_tag: &[MirrorRule]) -> bool {
+    present.mirrors(source).contains(to) && present.hidden_by(by_tag, source).is_none()
 }
 
 /// A new mirror by digest only reloads CRI-O, with these exceptions.
@@ -221,12 +227,28 @@ fn shared_with_tags(
     ))
 }
 
-fn judge_pools(pools: &[MachineConfigPool], adds_rules: bool) -> PlanFindings {
+fn judge_pools(
+    pools: &[MachineConfigPool],
+    failed: &OptionalRead<Vec<FailedSettings>>,
+    adds_rules: bool,
+) -> PlanFindings {
     let mut blockers = Vec::new();
     let mut warnings = Vec::new();
     let mut ids = CheckIds::new();
+    if let Some(why) = failed.unreadable() {
+        warnings.push(format!(
+            "not checked: the settings that can stop a pool {why}"
+        ));
+    }
     for pool in pools {
         let name = pool.name();
+        for cause in obstacles(pool, failed.all()) {
+            if adds_rules {
+                blockers.push(format!("{cause}; correct or delete that first"));
+            } else {
+                warnings.push(format!("{cause}; its nodes may lack the mirror rules"));
+            }
+        }
         if adds_rules && pool.spec.paused {
             let line = format!(
                 "pool {name} is paused, so its nodes would get no mirror rule, and could not pull \
@@ -443,7 +465,7 @@ impl ClusterActivity for AwaitRules {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        AwaitPool::permissions()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -459,7 +481,7 @@ impl ClusterActivity for AwaitRules {
 mod tests {
     use super::*;
 
-    fn lacking(existing: &Value) -> Vec<Value> {
+    fn lacking(existing: &Value, by_tag: &[MirrorRule]) -> Vec<Value> {
         let route = ["q.example.com/dev/release", "new.example.com/release"];
         let wanted: FindRules = serde_json::from_value(json!({"routes": [route]})).unwrap();
         let set = json!({"spec": {"imageDigestMirrors": [existing]}});
@@ -467,7 +489,7 @@ mod tests {
             sets: vec![serde_json::from_value(set).unwrap()],
             policies: Vec::new(),
         };
-        wanted.lacking(&present, &[])
+        wanted.lacking(&present, by_tag)
     }
 
     /// Catches: our rule hides the mirror that has the running release, or opens the source.
@@ -478,9 +500,30 @@ mod tests {
         let ours = json!({"source": "q.example.com/dev/release",
             "mirrors": ["new.example.com/release", "old.example.com/dev/release"],
             "mirrorSourcePolicy": "NeverContactSource"});
-        assert_eq!(lacking(&wider), [ours]);
+        assert_eq!(lacking(&wider, &[]), [ours]);
         let covering = json!({"source": "q.example.com/dev", "mirrors": ["new.example.com"]});
-        assert!(lacking(&covering).is_empty());
+        assert!(lacking(&covering, &[]).is_empty());
+    }
+
+    #[test]
+    fn a_rule_that_one_by_tag_hides_is_lacking() {
+        let wider = json!({"source": "q.example.com/dev", "mirrors": ["new.example.com"]});
+        let own =
+            json!({"source": "q.example.com/dev/release", "mirrors": ["new.example.com/release"]});
+        let by_tag = [MirrorRule::deserialize(&own).unwrap()];
+        assert!(lacking(&own, &by_tag).is_empty());
+        assert_eq!(lacking(&wider, &by_tag), [own]);
+    }
+
+    #[test]
+    fn a_rule_with_a_policy_needs_a_mirror_set() {
+        let present = MirrorRules {
+            sets: Vec::new(),
+            policies: vec![ContentSourcePolicy::default()],
+        };
+        let fits = |rule| is_legacy(Minor::new(4, 16), &present, &[rule]);
+        assert!(fits(json!({})));
+        assert!(!fits(json!({"mirrorSourcePolicy": NEVER})));
     }
 
     #[test]

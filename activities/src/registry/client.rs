@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{HeaderValue, Method, Request, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use tokio::sync::Semaphore;
 use windlass_cluster::http_get::why_unanswered;
 use windlass_cluster::outside::{Service, ServiceResponse, ServiceTrust};
@@ -16,7 +16,7 @@ use windlass_engine::ActivityError;
 
 use super::access::Logins;
 use super::challenge::{Challenge, token_of};
-use super::manifest::MEDIA_TYPES;
+use super::request::{RegistryRead, request};
 use super::{Digest, Manifest, RegistryAccess, Repository};
 use crate::local::url::split_url;
 
@@ -137,7 +137,7 @@ impl<'a> Registries<'a> {
         reference: &str,
     ) -> Result<Option<Manifest>, RegistryError> {
         let path = format!("manifests/{reference}");
-        let Some(bytes) = self.fetch(Method::GET, repository, path).await? else {
+        let Some(bytes) = self.fetch(RegistryRead::Manifest, repository, path).await? else {
             return Ok(None);
         };
         let invalid = |why: &str| {
@@ -161,10 +161,15 @@ impl<'a> Registries<'a> {
         if self.known().blobs.contains(&key) {
             return Ok(true);
         }
-        let found = self.fetch(Method::HEAD, repository, format!("blobs/{digest}"));
-        let is_there = found.await?.is_some();
-        self.known().blobs.extend(is_there.then_some(key));
-        Ok(is_there)
+        // A proxy cache asks its source only for a GET.
+        for read in [RegistryRead::Head, RegistryRead::FirstByte] {
+            let found = self.fetch(read, repository, format!("blobs/{digest}"));
+            if found.await?.is_some() {
+                self.known().blobs.insert(key);
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// For one of a few megabytes; `None` if it is not there.
@@ -173,7 +178,7 @@ impl<'a> Registries<'a> {
         repository: &Repository,
         digest: &Digest,
     ) -> Result<Option<Vec<u8>>, RegistryError> {
-        let found = self.fetch(Method::GET, repository, format!("blobs/{digest}"));
+        let found = self.fetch(RegistryRead::Plain, repository, format!("blobs/{digest}"));
         match found.await? {
             Some(bytes) if Digest::of(&bytes) != *digest => Err(RegistryError::invalid(format!(
                 "blob {digest} in {repository} is damaged: it has another digest"
@@ -186,7 +191,9 @@ impl<'a> Registries<'a> {
     pub(crate) async fn try_push(&self, repository: &Repository) -> Result<(), ActivityError> {
         let (origin, path) = split(&url_of(repository, "blobs/uploads/"))?;
         // A read finds the way to the server, and gets its challenge.
-        let first = self.send(&origin, &Method::GET, "/v2/", None).await?;
+        let first = self
+            .send(&origin, RegistryRead::Plain, "/v2/", None)
+            .await?;
         let mut authorization = None;
         if first.status == StatusCode::UNAUTHORIZED {
             authorization = Some(self.log_in(repository, &first, "pull,push").await?);
@@ -194,7 +201,7 @@ impl<'a> Registries<'a> {
         let service = self.known().services.get(&origin).cloned();
         let service = service.ok_or_else(|| RegistryError::unreachable(&origin, "no answer"))?;
         let write = async |method: Method, path: &str| {
-            let mut request = Request::builder().method(method).uri(path);
+            let mut request = request(method, path);
             if let Some(authorization) = &authorization {
                 service.check_encrypted().map_err(RegistryError::denied)?;
                 request = request.header(header::AUTHORIZATION, authorization);
@@ -232,7 +239,7 @@ impl<'a> Registries<'a> {
     /// The body of what is at `path` below a repository.
     fn fetch<'b>(
         &'b self,
-        method: Method,
+        read: RegistryRead,
         repository: &'b Repository,
         path: String,
     ) -> BoxFuture<'b, Result<Option<Vec<u8>>, RegistryError>> {
@@ -241,14 +248,14 @@ impl<'a> Registries<'a> {
             let _permit = self.requests.acquire().await;
             let url = url_of(repository, &path);
             let earlier = self.known().authorizations.get(repository).cloned();
-            let mut response = self.follow(&method, &url, earlier.as_deref()).await?;
+            let mut response = self.follow(read, &url, earlier.as_deref()).await?;
             if response.status == StatusCode::UNAUTHORIZED {
                 let authorization = self.log_in(repository, &response, "pull").await?;
-                response = self.follow(&method, &url, Some(&authorization)).await?;
+                response = self.follow(read, &url, Some(&authorization)).await?;
                 (self.known().authorizations).insert(repository.clone(), authorization);
             }
             match response.status {
-                StatusCode::OK => Ok(Some(response.body)),
+                StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Some(response.body)),
                 StatusCode::NOT_FOUND => Ok(None),
                 status => Err(self.refusal(repository, status)),
             }
@@ -282,7 +289,9 @@ impl<'a> Registries<'a> {
         match Challenge::of(&challenged.headers, &scope).ok_or_else(refused)? {
             Challenge::Basic => basic.ok_or_else(refused),
             Challenge::Bearer { url } => {
-                let response = self.follow(&Method::GET, &url, basic.as_deref()).await?;
+                let response = self
+                    .follow(RegistryRead::Plain, &url, basic.as_deref())
+                    .await?;
                 if response.status != StatusCode::OK {
                     return Err(self.refusal(repository, response.status));
                 }
@@ -295,7 +304,7 @@ impl<'a> Registries<'a> {
     /// Follows redirects. Only the first server gets the authorization.
     async fn follow(
         &self,
-        method: &Method,
+        read: RegistryRead,
         url: &str,
         authorization: Option<&str>,
     ) -> Result<ServiceResponse, RegistryError> {
@@ -303,11 +312,11 @@ impl<'a> Registries<'a> {
         let mut origin = first.clone();
         for _ in 0..MOST_REDIRECTS {
             let authorization = authorization.filter(|_| origin == first);
-            let mut response = self.send(&origin, method, &path, authorization).await?;
+            let mut response = self.send(&origin, read, &path, authorization).await?;
             let is_refused = matches!(response.status.as_u16(), 401 | 403);
             if is_refused && origin != first {
                 // An address of the storage may be signed for GET only. Its challenge is not ours.
-                response.status = if method == Method::HEAD {
+                response.status = if read == RegistryRead::Head {
                     StatusCode::OK
                 } else {
                     StatusCode::FORBIDDEN
@@ -327,7 +336,7 @@ impl<'a> Registries<'a> {
     async fn send(
         &self,
         origin: &str,
-        method: &Method,
+        read: RegistryRead,
         path: &str,
         authorization: Option<&str>,
     ) -> Result<ServiceResponse, RegistryError> {
@@ -341,7 +350,7 @@ impl<'a> Registries<'a> {
             if authorization.is_some() {
                 service.check_encrypted().map_err(RegistryError::denied)?;
             }
-            match send_patiently(self.cluster, &service, method, path, authorization).await {
+            match send_patiently(self.cluster, &service, read, path, authorization).await {
                 Ok(response) => {
                     self.known().services.insert(origin.to_owned(), service);
                     return Ok(response);
@@ -396,14 +405,13 @@ fn split(url: &str) -> Result<(String, String), RegistryError> {
 async fn send_patiently(
     cluster: &Cluster,
     service: &Service<'_>,
-    method: &Method,
+    read: RegistryRead,
     path: &str,
     authorization: Option<&str>,
 ) -> Result<ServiceResponse, String> {
     let mut pauses = PAUSES.into_iter();
     loop {
-        let mut request = Request::builder().method(method.clone()).uri(path);
-        request = request.header(header::ACCEPT, MEDIA_TYPES);
+        let mut request = read.request(path);
         if let Some(authorization) = authorization {
             let mut value =
                 HeaderValue::try_from(authorization).map_err(|_| "its login is not valid")?;

@@ -7,6 +7,8 @@ mod contents;
 mod manifest;
 mod payload;
 mod reference;
+mod request;
+mod restrictions;
 mod rules;
 mod signatures;
 
@@ -16,5 +18,6 @@ pub use contents::{Contents, Missing};
 pub use manifest::{Blob, Manifest};
 pub use payload::{Payload, Verification};
 pub use reference::{Digest, Image, Repository};
+pub(crate) use restrictions::{PullRestrictions, READ_RESTRICTIONS, image_config, tag_rules};
 pub use rules::{MirrorRules, READ_RULES};
 pub use signatures::{READ_SIGNATURES, SIGNATURE_LABEL, SIGNATURE_NAMESPACE, find_signature};

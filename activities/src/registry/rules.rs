@@ -37,15 +37,14 @@ impl MirrorRules {
         }
     }
 
-    /// Those that have an effect: a rule whose only mirror is its source has none.
+    /// Those that have an effect.
     pub fn all(&self) -> impl Iterator<Item = &MirrorRule> {
         let new = self
             .sets
             .iter()
             .flat_map(|it| &it.spec.image_digest_mirrors);
         let old = (self.policies.iter()).flat_map(|it| &it.spec.repository_digest_mirrors);
-        new.chain(old)
-            .filter(|rule| rule.mirrors.iter().any(|mirror| *mirror != rule.source))
+        new.chain(old).filter(|rule| has_effect(rule))
     }
 
     /// The repositories that are tried before this one, in order.
@@ -80,6 +79,24 @@ impl MirrorRules {
             && mirrors.any(|mirror| mirror.split('/').take(depth).eq(owner.clone()))
     }
 
+    /// The rule by tag whose source is longer than that of each rule by digest. Nodes then use none
+    /// of [`Self::mirrors`].
+    pub(crate) fn hidden_by<'a>(
+        &self,
+        by_tag: &'a [MirrorRule],
+        repository: &Repository,
+    ) -> Option<&'a MirrorRule> {
+        let longest = self
+            .matching(repository)
+            .first()
+            .map_or(0, |it| it.source.len());
+        by_tag
+            .iter()
+            .filter(|rule| has_effect(rule) && repository.is_within(&rule.source))
+            .filter(|rule| rule.source.len() > longest)
+            .max_by_key(|rule| rule.source.len())
+    }
+
     /// Only the rules with the longest matching source count.
     fn matching(&self, repository: &Repository) -> Vec<&MirrorRule> {
         let matches = self.all().filter(|rule| repository.is_within(&rule.source));
@@ -88,6 +105,11 @@ impl MirrorRules {
         rules.retain(|rule| Some(rule.source.len()) == longest);
         rules
     }
+}
+
+/// A rule whose only mirror is its source has none.
+fn has_effect(rule: &MirrorRule) -> bool {
+    rule.mirrors.iter().any(|mirror| *mirror != rule.source)
 }
 
 #[cfg(test)]

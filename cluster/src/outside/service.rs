@@ -48,6 +48,10 @@ pub struct ServiceResponse {
     pub body: Vec<u8>,
 }
 
+/// In a request's extensions: the response's body is not read, however large it is.
+#[derive(Clone, Copy)]
+pub struct SkipBody;
+
 impl<'a> Outside<'a> {
     /// The server of `url`, whose path does not count. Nothing is sent yet.
     pub async fn service(self, url: &str, trust: &ServiceTrust) -> Result<Service<'a>, String> {
@@ -156,9 +160,11 @@ impl Service<'_> {
         let Some(client) = &self.client else {
             return simulated::send(&self.cluster.transport, &self.origin, request).await;
         };
+        let skips_body = request.extensions().get::<SkipBody>().is_some();
         let exchange = async {
             let response = client.send(request.map(Body::from)).await;
             let (parts, body) = response.map_err(|it| sending_failed(&it))?.into_parts();
+            let body = if skips_body { Body::empty() } else { body };
             let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
             let body = body.map_err(|error| {
                 if error.is::<http_body_util::LengthLimitError>() {

@@ -14,7 +14,9 @@ use windlass_engine::control::Action;
 use windlass_sim::faults::FaultScript;
 use windlass_sim::graph::Release;
 use windlass_sim::outside::OutsideServer;
-use windlass_sim::registry::{Access, MIRROR, MIRROR_COMPONENTS, Pruned, Registries, eus_path};
+use windlass_sim::registry::{
+    Access, MIRROR, MIRROR_COMPONENTS, Pruned, Quirk, RELEASES, Registries, eus_path,
+};
 use windlass_sim::store::resources::{CLUSTERVERSIONS, IMAGEDIGESTMIRRORSETS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
@@ -509,4 +511,72 @@ async fn a_hop_that_is_not_pinned_does_not_pass() {
         assert_says(&checks[0], verdict, "4.18 is not pinned");
         assert_says(&checks[1], CheckVerdict::NotChecked, "4.18 is not pinned");
     }
+}
+
+/// upstream: mirror-rules
+#[tokio::test(start_paused = true)]
+async fn a_closer_rule_by_tag_hides_the_mirror_until_it_has_one_by_digest() {
+    let (cluster, mut input) = usual();
+    let _graph = add_graph(&cluster, &mut input);
+    let rename = |from: &str, to: &str| {
+        let edit = |set: &mut Value| {
+            let mut rules = set["spec"]["imageDigestMirrors"]
+                .as_array_mut()
+                .unwrap()
+                .iter_mut();
+            rules.find(|it| it["source"] == from).unwrap()["source"] = json!(to);
+        };
+        let store = cluster.sim.store();
+        store
+            .modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", edit)
+            .unwrap();
+    };
+    rename(RELEASES, "quay.io/openshift-release-dev");
+    let advice = format!("add the source {RELEASES} to an ImageDigestMirrorSet");
+    assert_says(
+        &check(&cluster, &input, "mirror").await,
+        CheckVerdict::Block,
+        &advice,
+    );
+    rename("quay.io/openshift-release-dev", RELEASES);
+    assert_says(
+        &check(&cluster, &input, "mirror").await,
+        CheckVerdict::Pass,
+        "can pull all",
+    );
+
+    forbid_list(&cluster, "imagetagmirrorsets*", None);
+    assert_says(
+        &check(&cluster, &input, "mirror").await,
+        CheckVerdict::NotChecked,
+        "rules by tag",
+    );
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+}
+
+async fn assert_is_read_with(quirk: Quirk) {
+    let (cluster, input) = usual();
+    registries(&cluster).add_quirk(MIRROR, quirk);
+    assert_says(
+        &check(&cluster, &input, "mirror").await,
+        CheckVerdict::Pass,
+        "can pull all",
+    );
+    registries(&cluster).prune("4.18.5", Pruned::Blob);
+    assert_says(
+        &check(&cluster, &input, "mirror").await,
+        CheckVerdict::Block,
+        "lacks blob",
+    );
+}
+
+/// upstream: registry-proxy-cache
+#[tokio::test(start_paused = true)]
+async fn a_proxy_cache_has_the_blobs_that_it_serves() {
+    assert_is_read_with(Quirk::BlobsOnlyByGet).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_is_not_requested_as_a_manifest() {
+    assert_is_read_with(Quirk::TokensOnlyAsJson).await;
 }

@@ -9,7 +9,7 @@ use windlass_sim::registry::{Access, MIRROR, MIRROR_RELEASES, Pruned, RELEASES, 
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, IMAGETAGMIRRORSETS,
-    MACHINECONFIGPOOLS,
+    KUBELETCONFIGS, MACHINECONFIGPOOLS,
 };
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
@@ -329,4 +329,24 @@ async fn the_run_ends_when_the_update_service_offers_the_path() {
         &cluster.gate_text("retry-update-service"),
         "it lacks 4.18.5",
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_that_its_controller_skips_blocks_a_new_rule() {
+    let mut shape = shape("");
+    shape.objects.push(json!({
+        "apiVersion": "machineconfiguration.openshift.io/v1",
+        "kind": "KubeletConfig",
+        "metadata": {"name": "refused"},
+        "spec": {"machineConfigPoolSelector": {}, "kubeletConfig": {"maxPods": 300}},
+    }));
+    let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
+    let input = by_digest(&cluster, ELSEWHERE);
+    let blockers = cluster.blockers(&input).await.unwrap().concat();
+    assert_has(&blockers, "because KubeletConfig refused");
+    let store = cluster.sim.store();
+    store
+        .delete(&KUBELETCONFIGS, None, "refused", &Preconditions::default())
+        .unwrap();
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }

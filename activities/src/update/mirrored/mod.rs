@@ -13,8 +13,8 @@ use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slo
 use crate::preflight::{AcceptedCheck, Check, CheckFindings, OptionalRead, PlanFindings};
 use crate::rbac::{Permission, READ_VERSION};
 use crate::registry::{
-    Image, MirrorRules, READ_RULES, READ_SIGNATURES, RegistryAccess, SIGNATURE_NAMESPACE,
-    find_signature,
+    Image, MirrorRules, PullRestrictions, READ_RESTRICTIONS, READ_RULES, READ_SIGNATURES,
+    RegistryAccess, SIGNATURE_NAMESPACE, find_signature,
 };
 pub(crate) use puller::{ImagePuller, MirrorSurvey, reaches_vendor};
 use puller::{PIN, not_pinned};
@@ -71,7 +71,8 @@ impl FindMirrored {
         // The preflight reports that as well.
         let unread = (rules.unreadable()).map(|why| format!("the mirror rules {why}"));
         let rules = rules.seen().cloned().unwrap_or_default();
-        let puller = ImagePuller::new(rules, &version, &current.image);
+        let mut puller = ImagePuller::new(rules, &version, &current.image);
+        puller.restrictions = PullRestrictions::read(cluster).await?;
         let mut releases: Vec<&Release> = self.releases.iter().collect();
         releases.extend(self.releases.is_empty().then_some(&current));
         releases.retain(|release| unread.is_none() && puller.is_concerned(release));
@@ -84,6 +85,7 @@ impl FindMirrored {
             ..MirrorFindings::default()
         };
         if !releases.is_empty() {
+            survey.note_unread(&puller.restrictions);
             for minor in &self.unpinned {
                 survey.leave_out(*minor);
             }
@@ -194,7 +196,13 @@ impl ClusterActivity for FindMirrored {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [&[READ_VERSION], READ_RULES, READ_SIGNATURES].concat()
+        [
+            &[READ_VERSION],
+            READ_RULES,
+            READ_RESTRICTIONS,
+            READ_SIGNATURES,
+        ]
+        .concat()
     }
 
     fn limits(&self) -> ActivityOptions {

@@ -5,8 +5,8 @@ use windlass_cluster::views::{ClusterVersion, Conditions as _, Status};
 
 use crate::preflight::CheckFindings;
 use crate::registry::{
-    Contents, Digest, Image, MirrorRules, Missing, Payload, Registries, RegistryAccess,
-    RegistryError, RegistryErrorKind, Repository,
+    Contents, Digest, Image, MirrorRules, Missing, Payload, PullRestrictions, Registries,
+    RegistryAccess, RegistryError, RegistryErrorKind, Repository,
 };
 use crate::text::list::and_more;
 use crate::text::plural::count;
@@ -20,6 +20,7 @@ pub(super) const PIN: &str = "pin every release now, with --graph FILE or --to-i
 /// The nodes that pull a release, and where they can get it.
 pub(crate) struct ImagePuller {
     rules: MirrorRules,
+    pub(crate) restrictions: PullRestrictions,
     /// Whether they can be expected to reach the vendor's registry and signature stores.
     pub(super) reaches_source: bool,
     /// Whether they follow the image policy of the release.
@@ -60,6 +61,7 @@ impl ImagePuller {
     pub(crate) fn new(rules: MirrorRules, version: &ClusterVersion, current: &str) -> Self {
         let mut puller = Self {
             rules,
+            restrictions: PullRestrictions::default(),
             reaches_source: true,
             verifies: true,
         };
@@ -123,7 +125,9 @@ impl ImagePuller {
     }
 
     fn falls_back(&self, repository: &Repository) -> bool {
-        self.reaches_source && !self.rules.is_source_blocked(repository)
+        self.reaches_source
+            && !self.rules.is_source_blocked(repository)
+            && !self.restrictions.blocks(repository)
     }
 }
 
@@ -163,6 +167,14 @@ impl<'a> MirrorSurvey<'a> {
             line => found.block(line),
         }
         found
+    }
+
+    /// Roles of earlier releases can't read them.
+    pub(crate) fn note_unread(&mut self, restrictions: &PullRestrictions) {
+        self.found
+            .unread("the mirror rules by tag", &restrictions.by_tag);
+        self.found
+            .unread("the allowed registries", &restrictions.config);
     }
 
     /// For a hop whose release is not known.
@@ -226,11 +238,53 @@ impl<'a> MirrorSurvey<'a> {
         }
     }
 
+    /// Returns whether the rules by digest decide where nodes pull this repository.
+    fn check_restrictions(
+        &mut self,
+        puller: &ImagePuller,
+        title: &str,
+        repository: &Repository,
+    ) -> bool {
+        let ImagePuller {
+            rules,
+            restrictions,
+            ..
+        } = puller;
+        if !restrictions.allows(repository) {
+            self.found.block([format!(
+                "{title}: nodes refuse {repository}, also from a mirror; add it to \
+                 allowedRegistries of image.config/cluster"
+            )]);
+            return false;
+        }
+        let Some(rule) = rules.hidden_by(restrictions.by_tag.all(), repository) else {
+            return true;
+        };
+        let is_closed = rule.mirror_source_policy == "NeverContactSource";
+        if !is_closed && rules.mirrors(repository).is_empty() {
+            return true;
+        }
+        let line = format!(
+            "{title}: nodes use no mirror for {repository}, because its closest rule is in an \
+             ImageTagMirrorSet; add the source {} to an ImageDigestMirrorSet too",
+            rule.source
+        );
+        if puller.reaches_source && !is_closed && !restrictions.blocks(repository) {
+            self.found.warn([line]);
+        } else {
+            self.found.block([line]);
+        }
+        false
+    }
+
     /// Returns whether all of the group is there.
     async fn ask_for(&mut self, puller: &ImagePuller, group: &ImageGroup<'_>) -> bool {
         let ImageGroup {
             title, repository, ..
         } = *group;
+        if !self.check_restrictions(puller, title, repository) {
+            return false;
+        }
         let places = puller.places(repository);
         if places.is_empty() {
             let line = || format!("{title}: no mirror rule covers {repository}");
@@ -353,5 +407,52 @@ fn sigstore_line(puller: &ImagePuller, title: &str, groups: &[ImageGroup<'_>]) -
     } else {
         let places = and_more(&places, MOST_NAMED);
         format!("{title}: every sigstore signature that nodes verify is in {places}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::preflight::{CheckVerdict, OptionalRead};
+
+    /// upstream: allowed-registries
+    #[test]
+    fn the_source_must_be_an_allowed_registry() {
+        let mut puller = ImagePuller::new(MirrorRules::default(), &ClusterVersion::default(), "");
+        let repository: Repository = "q.example.com/dev/art".parse().unwrap();
+        for (allowed, is_refused) in [
+            (json!([]), false),
+            (json!(["mirror.example.com"]), true),
+            (json!(["q.example.com/dev/release"]), true),
+            (json!(["q.example.com/dev/art"]), false),
+            (json!(["*.example.com"]), false),
+        ] {
+            let config = json!({"spec": {"registrySources": {"allowedRegistries": allowed}}});
+            puller.restrictions.config = OptionalRead::Seen(config);
+            let mut survey = MirrorSurvey {
+                registries: Err(RegistryError {
+                    kind: RegistryErrorKind::Unreachable,
+                    message: String::new(),
+                }),
+                is_required: false,
+                found: CheckFindings::default(),
+                sigstore: Vec::new(),
+            };
+            survey.check_restrictions(&puller, "4.18.5", &repository);
+            let verdict = survey.found.judge("mirror", "", "").verdict;
+            assert_eq!(verdict == CheckVerdict::Block, is_refused, "{allowed}");
+        }
+    }
+
+    /// upstream: allowed-registries
+    #[test]
+    fn a_blocked_source_is_no_fallback() {
+        let mut puller = ImagePuller::new(MirrorRules::default(), &ClusterVersion::default(), "");
+        let config = json!({"spec": {"registrySources": {"blockedRegistries": ["q.example.com"]}}});
+        puller.restrictions.config = OptionalRead::Seen(config);
+        assert!(puller.falls_back(&"r.example.com/release".parse().unwrap()));
+        assert!(!puller.falls_back(&"q.example.com/release".parse().unwrap()));
     }
 }

@@ -34,7 +34,7 @@ pub struct Program<'a> {
     pub dir: Option<&'a Path>,
     /// Added to this process's environment, which it gets without windlass's passwords.
     pub variables: &'a [(&'a str, OsString)],
-    /// Gets its output, with mode 0600. No two programs run with the same log.
+    /// Its output is appended here, with mode 0600. No two programs run with the same log.
     pub log: &'a Path,
     pub effect: CommandEffect,
     /// Whether it goes on when its [`RunningProgram`] is dropped.
@@ -53,8 +53,14 @@ pub struct RunningProgram<'a> {
     cluster: &'a Cluster,
     log: PathBuf,
     /// `None` if the simulator plays it.
-    child: Option<Child>,
+    child: Option<LoggedChild>,
     sending: Option<Sending>,
+}
+
+struct LoggedChild {
+    process: Child,
+    /// Where its output starts in the log.
+    offset: u64,
 }
 
 impl<'a> Outside<'a> {
@@ -141,10 +147,10 @@ fn about(log: &Path, error: &io::Error) -> String {
     format!("{}: {error}", log.display())
 }
 
-fn spawn(program: &Program<'_>) -> Result<Child, String> {
+fn spawn(program: &Program<'_>) -> Result<LoggedChild, String> {
     let name = program.name;
     let path = find(name).ok_or_else(|| format!("{name} is not on the PATH; install it"))?;
-    let log = lock(program.log).map_err(|error| about(program.log, &error))?;
+    let (log, offset) = lock(program.log).map_err(|error| about(program.log, &error))?;
     let errors = log
         .try_clone()
         .map_err(|error| about(program.log, &error))?;
@@ -163,12 +169,14 @@ fn spawn(program: &Program<'_>) -> Result<Child, String> {
         // Ctrl-C in the worker's terminal must not reach it.
         command.process_group(0);
     }
-    let child = command.spawn();
-    child.map_err(|error| format!("{name} can't be started: {error}"))
+    match command.spawn() {
+        Ok(process) => Ok(LoggedChild { process, offset }),
+        Err(error) => Err(format!("{name} can't be started: {error}")),
+    }
 }
 
-/// Opens an empty log. The lock lasts while any process has this file open.
-fn lock(log: &Path) -> io::Result<File> {
+/// Opens a log, and returns its length too. The lock lasts while any process has this file open.
+fn lock(log: &Path) -> io::Result<(File, u64)> {
     if let Some(dir) = log.parent() {
         let mut builder = std::fs::DirBuilder::new();
         builder.recursive(true).mode(0o700).create(dir)?;
@@ -179,8 +187,8 @@ fn lock(log: &Path) -> io::Result<File> {
         TryLockError::WouldBlock => io::Error::other("an earlier program still writes to it"),
         TryLockError::Error(error) => error,
     })?;
-    file.set_len(0)?;
-    Ok(file)
+    let length = file.metadata()?.len();
+    Ok((file, length))
 }
 
 fn is_locked(log: &Path) -> io::Result<bool> {
@@ -197,15 +205,16 @@ fn is_locked(log: &Path) -> io::Result<bool> {
 }
 
 async fn wait(
-    child: &mut Child,
+    child: &mut LoggedChild,
     log: &Path,
     limit: Duration,
 ) -> Result<Option<ProgramEnd>, CallFailure> {
-    let Some(status) = within(limit, child.wait()).await else {
+    let Some(status) = within(limit, child.process.wait()).await else {
         return Ok(None);
     };
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
-    let output = end_of(log).map_err(|error| CallFailure::Unreadable(about(log, &error)))?;
+    let output =
+        end_of(log, child.offset).map_err(|error| CallFailure::Unreadable(about(log, &error)))?;
     let signalled = || 128 + status.signal().unwrap_or_default();
     Ok(Some(ProgramEnd {
         code: status.code().unwrap_or_else(signalled),
@@ -213,10 +222,10 @@ async fn wait(
     }))
 }
 
-fn end_of(log: &Path) -> io::Result<String> {
+fn end_of(log: &Path, offset: u64) -> io::Result<String> {
     let mut file = File::open(log)?;
     let begin = file.metadata()?.len().saturating_sub(OUTPUT_BYTES);
-    file.seek(SeekFrom::Start(begin))?;
+    file.seek(SeekFrom::Start(begin.max(offset)))?;
     let mut bytes = Vec::new();
     file.take(OUTPUT_BYTES).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -229,7 +238,7 @@ mod tests {
     use super::*;
     use crate::Settings;
 
-    /// Catches: a second program starts beside one that outlived its worker.
+    /// Catches: a second program starts beside one that outlived its worker, or empties its log.
     #[tokio::test]
     async fn a_program_that_outlives_its_handle_keeps_its_log() {
         let folder = tempfile::tempdir().unwrap();
@@ -259,6 +268,7 @@ mod tests {
         let mut again = outside.start(&program).await.unwrap();
         let end = again.ended_within(Duration::from_secs(60)).await.unwrap();
         let output = "out\nerror\n".to_owned();
+        assert_eq!(std::fs::read_to_string(&log).unwrap(), output.repeat(2));
         assert_eq!(end, Some(ProgramEnd { code: 3, output }));
         assert_eq!(log.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }

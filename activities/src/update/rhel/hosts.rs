@@ -5,8 +5,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::exec::CommandEffect;
-use windlass_cluster::outside::Program;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{MachineConfig, MachineConfigPool};
 use windlass_cluster::{Cluster, NodeName};
@@ -14,9 +12,10 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OrFail as _,
 };
 
+use super::RhelSettings;
+use super::ad_hoc::{NO_ANSIBLE, hosts_without_oc, run_module};
 use super::nodes::{LIST_NODES, RhelNode, Surroundings};
 use super::playbook::{PLAYBOOK_LIMIT, await_earlier_playbook};
-use super::{RhelSettings, variables};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, waits};
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
@@ -28,6 +27,7 @@ use crate::update::release::Minor;
 const SCRIPT: &str = concat!(
     "echo windlass-host host={{ inventory_hostname | quote }} node=$(uname -n) uid=$(id -u) ",
     "fips=$(cat /proc/sys/crypto/fips_enabled) boot=$(cat /proc/sys/kernel/random/boot_id) ",
+    "system=$(. /etc/os-release; echo $ID-$VERSION_ID) ",
     "offers=$(dnf -q repoquery --qf '%{version}' openshift-clients | sort -u | paste -sd,) ",
     "{{ lookup('pipe', 'export KUBECONFIG=' ~ ",
     "(openshift_kubeconfig_path | default('~/.kube/config') | expanduser | quote) ~ ",
@@ -37,9 +37,6 @@ const SCRIPT: &str = concat!(
     "drain=$(! grep -qs delete-local-data roles/openshift_node/tasks/upgrade.yml || ",
     "oc adm drain --delete-local-data --help >/dev/null || echo refused)') | quote }} end",
 );
-
-/// A host may have to download its repositories' metadata.
-const SURVEY_LIMIT: Duration = minutes(10);
 
 /// A host answers before its kubelet does. If the daemon then finished, it would uncordon the node
 /// under the playbook.
@@ -53,6 +50,8 @@ struct HostSurvey {
     answers: Vec<HostAnswer>,
     /// Each host that gave none, with the cause.
     silent: Vec<String>,
+    /// Each host for which the playbook's `oc` would fail on this machine.
+    without_oc: Vec<String>,
 }
 
 struct HostAnswer(BTreeMap<String, String>);
@@ -78,36 +77,12 @@ impl HostSurvey {
         if let Some(lacking) = lacking {
             return Err(ActivityError::permanent(NO_ANSIBLE, lacking));
         }
-        let scratch = tempfile::tempdir().transient("scratch")?;
-        let module = "ansible.builtin.shell";
-        let arguments = [
-            "workers",
-            "-i",
-            settings.inventory(),
-            "-m",
-            module,
-            "-a",
-            SCRIPT,
-        ];
-        let mut variables = variables();
-        // The playbook's own settings would try a host that is down for ten minutes.
-        variables.push(("ANSIBLE_SSH_RETRIES", "1".into()));
-        let program = Program {
-            name: "ansible",
-            arguments: &arguments.map(str::to_owned),
-            dir: Some(dir),
-            variables: &variables,
-            log: &scratch.path().join("hosts.log"),
-            effect: CommandEffect::Read,
-            outlives: false,
-        };
-        let mut running = outside.start(&program).await?;
-        let end = running.ended_within(SURVEY_LIMIT).await?.ok_or_else(|| {
-            let message = "the hosts of the inventory did not answer in ten minutes; check that \
-                           ssh and sudo ask for no password";
-            ActivityError::permanent(NO_ANSIBLE, message)
-        })?;
-        Ok(Self::parse(&end.output))
+        let end = run_module(cluster, settings, "ansible.builtin.shell", SCRIPT).await?;
+        let mut survey = Self::parse(&end.output);
+        if !survey.answers.is_empty() {
+            survey.without_oc = hosts_without_oc(cluster, settings).await?;
+        }
+        Ok(survey)
     }
 
     fn parse(output: &str) -> Self {
@@ -163,13 +138,18 @@ impl HostSurvey {
             }
         };
         let why = if answer.get("uid") != "0" {
-            "ansible is not root there; set ansible_become=True in the inventory"
+            "ansible is not root there; set ansible_become=True under [workers:vars] in the inventory"
+        } else if answer.is_too_old() {
+            "the playbook refuses RHEL below 8.4; update RHEL 8, or replace a host with RHEL 7"
         } else if (answer.get("fips") == "1") != is_fips {
             "its FIPS mode differs from the cluster's, which the playbook refuses; correct it"
         } else if answer.get("cluster").is_empty() {
             "oc can't change nodes with its openshift_kubeconfig_path; install oc, or log in"
         } else if answer.get("cluster") != cluster {
             "its openshift_kubeconfig_path leads to another cluster; correct the inventory"
+        } else if self.without_oc.iter().any(|it| it == answer.get("host")) {
+            "the playbook can't run oc on this machine; if the inventory has ansible_become under \
+             [all:vars], that needs sudo here too, so move it to [workers:vars]"
         } else {
             return Ok(answer);
         };
@@ -177,11 +157,15 @@ impl HostSurvey {
     }
 }
 
-const NO_ANSIBLE: &str = "no-ansible";
-
 impl HostAnswer {
     fn get(&self, key: &str) -> &str {
         self.0.get(key).map_or("", String::as_str)
+    }
+
+    fn is_too_old(&self) -> bool {
+        let system = self.get("system");
+        system.starts_with("rhel-7.")
+            || matches!(system, "rhel-8.0" | "rhel-8.1" | "rhel-8.2" | "rhel-8.3")
     }
 
     /// Whether the playbook is certain to fail, after its drain.
@@ -427,7 +411,9 @@ mod tests {
         check(unreachable, "check these: h1 (no route)");
         check(&format!("{}\n{FIT}", unreachable.replace("h1", "h2")), "[]");
         for (from, to, expect) in [
-            ("uid=0", "uid=1000", "ansible_become"),
+            ("uid=0", "uid=1000", "[workers:vars]"),
+            ("uid=0", "uid=0 system=rhel-8.1", "below 8.4"),
+            ("uid=0", "uid=0 system=rhel-8.10", "[]"),
             ("fips=0", "fips=1", "FIPS"),
             ("cluster=c", "cluster=", "log in"),
             ("cluster=c", "cluster=d", "another cluster"),

@@ -3,6 +3,7 @@
 //!
 //! Source: the vendor's "Updating clusters", chapter 11, and openshift-ansible.
 
+mod ad_hoc;
 mod hosts;
 mod mark;
 mod nodes;

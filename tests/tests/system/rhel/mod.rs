@@ -438,3 +438,15 @@ async fn a_playbook_that_fails_unseen_parks_the_run() {
     );
     assert_eq!(playbooks(sim), ["worker-0"]);
 }
+
+/// upstream: rhel-playbook-delegates
+#[tokio::test(start_paused = true)]
+async fn an_inventory_that_needs_sudo_on_this_machine_blocks_the_plan() {
+    let cluster = cluster(2, false);
+    let input = eus(json!({}));
+    cluster.sim.rhel().refuse_local_become(true);
+    let blockers = cluster.blockers(&input).await.unwrap().concat();
+    assert!(blockers.contains("move it to [workers:vars]"), "{blockers}");
+    cluster.sim.rhel().refuse_local_become(false);
+    assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
+}

@@ -62,9 +62,32 @@ pub struct HardwareReport {
     /// Those with older hardware, by name.
     pub nodes: Vec<NodeVm>,
     pub templates: Vec<Template>,
-    /// The names of the older templates that can't be upgraded.
+    /// The names of the templates that were not found, or are older and can't be upgraded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The nodes whose machine was not found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<String>,
+}
+
+impl HardwareReport {
+    /// One line for the templates, and one for the nodes, that a run leaves as they are.
+    pub fn omissions(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.left_out.is_empty() {
+            lines.push(format!(
+                "These templates were left out, so new nodes get the old hardware: {}",
+                self.left_out.join(", ")
+            ));
+        }
+        if !self.unchecked.is_empty() {
+            lines.push(format!(
+                "These nodes were not checked, because no VM was found: {}",
+                self.unchecked.join(", ")
+            ));
+        }
+        lines
+    }
 }
 
 /// For a run that shuts the nodes down itself.
@@ -208,6 +231,8 @@ impl<'a> HardwareSurvey<'a> {
             Err(error) if error.kind == FailureKind::Permanent => self.block(error.message),
             read => read?,
         }
+        self.report.left_out.sort();
+        self.report.left_out.dedup();
         (self.report.nodes).sort_by(|a, b| a.boot.node.cmp(&b.boot.node));
         Ok(())
     }
@@ -228,7 +253,10 @@ impl<'a> HardwareSurvey<'a> {
                         known += 1;
                         self.add_node(session, node, &vm).await?;
                     }
-                    Err(NoVm::Missing(why)) => self.block_acceptably(MISSING, why),
+                    Err(NoVm::Missing(why)) => {
+                        self.report.unchecked.push(node.name().to_owned());
+                        self.block_acceptably(MISSING, why);
+                    }
                     Err(NoVm::Ambiguous(why)) => self.block(why),
                 }
             }
@@ -239,7 +267,10 @@ impl<'a> HardwareSurvey<'a> {
             for name in templates {
                 match name.find(&vcenters).await? {
                     Ok((session, vm)) => self.add_template(session, name, &vm).await?,
-                    Err(why) => self.warnings.push(format!("{why}, so it stays as it is")),
+                    Err(why) => {
+                        self.warnings.push(format!("{why}, so it stays as it is"));
+                        self.report.left_out.push(name.name.clone());
+                    }
                 }
             }
             Ok(())
@@ -291,7 +322,7 @@ impl<'a> HardwareSurvey<'a> {
     ) -> Result<(), ActivityError> {
         let name = &vm.name;
         let is_known = self.report.templates.iter().any(|it| it.vm == vm.reference);
-        if vm.version >= self.goal.version || is_known || self.report.left_out.contains(name) {
+        if vm.version >= self.goal.version || is_known {
             return Ok(());
         }
         if let Some(why) = self.why_not_template(session, vm).await? {

@@ -4,6 +4,7 @@ mod check;
 mod client;
 mod find;
 mod hosts;
+mod inventory;
 mod left_off;
 mod login;
 mod node;

@@ -11,7 +11,6 @@ use windlass_engine::{
 use super::client::{Call, Session};
 use super::find::Vcenters;
 use super::vm::{KIND, Vm, VmRef, is_gone, version_key};
-use super::xml::{Element, Object, field};
 use crate::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, slow,
 };
@@ -42,7 +41,7 @@ pub(super) struct TemplateName {
     server: String,
     datacenter: String,
     /// A name, an inventory path or an instance UUID.
-    name: String,
+    pub(super) name: String,
     pub(super) is_linked: bool,
 }
 
@@ -109,7 +108,8 @@ impl TemplateName {
         } else if name.starts_with('/') {
             session.find_by_path(name).await?.into_iter().collect()
         } else if name.contains('/') {
-            let path = format!("{}/vm/{name}", self.datacenter);
+            let datacenter = session.datacenter_path(&self.datacenter).await?;
+            let path = format!("{datacenter}/vm/{name}");
             session.find_by_path(&path).await?.into_iter().collect()
         } else {
             session.find_by_name(&self.datacenter, name).await?
@@ -124,37 +124,6 @@ impl TemplateName {
 }
 
 impl Session<'_> {
-    async fn find_by_path(&self, path: &str) -> Result<Option<Object>, ActivityError> {
-        let index = self.manager("searchIndex");
-        let path = field("inventoryPath", path);
-        let found = self.call(Call::Read, "FindByInventoryPath", &index, &path);
-        Ok(found.await?.all("returnval").next().map(Element::object))
-    }
-
-    /// In any folder of the datacenter. A datacenter that is in a folder itself has no such short
-    /// path, so the whole vCenter is searched then.
-    async fn find_by_name(
-        &self,
-        datacenter: &str,
-        name: &str,
-    ) -> Result<Vec<Object>, ActivityError> {
-        let container = self.find_by_path(datacenter).await?;
-        let container = container.unwrap_or_else(|| self.manager("rootFolder"));
-        let arguments =
-            container.named("container") + &field("type", KIND) + &field("recursive", true);
-        let manager = self.manager("viewManager");
-        // The view ends with the session.
-        let view = self.call(Call::Read, "CreateContainerView", &manager, &arguments);
-        let objects = format!(
-            "<objectSet>{}<skip>true</skip><selectSet xsi:type=\"TraversalSpec\">\
-             <type>ContainerView</type><path>view</path><skip>false</skip></selectSet></objectSet>",
-            view.await?.get("returnval").object().named("obj")
-        );
-        let all = self.retrieve(KIND, &["name"], &objects).await?;
-        let named = all.iter().filter(|it| it.get("name").text == name);
-        Ok(named.map(Element::object).collect())
-    }
-
     async fn mark_as_template(&self, vm: &VmRef) -> Result<(), ActivityError> {
         self.reach(vm, Call::Write, "MarkAsTemplate", "", &Vm::is_template)
             .await

@@ -187,13 +187,10 @@ async fn verify(
     }
     let nodes = found.nodes.len();
     let templates = found.templates.len();
-    let left_out = (!found.left_out.is_empty()).then(|| {
-        let names = found.left_out.join(", ");
-        format!("These templates were left out, so new nodes get the old hardware: {names}")
-    });
+    let left_out = found.omissions();
     Ok(HardwareUpgraded {
         summary: match (nodes, templates) {
-            (0, 0) if left_out.is_some() => "nothing was upgraded".to_owned(),
+            (0, 0) if !left_out.is_empty() => "nothing was upgraded".to_owned(),
             (0, 0) => format!("nothing is below hardware version {}", goal.version),
             _ => format!("hardware version {}", goal.version),
         },

@@ -86,7 +86,12 @@ impl Update<'_> {
         };
         let rest = left_over(goal, &old).unwrap_or_else(|| {
             let version = goal.version;
-            run.add_evidence(format!("no node is below hardware version {version}"));
+            let what = if run.patched("hardware-of-found-vms") {
+                "VM that was found"
+            } else {
+                "node"
+            };
+            run.add_evidence(format!("no {what} is below hardware version {version}"));
             format!(
                 "To upgrade the hardware of the templates: {}",
                 command(goal)

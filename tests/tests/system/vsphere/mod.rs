@@ -2,6 +2,7 @@
 
 mod command;
 mod hazards;
+mod inventory;
 mod ride;
 mod slow;
 

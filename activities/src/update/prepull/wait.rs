@@ -7,7 +7,7 @@ use windlass_cluster::views::{
     Condition, Conditions as _, MachineConfigNode, MachineConfigPool, PinnedImageSet, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::{LIST_SETS, has_our_set, is_ours};
 use crate::card::{
@@ -49,7 +49,7 @@ impl Activity for AwaitImages {
         let cluster = cx.world();
         let all = Query::default();
         let until = cx.now().plus(self.limit());
-        let mut first_failure = None;
+        let mut streak = FailureStreak::default();
         loop {
             let sets: Vec<PinnedImageSet> = cluster.list(&all).await?;
             let sets = sets
@@ -67,9 +67,7 @@ impl Activity for AwaitImages {
                 return Ok(Some(pull.done));
             }
             let now = cx.now();
-            let failure = pull
-                .failure
-                .filter(|_| now.since(*first_failure.get_or_insert(now)) >= FAILURE_PERSISTS);
+            let failure = streak.record(pull.failure, now);
             let late = (now >= until)
                 .then(|| format!("after {} h, {progress}", self.limit().as_secs() / 3600));
             let degraded = pools
@@ -115,6 +113,24 @@ impl ClusterActivity for AwaitImages {
 
 pub(super) fn degraded_by_pull(pool: &MachineConfigPool) -> Option<&Condition> {
     pool.holds("PinnedImageSetsDegraded")
+}
+
+/// Failures that were seen without a break.
+#[derive(Default)]
+struct FailureStreak {
+    since: Option<Timestamp>,
+}
+
+impl FailureStreak {
+    /// Returns the failure once it persists.
+    fn record(&mut self, failure: Option<String>, now: Timestamp) -> Option<String> {
+        if failure.is_none() {
+            self.since = None;
+        } else if now.since(*self.since.get_or_insert(now)) >= FAILURE_PERSISTS {
+            return failure;
+        }
+        None
+    }
 }
 
 #[derive(Default, PartialEq, Eq, Debug)]
@@ -163,6 +179,21 @@ mod tests {
     use serde_json::{Value, from_value, json};
 
     use super::*;
+
+    #[test]
+    fn two_short_failures_are_not_one_long_one() {
+        let mut streak = FailureStreak::default();
+        for (minute, fails, gives_up) in [
+            (0, true, false),
+            (1, false, false),
+            (180, true, false),
+            (190, true, true),
+        ] {
+            let now = Timestamp::from_micros(0).plus(minutes(minute));
+            let failure = streak.record(fails.then(String::new), now);
+            assert_eq!(failure.is_some(), gives_up, "{minute}");
+        }
+    }
 
     #[test]
     fn only_our_set_counts_and_a_break_is_no_failure() {

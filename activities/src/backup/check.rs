@@ -2,13 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+use windlass_cluster::views::ClusterVersion;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::BackupSettings;
 use super::host::{FindBackupHost, choose_host};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, minutes, slow};
 use crate::preflight::{Check, CheckVerdict, PlanFindings};
-use crate::rbac::Permission;
+use crate::rbac::{Permission, READ_VERSION};
+
+/// The certificates of an installation expire after this time.
+const FIRST_CERTIFICATE_HOURS: i64 = 24;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindBackupProblems {
@@ -43,6 +47,11 @@ impl Activity for FindBackupProblems {
             };
             checks.push(line(verdict, error.message));
         }
+        if is_new(&cx.world().must_get(None, "version").await?, cx.now()) {
+            let text = "the cluster is less than a day old, so a backup may hold certificates \
+                        that expire within hours; take another one after its first day";
+            checks.push(line(CheckVerdict::Warn, text.to_owned()));
+        }
         Ok(PlanFindings::of(checks))
     }
 }
@@ -52,10 +61,15 @@ impl ClusterActivity for FindBackupProblems {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        FindBackupHost::permissions()
+        [FindBackupHost::permissions(), vec![READ_VERSION]].concat()
     }
 
     fn limits(&self) -> ActivityOptions {
         slow(minutes(5))
     }
+}
+
+fn is_new(version: &ClusterVersion, now: Timestamp) -> bool {
+    let installed = version.status.history.last().and_then(|it| it.started_time);
+    installed.is_some_and(|at| (now.to_datetime() - at).num_hours() < FIRST_CERTIFICATE_HOURS)
 }

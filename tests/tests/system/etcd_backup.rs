@@ -9,11 +9,13 @@ use chrono::Timelike as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::backup::{
-    AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, EtcdFile, FindBackupHost, StartEtcdBackup,
+    AwaitEtcdBackup, BackupSettings, CopyEtcdBackup, EtcdFile, FindBackupHost, FindBackupProblems,
+    StartEtcdBackup,
 };
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::control::Action;
 use windlass_engine::{Activity as _, AttemptHook, AttemptInfo, Before, Event, RunEnd, Timestamp};
+use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_sim::{BACKUP_SECRET, ClusterShape, Scenario};
 use windlass_tests::migration::to_ovn;
 use windlass_tests::sshd::write_program;
@@ -490,4 +492,28 @@ fn a_run_that_could_not_keep_its_backups_changes_nothing() {
             assert_eq!(cluster.effects(), [""; 0]);
         });
     }
+}
+
+/// upstream: backup-first-day
+#[tokio::test(start_paused = true)]
+async fn a_backup_on_the_first_day_of_a_cluster_gets_a_warning() {
+    let cluster = TestCluster::new("eus-update", small(), Scenario::calm());
+    let warns = async || {
+        let settings = BackupSettings::default();
+        let found = cluster
+            .run_alone(FindBackupProblems { settings }, drop)
+            .await;
+        format!("{:?}", found.unwrap()).contains("less than a day old")
+    };
+    assert!(!warns().await);
+    let install_now = |version: &mut Value| {
+        for entry in version["status"]["history"].as_array_mut().unwrap() {
+            entry["startedTime"] = json!(cluster.clock().now().to_datetime());
+        }
+    };
+    let store = cluster.sim.store();
+    store
+        .modify(&CLUSTERVERSIONS, None, "version", install_now)
+        .unwrap();
+    assert!(warns().await);
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ids::{CatalogId, OperatorId};
 use super::limit::Limit;
-use super::offer::{Bundle, Entry, PackageOffer, path};
+use super::offer::{Bundle, Entry, PackageOffer, higher, path};
 use super::range::is_in;
 use super::rules::{Rule, SlotKind};
 use crate::update::release::Minor;
@@ -63,6 +63,9 @@ pub struct Move {
     pub range: Option<String>,
     /// Why it can't move as it must.
     pub dead_end: Option<String>,
+    /// Whether the dead end is a missing edge in its own channel, which the cluster does not show.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_stranded: bool,
     pub doubt: Option<String>,
     /// The versions that an install plan may name.
     #[serde(skip)]
@@ -127,6 +130,8 @@ struct Reach<'a> {
     edges: Option<u32>,
     /// Whether it has newer versions, but no edge to any of them.
     is_cut_off: bool,
+    /// Whether it is cut off from a version that its rule allows.
+    is_stranded: bool,
     /// Why a better channel was not taken.
     passed_over: Option<String>,
 }
@@ -201,6 +206,11 @@ impl Tracked {
             }
         };
         match chosen {
+            Ok(reach) if reach.is_stranded => {
+                step.is_due = false;
+                step.is_stranded = true;
+                step.dead_end = Some(self.no_edge(&reach.channel));
+            }
             Ok(reach) => self.arrive(&reach, &mut step),
             Err(why) => (step.is_due, step.dead_end) = (false, Some(why)),
         }
@@ -358,10 +368,13 @@ impl Tracked {
         channel: &str,
         range: Option<&str>,
     ) -> Option<Reach<'a>> {
-        let mut entries = offer.entries(channel, self.id.is_extension())?;
-        entries.sort_by_key(|entry| &entry.bundle.version);
-        let is_listed = entries.iter().any(|it| it.bundle.name == self.bundle.name);
-        entries.retain(|entry| entry.bundle.version > self.bundle.version);
+        let all = offer.entries(channel, self.id.is_extension())?;
+        let is_listed = all.iter().any(|it| it.bundle.name == self.bundle.name);
+        let mut entries = if self.id.is_extension() {
+            higher(&all, &self.bundle)
+        } else {
+            offer.ahead(&all, &self.bundle)
+        };
         let has_newer = !entries.is_empty();
         let fits = |entry: &&Entry| range.is_none_or(|it| is_in(it, &entry.bundle.version));
         if self.id.is_extension() {
@@ -373,19 +386,26 @@ impl Tracked {
             .is_some_and(|head| head.follows(&self.bundle));
         let has_edges = !self.is_guess && (!offer.lacks_edges || skips_all);
         let is_wanted = !entries.is_empty();
+        let is_allowed = entries.iter().any(fits);
         let mut through = if has_edges {
             path(&entries, &self.bundle)
         } else {
             entries
         };
         let is_cut_off = is_wanted && through.is_empty();
-        through.truncate(through.iter().rposition(fits).map_or(0, |last| last + 1));
+        // Without edges, an entry with a lower number may lie behind, unless it is the head.
+        let head = through.last().copied();
+        let is_goal = |it: &&Entry| {
+            fits(it) && (has_edges || it.bundle.version > self.bundle.version || Some(*it) == head)
+        };
+        through.truncate(through.iter().rposition(is_goal).map_or(0, |last| last + 1));
         let is_counted = if has_newer { has_edges } else { is_listed };
         Some(Reach {
             channel: channel.to_owned(),
             edges: is_counted.then(|| u32::try_from(through.len()).unwrap_or(u32::MAX)),
             through,
             is_cut_off,
+            is_stranded: is_cut_off && is_allowed,
             passed_over: None,
         })
     }

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use windlass_cluster::views::{InstallPlan, View};
 use windlass_engine::ActivityError;
 
-use super::MULTICLUSTER_ENGINE;
 use super::choose::{Move, Slot, Tracked};
 use super::forecast::{Forecast, ForecastOperators};
 use super::ids::CatalogId;
 use super::limit::Limit;
 use super::survey::OlmState;
+use super::{MULTICLUSTER_ENGINE, VIRTUALIZATION};
 use crate::preflight::reconcilers::managed;
 use crate::preflight::{Check, CheckVerdict};
 use crate::text::list::and_more;
@@ -85,6 +85,7 @@ impl<'a> Concerns<'a> {
         self.of_rules(forecast);
         if !self.asked.hosted {
             self.of_catalogs(forecast);
+            self.of_machines(operators);
         } else if settings.update && operators.is_empty() {
             (self.dead_ends).push(format!("there is no subscription to {MULTICLUSTER_ENGINE}"));
         }
@@ -114,6 +115,20 @@ impl<'a> Concerns<'a> {
         // Without an option, the table's question marks say enough.
         let unknown = unknown.filter(|_| settings.is_strict());
         dead_ends.chain(warnings).chain(unknown).collect()
+    }
+
+    /// The run holds the updates of VMs only if it updates Virtualization itself.
+    fn of_machines(&mut self, operators: &[Tracked]) {
+        let is_left = operators.iter().any(|it| {
+            it.id.package == VIRTUALIZATION && (it.rule.leave || !self.asked.settings.update)
+        });
+        if is_left && self.asked.hops.len() > 1 {
+            self.warnings.push(
+                "VMs may migrate after each hop; keep the HyperConverged's workloadUpdateMethods \
+                 empty until the last, or let --operators update take care of Virtualization"
+                    .to_owned(),
+            );
+        }
     }
 
     fn of_files(&mut self, forecast: &Forecast) {

@@ -14,7 +14,7 @@ use windlass_engine::ActivityError;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ObjectRule {
-    #[serde(deserialize_with = "api_version")]
+    #[serde(alias = "api_version", deserialize_with = "api_version")]
     pub api_version: String,
     #[serde(deserialize_with = "plural")]
     pub resource: String,
@@ -27,7 +27,7 @@ pub struct ObjectRule {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HeldSetting {
-    #[serde(deserialize_with = "api_version")]
+    #[serde(alias = "api_version", deserialize_with = "api_version")]
     pub api_version: String,
     #[serde(deserialize_with = "plural")]
     pub resource: String,

@@ -1,6 +1,6 @@
 //! What a catalog offers of one package, and the edges that OLM would take through it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,11 @@ impl Bundle {
     }
 }
 
+/// Whether the numbers leave no doubt. `1.0.1-1` may come before `1.0.1`, or be its rebuild.
+pub(super) fn is_older(version: &Version, than: &Version) -> bool {
+    version < than && Version::new(version.major, version.minor, version.patch) != *than
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct PackageOffer {
     pub(super) default_channel: String,
@@ -63,10 +68,9 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn follows(&self, from: &Bundle) -> bool {
-        self.bundle.version > from.version
-            && (self.replaces == from.name
-                || self.skips.contains(&from.name)
-                || is_in(&self.skip_range, &from.version))
+        self.replaces == from.name
+            || self.skips.contains(&from.name)
+            || self.bundle.version > from.version && is_in(&self.skip_range, &from.version)
     }
 }
 
@@ -92,12 +96,75 @@ impl PackageOffer {
         (!entries.is_empty()).then_some(entries)
     }
 
+    /// The entries of a channel that lie ahead of a subscription at `from`, with the head last.
+    pub(super) fn ahead<'a>(&self, entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry> {
+        if self.lacks_edges {
+            return towards_head(entries, from);
+        }
+        let Some(mut chain) = chain(entries) else {
+            return higher(entries, from);
+        };
+        let start = match chain.iter().position(|it| it.bundle.name == from.name) {
+            Some(own) => own + 1,
+            None => chain
+                .iter()
+                .position(|it| it.follows(from) || it.bundle.version > from.version)
+                .unwrap_or(chain.len()),
+        };
+        chain.split_off(start)
+    }
+
     pub(super) fn limit_of(&self, bundle: &Bundle) -> Option<&Limit> {
         let mut all = self.channels.values().flatten();
         Some(&all.find(|entry| entry.bundle.name == bundle.name)?.limit)
     }
 }
 
+/// The entries with a higher version, the highest last.
+pub(super) fn higher<'a>(entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry> {
+    let mut higher = entries.to_vec();
+    higher.retain(|it| it.bundle.version > from.version);
+    higher.sort_by_key(|it| &it.bundle.version);
+    higher
+}
+
+/// The chain of `replaces` that ends at the channel's head. `None` unless there is one head.
+fn chain<'a>(entries: &[&'a Entry]) -> Option<Vec<&'a Entry>> {
+    let superseded: BTreeSet<&String> = entries
+        .iter()
+        .flat_map(|it| it.skips.iter().chain([&it.replaces]))
+        .collect();
+    let mut chain = entries.to_vec();
+    chain.retain(|it| !superseded.contains(&it.bundle.name));
+    if chain.len() != 1 {
+        return None;
+    }
+    let mut unused: BTreeMap<&String, &Entry> =
+        entries.iter().map(|it| (&it.bundle.name, *it)).collect();
+    while let Some(replaced) = unused.remove(&chain.last()?.replaces) {
+        chain.push(replaced);
+    }
+    chain.reverse();
+    Some(chain)
+}
+
+/// Without edges, all that is known is that a channel's own entries lead to its head.
+fn towards_head<'a>(entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry> {
+    let Some((head, others)) = entries.split_last() else {
+        return Vec::new();
+    };
+    let is_listed = others.iter().any(|it| it.bundle.name == from.name);
+    if head.bundle.name == from.name || !is_listed && head.bundle.version <= from.version {
+        return Vec::new();
+    }
+    let mut ahead = others.to_vec();
+    ahead.retain(|it| it.bundle.name != from.name && !is_older(&it.bundle.version, &from.version));
+    ahead.sort_by_key(|it| &it.bundle.version);
+    ahead.push(head);
+    ahead
+}
+
+/// The head comes last.
 fn entries(channel: &PackageChannel) -> Vec<Entry> {
     let annotations = &channel.current_csv_desc.annotations;
     let head = BundleVersion {
@@ -120,18 +187,24 @@ fn entries(channel: &PackageChannel) -> Vec<Entry> {
     others.chain([&head]).filter_map(entry).collect()
 }
 
-/// The versions that OLM installs one after the other: always the newest that has an edge, and none
-/// that another one skips.
+/// The versions that OLM installs one after the other: always the last entry that has an edge, and
+/// none that another one skips.
 pub(super) fn path<'a>(entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry> {
     let is_skipped = |entry: &Entry| {
         entries
             .iter()
             .any(|it| it.skips.contains(&entry.bundle.name))
     };
-    let after = |from: &Bundle| {
-        let next = entries.iter().copied();
-        let next = next.filter(|entry| entry.follows(from) && !is_skipped(entry));
-        next.max_by_key(|entry| &entry.bundle.version)
-    };
-    std::iter::successors(after(from), |last| after(&last.bundle)).collect()
+    let mut path = Vec::new();
+    let mut rest = entries;
+    let mut at = from;
+    while let Some(next) = rest
+        .iter()
+        .rposition(|it| it.follows(at) && !is_skipped(it))
+    {
+        path.push(rest[next]);
+        at = &rest[next].bundle;
+        rest = &rest[next + 1..];
+    }
+    path
 }

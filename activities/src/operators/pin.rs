@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::choose::{Move, Slot, Supply, Tracked, advance, shown};
 use super::forecast::{Forecast, OperatorForecast};
 use super::ids::OperatorId;
-use super::offer::Bundle;
+use super::offer::{Bundle, is_older};
 use super::range::is_in;
 use super::rules::{Rule, Rules};
 use super::survey::{OlmState, in_scope};
@@ -42,7 +42,7 @@ pub struct Pinned {
 pub struct Target {
     pub id: OperatorId,
     pub from: Bundle,
-    /// Never lower than `from`.
+    /// Never behind `from` in its channel, though its number may be lower.
     pub to: Bundle,
     pub old_channel: String,
     pub channel: String,
@@ -131,6 +131,9 @@ impl PinOperators {
         let moves = advance(&mut before.clone(), &supplies, slot, self.hosted);
         let mut falls_short = false;
         for (operator, mut step) in before.into_iter().zip(moves) {
+            if step.edges.is_none() && self.is_stranded(&operator.id, slot) {
+                continue;
+            }
             let foreseen = self.foreseen(&operator.id, slot).map(|(_, step)| step);
             if step.is_due && step.to.is_none() {
                 blind(&mut step, &operator, foreseen);
@@ -147,6 +150,14 @@ impl PinOperators {
             pinned.targets.extend(target(operator, step, dependents));
         }
         (pinned, falls_short)
+    }
+
+    /// Whether a person has accepted that it has no edge. No install plan would come.
+    fn is_stranded(&self, id: &OperatorId, slot: Slot) -> bool {
+        self.foreseen(id, slot).is_some_and(|(forecast, _)| {
+            let mut moves = forecast.moves.iter().take(slot.number + 1);
+            moves.any(|it| it.is_stranded)
+        })
     }
 
     fn foreseen(&self, id: &OperatorId, slot: Slot) -> Option<(&OperatorForecast, &Move)> {
@@ -166,7 +177,7 @@ impl PinOperators {
                 patch,
                 ..
             } = from.version;
-            let newer = step.to.clone().filter(|to| to.version > from.version);
+            let newer = step.to.clone().filter(|to| *to != from);
             let to = newer.unwrap_or_else(|| Bundle {
                 name: format!("{}.next", operator.id.package),
                 version: Version::new(major, minor, patch.saturating_add(1)),
@@ -208,7 +219,7 @@ fn blind(step: &mut Move, operator: &Tracked, foreseen: Option<&Move>) {
 }
 
 fn is_short_of(step: &Move, foreseen: &Move) -> bool {
-    let is_lower = |(to, expected): (&Bundle, &Bundle)| to.version < expected.version;
+    let is_lower = |(to, expected): (&Bundle, &Bundle)| is_older(&to.version, &expected.version);
     let is_elsewhere = step.is_due && foreseen.is_due && step.channel != foreseen.channel;
     step.dead_end.is_some() && foreseen.dead_end.is_none()
         || is_elsewhere
@@ -246,7 +257,7 @@ fn news(operator: &Tracked, step: &Move, foreseen: Option<&Move>) -> Option<Stri
 }
 
 fn changes(operator: &Tracked, step: &Move) -> bool {
-    let is_newer = (step.to.iter()).any(|to| to.version > operator.bundle.version);
+    let is_newer = step.to.iter().any(|to| *to != operator.bundle);
     step.is_due && (is_newer || step.channel != operator.channel)
 }
 

@@ -1,7 +1,7 @@
 //! What the products' own objects add to a forecast: their health, and the workloads that they move.
 
-use windlass_cluster::Cluster;
 use windlass_cluster::views::{ApiResource, View as _};
+use windlass_cluster::{Cluster, UntypedObject};
 use windlass_engine::{ActivityError, FailureKind};
 
 use super::act::{HELD, LIST_OUTDATED, OUTDATED, list_machines};
@@ -85,19 +85,33 @@ impl ProductLook<'_> {
             .iter()
             .filter_map(|it| owned_in(&it.metadata, &hold.resource, field));
         self.checks.extend(owned.map(|it| owners::blocker(&it)));
-        if rule.package == VIRTUALIZATION && !objects.is_empty() {
-            self.count_machines(operator).await?;
+        if rule.package == VIRTUALIZATION {
+            self.count_machines(operator, &objects).await?;
         }
         Ok(())
     }
 
-    async fn count_machines(&mut self, operator: &OperatorForecast) -> Result<(), ActivityError> {
+    /// `updaters` are the objects that have Virtualization update its machines.
+    async fn count_machines(
+        &mut self,
+        operator: &OperatorForecast,
+        updaters: &[UntypedObject],
+    ) -> Result<(), ActivityError> {
         let mut machines = list_machines(self.cluster).await?;
         let outdated = machines.iter().filter(|it| it.has_label(OUTDATED)).count();
         if outdated > 0 {
             self.warn(&format!(
-                "VMs that lack an earlier update: {outdated}; see `{LIST_OUTDATED}`"
+                "VMs that lack an earlier update: {outdated}; migrate or restart them first, see `{LIST_OUTDATED}`"
             ));
+        }
+        if updaters.is_empty() {
+            return Ok(());
+        }
+        if operator.is_due() && updaters.iter().any(evicts) {
+            self.warn(
+                "VMs that can't migrate are shut down after the last slot; to keep them running, \
+                 remove Evict from the HyperConverged's workloadUpdateMethods",
+            );
         }
         machines
             .retain(|it| it.immovable().is_none() && (operator.is_due() || it.has_label(OUTDATED)));
@@ -111,4 +125,9 @@ impl ProductLook<'_> {
         }
         Ok(())
     }
+}
+
+fn evicts(product: &UntypedObject) -> bool {
+    let methods = product.spec["workloadUpdateStrategy"]["workloadUpdateMethods"].as_array();
+    methods.is_some_and(|methods| methods.iter().any(|it| it == "Evict"))
 }

@@ -25,12 +25,14 @@ operators:
     channel: stable-{release}
     manages:
       - cephcsi-operator
+      - cnsa-dependencies
       - csi-addons
       - ibm-storage-odf-operator
       - mcg-operator
       - noobaa-operator
       - ocs-client-operator
       - ocs-operator
+      - ocs-tls-profiles
       - odf-csi-addons-operator
       - odf-dependencies
       - odf-external-snapshotter-operator
@@ -49,6 +51,10 @@ operators:
     ready: *storage
     restarts: Ceph daemons
     minutes: 30
+
+  # Data Foundation's part for IBM Storage Scale, which can also be installed without it.
+  cnsa-dependencies:
+    manages: ibm-spectrum-scale-operator
 
   local-storage-operator:
     name: Local Storage Operator
@@ -109,7 +115,7 @@ operators:
       resource: sriovnetworknodestates
       fields:
         status.syncStatus: Succeeded
-    restarts: its daemons; may drain and reboot nodes once their pool is done
+    restarts: its daemons; may drain and reboot nodes at once, or after a hop when their pool is done
     drains: true
 
   kubernetes-nmstate-operator:

@@ -178,10 +178,22 @@ impl OlmState {
         let products: Vec<_> = all.iter().map(|it| it.rule.clone()).collect();
         for operator in &mut all {
             let mut products = products.iter();
-            let product = products.find(|it| it.manages.contains(&operator.id.package));
-            operator.managed_by = product.map(|it| it.package.clone());
+            if let Some(product) = products.find(|it| it.manages.contains(&operator.id.package)) {
+                operator.managed_by = Some(product.package.clone());
+            }
         }
         all
+    }
+
+    /// The package whose subscription owns this one. No rule can list a product's future parts.
+    fn owner_of(&self, subscription: &Subscription) -> Option<String> {
+        let mut owners = subscription.metadata.owner_references.iter().flatten();
+        let owner =
+            owners.find(|it| it.kind == "Subscription" && it.name != subscription.name())?;
+        let product = self.subscriptions.iter().find(|it| {
+            it.namespace_name() == subscription.namespace_name() && it.name() == owner.name
+        })?;
+        Some(product.spec.name.clone())
     }
 
     fn subscribed(&self, subscription: &Subscription, rules: &Rules) -> Option<Tracked> {
@@ -199,7 +211,7 @@ impl OlmState {
             channel: spec.channel.clone(),
             is_automatic: spec.install_plan_approval != "Manual",
             rule: rules.of(&spec.name),
-            managed_by: None,
+            managed_by: self.owner_of(subscription),
             is_guess: false,
             approved_channel: None,
         })

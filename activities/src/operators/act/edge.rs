@@ -15,6 +15,7 @@ use super::OLM;
 use super::namespace::{OlmNamespace, READ_NAMESPACE, version_in};
 use super::wait::{self, Look, done_unless, until};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card};
+use crate::operators::offer::is_older;
 use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -182,7 +183,7 @@ impl AwaitEdge {
             let has_arrived = subscription.is_some_and(|it| {
                 let installed = &it.status.installed_csv;
                 let versions = version_in(installed).zip(version_in(csv));
-                installed == csv || versions.is_some_and(|(now, wanted)| now > wanted)
+                installed == csv || versions.is_some_and(|(now, wanted)| is_older(&wanted, &now))
             });
             match subscription.filter(|_| has_arrived) {
                 Some(subscription) => reasons.extend(space.trouble(subscription)),

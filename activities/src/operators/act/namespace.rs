@@ -3,15 +3,15 @@
 use semver::Version;
 use windlass_cluster::shell::quote;
 use windlass_cluster::views::{
-    Conditions as _, InstallPlan, InstalledOperator, OperatorCondition, PackageManifest, Status,
-    Subscription, View as _,
+    Conditions as _, InstallPlan, InstalledOperator, OperatorCondition, PackageChannel,
+    PackageManifest, Status, Subscription, View as _,
 };
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::{LIST_SUBSCRIPTIONS, OLM, in_namespace};
 use crate::condition::{Concern, Reason};
-use crate::operators::Bundle;
+use crate::operators::offer::{Bundle, is_older};
 use crate::rbac::{Permission, on};
 
 pub(super) const READ_NAMESPACE: [Permission; 4] = [
@@ -46,6 +46,14 @@ pub(super) fn version_in(csv: &str) -> Option<Version> {
 
 pub(super) fn version_of(csv: &InstalledOperator) -> Option<Version> {
     csv.spec.version.parse().ok()
+}
+
+/// The version of a channel's head, if a CSV has yet to get there.
+pub(super) fn head_beyond(channel: &PackageChannel, csv: &InstalledOperator) -> Option<Version> {
+    let head: Version = channel.current_csv_desc.version.parse().ok()?;
+    let is_listed = channel.entries.iter().any(|it| it.name == csv.name());
+    let is_behind = is_listed || version_of(csv).is_some_and(|it| it < head);
+    (is_behind && channel.current_csv != csv.name()).then_some(head)
 }
 
 fn is_same_package(a: &InstalledOperator, b: &InstalledOperator) -> bool {
@@ -103,9 +111,8 @@ impl OlmNamespace {
         let name = Some(&spec.channel).filter(|it| !it.is_empty());
         let name = name.unwrap_or(&package.status.default_channel);
         let channel = package.status.channels.iter().find(|it| it.name == *name);
-        let head = channel.and_then(|it| it.current_csv_desc.version.parse::<Version>().ok());
-        let installed = self.installed(subscription).and_then(version_of);
-        let newer = head.filter(|head| installed.is_some_and(|installed| installed < *head));
+        let both = channel.zip(self.installed(subscription));
+        let newer = both.and_then(|(channel, installed)| head_beyond(channel, installed));
         Ok(newer.map(|head| format!("channel {name} of {} has {head}", spec.name)))
     }
 
@@ -141,7 +148,7 @@ impl OlmNamespace {
         let times = planned_at.zip(installed.metadata.creation_timestamp.as_ref());
         installed.name() == csv
             || times.is_some_and(|(planned, installed)| planned < installed)
-            || (version.zip(version_of(installed))).is_some_and(|(new, old)| *new < old)
+            || (version.zip(version_of(installed))).is_some_and(|(new, old)| is_older(new, &old))
     }
 
     /// The edges that are in progress.

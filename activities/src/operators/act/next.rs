@@ -160,6 +160,9 @@ impl FindInstallPlan {
             unexpected,
         };
         let is_outdated = |csv: &String| {
+            if self.behind(space).any(|target| target.to.name == *csv) {
+                return space.is_outdated(plan, csv, None);
+            }
             let version = self.expected(csv).cloned().or_else(|| version_in(csv));
             space.is_outdated(plan, csv, version.as_ref())
         };
@@ -202,10 +205,9 @@ impl FindInstallPlan {
     }
 
     fn behind<'a>(&'a self, space: &'a OlmNamespace) -> impl Iterator<Item = &'a Target> {
-        self.targets.iter().filter(|target| {
-            target.id.namespace == space.name
-                && installed_version(space, target).is_none_or(|it| it < target.to.version)
-        })
+        self.targets
+            .iter()
+            .filter(|it| it.id.namespace == space.name && is_behind(space, it))
     }
 
     fn expected(&self, csv: &str) -> Option<&Version> {
@@ -229,6 +231,19 @@ impl FindInstallPlan {
     fn is_dependent(&self, space: &OlmNamespace, csv: &str) -> bool {
         self.is_managed(space.subscriber(csv).map_or(stem(csv), |it| &it.spec.name))
     }
+}
+
+/// A version on the way may have a higher number than the target.
+fn is_behind(space: &OlmNamespace, target: &Target) -> bool {
+    let Some(version) = installed_version(space, target) else {
+        return true;
+    };
+    let mut on_the_way = target.expected.iter().chain([&target.from]);
+    let installed = space
+        .subscription(&target.id.name)
+        .map(|it| &it.status.installed_csv);
+    installed != Some(&target.to.name)
+        && (version < target.to.version || on_the_way.any(|it| Some(&it.name) == installed))
 }
 
 fn installed_version(space: &OlmNamespace, target: &Target) -> Option<Version> {

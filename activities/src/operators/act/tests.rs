@@ -258,3 +258,42 @@ fn a_rebuild_is_newer_than_its_original() {
     assert!(version("a.v1.11.1-0.1747215995.p") > version("a.v1.11.1"));
     assert!(version("a.v1.11.1-0.rc") < version("a.v1.11.1"));
 }
+
+#[test]
+fn a_successor_with_a_lower_number_is_awaited_and_approved() {
+    for way in [
+        &["a.v1.0.1-1"][..],
+        &["a.v1.0.1-1", "a.v1.0.2"],
+        &["a.v0.9.0"],
+    ] {
+        let targets = [target("ops", "a.v1.0.1", way)];
+        let mut space = namespace("ops", &["a.v1.0.1"]);
+        assert!(next(&targets, &[space.clone()], &[]).is_err(), "{way:?}");
+        let plan = add_plan(&mut space, 1, WAITS, &way[..1]);
+        assert_eq!(next(&targets, &[space], &[]), Ok(NextStep::Approve(plan)));
+        let arrived = namespace("ops", &way[way.len() - 1..]);
+        assert!(matches!(
+            next(&targets, &[arrived], &[]),
+            Ok(NextStep::Done { .. })
+        ));
+    }
+}
+
+/// Catches: the end of a hold starts an update that no one has approved.
+#[test]
+fn a_head_with_a_lower_number_is_a_pending_update() {
+    let channel = json!({
+        "currentCSV": "a.v1.0.1-1",
+        "currentCSVDesc": {"version": "1.0.1-1"},
+        "entries": [bundle("a.v1.0.1"), bundle("a.v1.0.1-1")],
+    });
+    let channel = from_value(channel).unwrap();
+    for (csv, is_pending) in [
+        ("a.v1.0.1", true),
+        ("a.v1.0.1-1", false),
+        ("a.v2.0.0", false),
+    ] {
+        let head = super::namespace::head_beyond(&channel, &namespace("ops", &[csv]).csvs[0]);
+        assert_eq!(head.is_some(), is_pending, "{csv}");
+    }
+}

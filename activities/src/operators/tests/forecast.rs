@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::{ChannelText, asking, catalog, cluster, dead_ends, object, serving, table, warnings};
-use crate::operators::Forecast;
+use crate::operators::{Forecast, Pinned};
 use crate::preflight::AcceptedCheck;
 
 /// The operator `a` with these rules, and the catalogs of both hops.
@@ -295,4 +295,83 @@ fn what_may_get_in_the_way_is_reported() {
     ] {
         assert!(warnings.contains(expect), "{warnings}");
     }
+}
+
+/// upstream: olm-edge-choice
+#[test]
+fn a_successor_may_have_a_lower_number() {
+    let rebuilt: &[ChannelText<'_>] =
+        &[("a", "stable", &["1.0.0", "1.0.1 <1.0.0", "1.0.1-1 <1.0.1"])];
+    for (installed, cell) in [
+        ("1.0.0", "1.0.1-1 (2 edges)"),
+        ("1.0.1", "1.0.1-1"),
+        ("1.0.1-1", "-"),
+    ] {
+        let forecast = of_one("stable", installed, "{}", [rebuilt, rebuilt]);
+        assert_eq!(
+            table(&forecast),
+            [format!("a | {installed} stable | - | {cell} | -")]
+        );
+        assert!(forecast.findings.checks.is_empty());
+        let state = serving(cluster(&[("ns", "a", "stable", installed)]), rebuilt);
+        let (pinned, falls_short) = forecast.pin(1).pin(&state);
+        let target = pinned.targets.first().map(|it| it.to.name.as_str());
+        assert_eq!(target, (cell != "-").then_some("a.v1.0.1-1"));
+        assert!(pinned.news.is_empty() && !falls_short);
+    }
+}
+
+#[test]
+fn a_missing_edge_in_its_own_channel_is_a_dead_end_with_ways_on() {
+    let pruned: &[ChannelText<'_>] = &[("a", "stable", &["1.2.0 <1.1.0"])];
+    let forecast = of_one("stable", "1.0.0", "{}", [pruned, pruned]);
+    assert_eq!(table(&forecast), ["a | 1.0.0 stable | - | dead end | -"]);
+    assert_eq!(
+        dead_ends(&forecast),
+        ["ns/a at 4.17: channel stable has no edge from 1.0.0"]
+    );
+    for rules in [
+        "operators: {a: {leave: true}}",
+        "operators: {a: {version: 1.0.x}}",
+    ] {
+        assert!(dead_ends(&of_one("stable", "1.0.0", rules, [pruned, pruned])).is_empty());
+    }
+    // Once the check is accepted, no slot waits for an install plan.
+    let state = serving(cluster(&[("ns", "a", "stable", "1.0.0")]), pruned);
+    for slot in [1, 2] {
+        assert_eq!(forecast.pin(slot).pin(&state), (Pinned::default(), false));
+    }
+}
+
+/// upstream: odf-manages-dependents
+#[test]
+fn a_product_manages_the_subscriptions_that_it_owns_or_its_rule_lists() {
+    let packages = [
+        "new-part",
+        "odf-operator",
+        "ocs-tls-profiles",
+        "cnsa-dependencies",
+        "tenant",
+    ];
+    let mut state = cluster(&packages.map(|it| ("odf", it, "stable-4.16", "4.16.0")));
+    state.subscriptions[0].metadata.owner_references = object(&json!([{
+        "apiVersion": "operators.coreos.com/v1alpha1", "kind": "Subscription",
+        "name": "odf-operator", "uid": "u",
+    }]));
+    let forecast = asking("{}", Vec::new()).forecast(&state);
+    let targets = forecast.pin(1).predict().targets;
+    let moved: Vec<_> = targets
+        .iter()
+        .map(|it| (it.id.package.as_str(), it.dependents.len()))
+        .collect();
+    assert_eq!(moved, [("odf-operator", 3), ("tenant", 0)]);
+}
+
+#[test]
+fn a_person_who_updates_virtualization_is_told_to_hold_its_vms() {
+    let state = cluster(&[("cnv", "kubevirt-hyperconverged", "stable", "4.16.0")]);
+    let mut asked = asking("{}", Vec::new());
+    assert!(!warnings(&asked.forecast(&state)).contains("workloadUpdateMethods"));
+    asked.settings.update = false;
+    assert!(warnings(&asked.forecast(&state)).contains("workloadUpdateMethods"));
 }

@@ -3,6 +3,7 @@
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CATALOGSOURCES, HYPERCONVERGEDS, INSTALLPLANS, JOBS, OPERATORCONDITIONS,
+    VIRTUALMACHINEINSTANCES,
 };
 
 use super::*;
@@ -301,6 +302,40 @@ fn a_reconciler_blocks_only_with_a_field_of_an_operator_that_the_run_changes() {
             );
         });
     }
+}
+
+/// upstream: evict-stops-vms
+#[test]
+fn the_plan_names_vms_that_stay_outdated_or_are_shut_down() {
+    for (methods, warning) in [
+        (json!([]), "VMs that lack an earlier update: 1"),
+        (json!(["LiveMigrate", "Evict"]), "are shut down"),
+    ] {
+        on_paused_time(async {
+            let trial = Trial::one_hop(shape(&[Virtualization]));
+            edit_only(&trial, &HYPERCONVERGEDS, |it| {
+                it["spec"]["workloadUpdateStrategy"]["workloadUpdateMethods"] = methods.clone();
+            });
+            edit_only(&trial, &VIRTUALMACHINEINSTANCES, |it| {
+                it["metadata"]["labels"]["kubevirt.io/outdatedLauncherImage"] = json!("");
+            });
+            let plan = trial.cluster.plan(&trial.input).await.unwrap();
+            assert_has(&plan.warnings.join("\n"), &[warning]);
+        });
+    }
+}
+
+#[test]
+fn a_dependent_that_no_rule_lists_is_left_to_its_product() {
+    on_paused_time(async {
+        let mut trial = Trial::one_hop(shape(&[Odf]));
+        let rules = json!({"operators": {"odf-operator": {"manages": ["ocs-operator"]}}});
+        trial.input["terms"]["operators"]["rules"] = rules;
+        trial.start(&GATES).await;
+        trial.assert_updated(&[("mcg-operator", "4.17.0")]).await;
+        let writes = trial.cluster.effects().join("\n");
+        assert!(!writes.contains("subscriptions/mcg-operator"), "{writes}");
+    });
 }
 
 fn edit_only(trial: &Trial, kind: &windlass_sim::store::ResourceType, edit: impl Fn(&mut Value)) {

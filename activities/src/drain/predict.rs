@@ -25,7 +25,7 @@ pub struct PredictedDrain {
     /// Number of omitted blockers.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more: usize,
-    /// Eviction time if nothing blocks.
+    /// The usual eviction time if nothing blocks.
     pub seconds: u64,
 }
 
@@ -105,6 +105,9 @@ const LISTED: usize = 20;
 const STUCK: Duration = Duration::from_secs(5 * 60);
 /// The default termination grace period.
 const GRACE_SECONDS: u64 = 30;
+/// An estimate of how long a slow pod takes to stop. Its grace period is only a limit: the routers
+/// of every cluster have an hour.
+const STOP_SECONDS: u64 = 45;
 /// Approximate time until a replacement pod counts toward its PDB.
 const READY_SECONDS: u64 = 30;
 
@@ -203,8 +206,7 @@ impl<'a> DrainPredictor<'a> {
         let mut found: Vec<Blocker> = pods.iter().filter_map(|pod| self.held(pod)).collect();
         found.extend(self.without_place(&lacking));
         let stays = |pod: &Pod| self.budgets.hold(pod).is_some_and(|hold| hold.is_lasting());
-        let is_lost =
-            |pod: &&&Pod| !pod.has_controller() && !self.budgets.is_guard(pod) && !stays(pod);
+        let is_lost = |pod: &&&Pod| !self.is_recreated(pod) && !stays(pod);
         found.extend(
             pods.iter()
                 .filter(is_lost)
@@ -228,6 +230,11 @@ impl<'a> DrainPredictor<'a> {
             more,
             seconds,
         }
+    }
+
+    /// OLM recreates a catalog's pod, also where the catalog is not marked as its controller.
+    fn is_recreated(&self, pod: &Pod) -> bool {
+        pod.has_controller() || pod.is_owned_by("CatalogSource") || self.budgets.is_guard(pod)
     }
 
     /// A pod's blocker that is independent of capacity.
@@ -304,11 +311,12 @@ impl<'a> DrainPredictor<'a> {
         let mut rounds: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
         let mut longest = 0;
         for pod in pods {
-            let grace = pod
+            let stop = pod
                 .spec
                 .termination_grace_period_seconds
-                .unwrap_or(GRACE_SECONDS);
-            longest = longest.max(grace);
+                .unwrap_or(GRACE_SECONDS)
+                .min(STOP_SECONDS);
+            longest = longest.max(stop);
             if let [one] = self.budgets.on(pod).as_slice() {
                 let (round, left) = rounds
                     .entry((one.namespace_name(), one.name()))
@@ -317,7 +325,7 @@ impl<'a> DrainPredictor<'a> {
                     *left = u64::try_from(one.status.disruptions_allowed)
                         .unwrap_or(0)
                         .max(1);
-                    *round += grace + READY_SECONDS;
+                    *round += stop + READY_SECONDS;
                 }
                 *left -= 1;
             }

@@ -383,3 +383,28 @@ fn predicts_six_thousand_pods_quickly() {
         began.elapsed()
     );
 }
+
+#[test]
+fn a_grace_period_is_a_limit_and_not_a_duration() {
+    for (grace, seconds) in [(5, 5), (3600, 45)] {
+        let router = pod(
+            "router",
+            &json!({"spec": {"terminationGracePeriodSeconds": grace}}),
+        );
+        assert_eq!(predict(&facts(vec![router], vec![]))[0].seconds, seconds);
+    }
+}
+
+/// upstream: catalog-pod-returns
+#[test]
+fn the_pod_of_a_catalog_is_not_lost() {
+    let owner = json!({
+        "apiVersion": "operators.coreos.com/v1alpha1", "kind": "CatalogSource",
+        "name": "harbour", "uid": "u", "controller": false,
+    });
+    let catalog = pod(
+        "harbour",
+        &json!({"metadata": {"ownerReferences": [owner]}}),
+    );
+    check(&facts(vec![catalog], vec![]), &[]);
+}

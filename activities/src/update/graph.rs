@@ -1,5 +1,6 @@
 //! The update graph: which release may follow which, as the update service serves it.
 
+pub(crate) mod risks;
 pub(crate) mod saved;
 pub(crate) mod service;
 
@@ -303,7 +304,7 @@ impl UpdateGraph {
         ))
     }
 
-    /// A later patch release of the current minor may have the missing path.
+    /// A later patch release of the current minor may have the missing path, or risks may close it.
     fn advice(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Vec<String> {
         let Some(here) = self.minor(start) else {
             return Vec::new();
@@ -323,7 +324,9 @@ impl UpdateGraph {
                 self.nodes[near].version
             )
         });
-        update.into_iter().collect()
+        let risks = self.fewest_risks(start, minors, allowed);
+        let accept = risks.map(|it| risks::advice(it.into_values()));
+        update.into_iter().chain(accept).collect()
     }
 
     fn index_of(&self, version: &Version) -> Option<usize> {
@@ -511,6 +514,29 @@ mod tests {
                  a path from there",
             ),
         );
+    }
+
+    #[test]
+    fn the_fewest_risks_that_open_a_path_are_named() {
+        let risky = [
+            ("4.16.20", "4.17.13", "SlowBoot"),
+            ("4.17.13", "4.18.5", "SlowDisk"),
+            ("4.16.20", "4.17.9", "Judged"),
+            ("4.17.9", "4.18.1", "LostMetrics"),
+        ];
+        let graph = graph(&NODES, &[], &risky);
+        let path = |accepted: &[String]| {
+            let judged = &[Version::new(4, 17, 9)];
+            graph.path(
+                &Version::new(4, 16, 20),
+                Minor::new(4, 18),
+                Allowed { judged, accepted },
+            )
+        };
+        let refusal = path(&[]).unwrap_err().to_string();
+        assert!(refusal.contains("\nLostMetrics: m u\n"), "{refusal}");
+        let (_, advised) = refusal.split_once("--accept-risk ").unwrap();
+        assert_eq!(path(&[advised.to_owned()]).unwrap().releases.len(), 2);
     }
 
     /// upstream: `edge-in-two-groups`

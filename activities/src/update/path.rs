@@ -10,7 +10,7 @@ use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, Permission, READ_GRAPH, READ_VERSION};
 use crate::registry::RegistryAccess;
 use crate::update::channel::refuse_unoffered;
-use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, service};
+use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, risks, saved, service};
 use crate::update::machine_health::is_any_left_paused;
 use crate::update::release::{Minor, Release, present};
 use crate::update::target::follows;
@@ -226,7 +226,7 @@ impl ResolvePath {
             if first.release.is_none() {
                 return Err(ActivityError::permanent(
                     "no-graph",
-                    format!("{}; {why}", none_recommended(version, first.minor)),
+                    format!("{why}; {}", none_recommended(version, first.minor)),
                 ));
             }
         }
@@ -278,9 +278,17 @@ fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {
     } else {
         offered.join(", ")
     };
+    let risky = version.status.conditional_updates.iter().filter(|it| {
+        let release = it.release.version.parse();
+        !it.risks.is_empty() && release.is_ok_and(|release| Minor::of(&release) == minor)
+    });
+    let advice = match risky.min_by_key(|it| it.risks.len()) {
+        Some(update) => risks::advice(update.risks.iter()),
+        None => "wait until one is, or choose another channel".to_owned(),
+    };
     format!(
         "no release of {minor} is recommended from {} in channel {} (recommended: {offered}); \
-         wait until one is, or choose another channel",
+         {advice}",
         version.status.desired.version, version.spec.channel
     )
 }
@@ -486,6 +494,20 @@ mod tests {
                  update it with `cluster-update --to latest --channel eus-4.18`",
             ),
         );
+    }
+
+    #[test]
+    fn without_a_graph_the_risks_in_the_way_are_named_too() {
+        let update = serde_json::json!({
+            "release": offer("4.17.9", &[]),
+            "risks": [{"name": "SlowBoot", "message": "Nodes boot slowly."}],
+        });
+        let mut version = ClusterVersion::default();
+        version.status.conditional_updates = vec![serde_json::from_value(update).unwrap()];
+        let minor = Minor::new(4, 17);
+        let refusal = none_recommended(&version, minor);
+        let (_, advised) = refusal.split_once("--accept-risk ").unwrap();
+        assert!(newest_acceptable(&version, minor, &[advised.to_owned()]).is_some());
     }
 
     #[test]

@@ -267,8 +267,13 @@ fn not_offered(
     } else {
         ""
     };
+    let advice = if market.offers.is_empty() {
+        "wait until it is, or choose another channel with --channel"
+    } else {
+        "choose one of these"
+    };
     let message = format!(
-        "{asked} is not offered from {} by {}{known} (offered: {close}); choose one of these",
+        "{asked} is not offered from {} by {}{known} (offered: {close}); {advice}",
         from.title(),
         market.source
     );

@@ -192,7 +192,7 @@ impl Activity for ResolveTarget {
             {
                 return Ok(only_pools(from));
             }
-            choice => choice?,
+            choice => choice.map_err(|refusal| explain_refusal(refusal, &version))?,
         };
         choice
             .notes
@@ -273,6 +273,9 @@ pub(crate) async fn is_unfinished(cluster: &Cluster) -> Result<bool, ActivityErr
     if pools.iter().any(waits) || is_any_left_paused(cluster).await? {
         return Ok(true);
     }
+    if crate::update::rendering::is_any_outdated(cluster, &pools).await? {
+        return Ok(true);
+    }
     let nodes = cluster.list(&Query::default()).await?;
     Ok(RhelNode::all(&pools, &nodes).iter().any(|it| it.is_behind))
 }
@@ -295,6 +298,18 @@ fn only_pools(from: Release) -> UpdateTarget {
     }
 }
 
+/// During an update, a missing offer says nothing about the release that was asked for.
+fn explain_refusal(refusal: ActivityError, version: &ClusterVersion) -> ActivityError {
+    let lacks_offer = refusal.code == "not-offered" || NOTHING_NEW.contains(&refusal.code.as_str());
+    match under_way(version) {
+        Some(update) if lacks_offer => ActivityError::permanent(
+            "update-under-way",
+            format!("{update}; follow it with `oc adm upgrade`, and plan again when it has ended"),
+        ),
+        Some(_) | None => refusal,
+    }
+}
+
 /// An update in progress, during which the offers are relative to its target.
 fn under_way(version: &ClusterVersion) -> Option<String> {
     let head = version.status.history.first()?;
@@ -305,6 +320,20 @@ fn under_way(version: &ClusterVersion) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_update_under_way_is_named_instead_of_the_missing_offer() {
+        for (state, expect) in [
+            ("Partial", "an update to 4.16.25 is in progress"),
+            ("Completed", "none"),
+        ] {
+            let entry = serde_json::json!({"version": "4.16.25", "image": "r", "state": state});
+            let version = serde_json::json!({"status": {"history": [entry]}});
+            let refusal = ActivityError::permanent("not-offered", "none");
+            let refusal = explain_refusal(refusal, &serde_json::from_value(version).unwrap());
+            assert!(refusal.message.starts_with(expect), "{refusal}");
+        }
+    }
 
     #[test]
     fn a_risk_that_does_not_apply_needs_no_acceptance() {

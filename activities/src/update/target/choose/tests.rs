@@ -292,3 +292,14 @@ fn a_digest_is_found_under_any_repository_or_taken_without_a_version() {
         "already-there"
     );
 }
+
+#[test]
+fn an_empty_list_is_nothing_to_choose_from() {
+    let refusal = not_offered(
+        &release("4.16.20"),
+        "4.16.25",
+        None,
+        &AvailableUpdates::default(),
+    );
+    assert!(refusal.message.ends_with("--channel"), "{refusal}");
+}

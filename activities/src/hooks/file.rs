@@ -1,7 +1,10 @@
 //! Reads the file of `--hooks`, in the format of docs/hooks.md.
 
+use std::fmt;
 use std::path::Path;
 
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
 use windlass_input::limits::HOOKS;
@@ -15,7 +18,8 @@ use super::spec::{Hook, HookAction, Hooks, StageKind, TimedAction};
 use super::wait::HookWait;
 use crate::parse::{duration, number, one_or_many, read_yaml};
 
-/// A plan has a limited number of steps.
+const NOT_A_LINE: &str = "`command` takes `program` and `args`; write it as in \
+                          command: {program: ./check.sh, args: [--all]}";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,6 +44,7 @@ struct HookEntry {
     expect: Option<u64>,
     #[serde(default, deserialize_with = "seconds")]
     timeout: Option<u64>,
+    #[serde(default, deserialize_with = "command")]
     command: Option<HookCommand>,
     http: Option<HookRequest>,
     job: Option<HookJob>,
@@ -60,6 +65,7 @@ struct ActionEntry {
     expect: Option<u64>,
     #[serde(default, deserialize_with = "seconds")]
     timeout: Option<u64>,
+    #[serde(default, deserialize_with = "command")]
     command: Option<HookCommand>,
     http: Option<HookRequest>,
     job: Option<HookJob>,
@@ -69,6 +75,37 @@ struct ActionEntry {
 
 fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
     number(from, duration).map(|it| Some(it.as_secs()))
+}
+
+fn command<'de, D: Deserializer<'de>>(from: D) -> Result<Option<HookCommand>, D::Error> {
+    from.deserialize_any(CommandFields)
+}
+
+/// Other tools take a command as a line or a list, so those get an example.
+struct CommandFields;
+
+impl<'de> Visitor<'de> for CommandFields {
+    type Value = Option<HookCommand>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("`program` and `args`")
+    }
+
+    fn visit_unit<E>(self) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Self::Value, E> {
+        Err(E::custom(NOT_A_LINE))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, _: A) -> Result<Self::Value, A::Error> {
+        Err(A::Error::custom(NOT_A_LINE))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Self::Value, A::Error> {
+        HookCommand::deserialize(MapAccessDeserializer::new(fields)).map(Some)
+    }
 }
 
 impl Hooks {

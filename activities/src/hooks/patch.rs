@@ -17,9 +17,13 @@ const GITOPS_DOMAINS: [&str; 4] = [
     "policy.open-cluster-management.io",
 ];
 
+/// Others may add keys to these. Any other map is removed whole: an empty one may switch something on.
+const SHARED_MAPS: [&str; 4] = ["annotations", "data", "labels", "nodeSelector"];
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HookPatch {
+    #[serde(alias = "apiVersion")]
     api_version: String,
     resource: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -169,16 +173,16 @@ impl HookPatch {
     }
 }
 
-/// `prior`, but where the patch has made a map of the metadata, only its own keys are removed. Others
-/// may have been added since.
+/// `prior`, but where the patch has made one of the [`SHARED_MAPS`], only its own keys are removed.
 fn field_by_field(set: &Value, prior: &Value) -> Value {
     let mut back = prior.clone();
-    for map in ["annotations", "labels"] {
-        if let Some(keys) = set["metadata"][map].as_object()
-            && prior["metadata"][map].is_null()
-        {
-            back["metadata"][map] = keys.keys().map(|key| (key.clone(), Value::Null)).collect();
-        }
+    for (name, value) in back.as_object_mut().into_iter().flatten() {
+        *value = match set[name].as_object() {
+            Some(keys) if value.is_null() && SHARED_MAPS.contains(&name.as_str()) => {
+                keys.keys().map(|key| (key.clone(), Value::Null)).collect()
+            }
+            Some(_) | None => field_by_field(&set[name], value),
+        };
     }
     back
 }

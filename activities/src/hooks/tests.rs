@@ -55,6 +55,8 @@ fn a_bad_hook_is_refused_with_its_line() {
         X, TRUE, expect: 5 => has no unit
         X, TRUE, expect: 5m, timeout: 1m => raise `timeout`
         X, TRUE, timeout: 2d => at most 12 h
+        X, command: ./check.sh --all => takes `program` and `args`
+        X, TRUE, undo: {command: [sh, x]} => takes `program` and `args`
         X, command: {program: ./gone} => \"/usr/gone\": this machine has no such program
         X, command: {program: 'true', check: {program: gone}} => no such program
         X, TRUE, undo: {command: {program: 'sh -c x'}} => has its arguments in `program`
@@ -218,4 +220,38 @@ fn a_wait_does_not_believe_the_status_of_an_older_generation() {
     );
     let short = r#"it has {"status":{"replicas":1}}"#;
     assert_eq!(judge(2, "True", 1).unwrap_err(), short);
+}
+
+#[test]
+fn the_api_version_may_be_spelled_as_in_kubernetes() {
+    for fields in [
+        "wait: {OBJECT, condition: A}",
+        "patch: {OBJECT, set: {a: b}}",
+    ] {
+        let object = OBJECT.replace("api_version", "apiVersion");
+        assert_eq!(action(&fields.replace("OBJECT", &object)), action(fields));
+    }
+}
+
+#[test]
+fn the_advice_to_revert_a_patch_keeps_the_keys_of_others() {
+    let with = |key: &str| {
+        let metadata = json!({"annotations": {key: "1"}});
+        json!({"metadata": metadata, "data": {key: "1"}, "spec": {"template": {"metadata": metadata}}})
+    };
+    let mut set = with("ours");
+    set["spec"]["automated"] = json!({"prune": true});
+    let HookAction::Patch(patch) = action(&format!("patch: {{OBJECT, set: {set}}}")) else {
+        unreachable!("it is a patch");
+    };
+    let mut object = json!({"metadata": {}, "spec": {"template": {"metadata": {}}}});
+    let advice = patch.advice(&super::context::PriorValues {
+        uid: String::new(),
+        values: replaced(&set, &object),
+    });
+    let revert = serde_json::from_str(advice.split('\'').nth(1).unwrap()).unwrap();
+    for patch in [set, with("theirs"), revert] {
+        json_patch::merge(&mut object, &patch);
+    }
+    assert_eq!(object, with("theirs"));
 }

@@ -18,6 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HookWait {
+    #[serde(alias = "apiVersion")]
     api_version: String,
     resource: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -375,9 +375,8 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
             _ if step.is_gate() => "approval",
             Effect::Observe => "read-only",
             Effect::Declare => "idempotent",
-            Effect::Once => "at most once",
             Effect::Guarded => "conditional",
-            Effect::Irreversible => "IRREVERSIBLE",
+            Effect::Once | Effect::Irreversible => "IRREVERSIBLE",
         };
         let mut line = format!(
             "  {number:>number_width$}  {:<summary_width$}  {class:<12}",

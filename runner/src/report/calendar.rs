@@ -79,15 +79,7 @@ impl CalendarRow<'_> {
 pub fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Value {
     let rows = rows(calendar, now, windows, steps);
     let open = rows.iter().filter_map(|row| match row {
-        CalendarRow::Open(window) => Some(json!({
-            "begins": format::rfc3339(window.begins),
-            "ends": format::rfc3339(window.ends),
-            "local_begins": calendar.local(window.begins).to_rfc3339(),
-            "local_ends": calendar.local(window.ends).to_rfc3339(),
-            "seconds": window.ends.since(window.begins).as_secs(),
-            "open": is_open(*window, now),
-            "steps": row.planned(steps).map(planned_value).collect::<Vec<_>>(),
-        })),
+        CalendarRow::Open(window) => Some(window_value(calendar, *window, now, steps)),
         CalendarRow::Closed(..) => None,
     });
     let closed = rows.iter().filter_map(|row| match row {
@@ -102,6 +94,24 @@ pub fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Plann
     let open: Vec<Value> = open.collect();
     let closed: Vec<Value> = closed.collect();
     json!({"zone": calendar.zone, "windows": open, "blackouts": closed})
+}
+
+pub(super) fn window_value(
+    calendar: &Calendar,
+    window: Window,
+    now: Timestamp,
+    steps: &[Planned],
+) -> Value {
+    let row = CalendarRow::Open(window);
+    json!({
+        "begins": format::rfc3339(window.begins),
+        "ends": format::rfc3339(window.ends),
+        "local_begins": calendar.local(window.begins).to_rfc3339(),
+        "local_ends": calendar.local(window.ends).to_rfc3339(),
+        "seconds": window.ends.since(window.begins).as_secs(),
+        "open": is_open(window, now),
+        "steps": row.planned(steps).map(planned_value).collect::<Vec<_>>(),
+    })
 }
 
 fn planned_value(planned: &Planned) -> Value {

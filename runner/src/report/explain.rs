@@ -11,6 +11,7 @@ use crate::local_time;
 use crate::report::cause::rough;
 use crate::report::format::PushLine as _;
 use crate::report::logbook::park_reason;
+use crate::report::printable::quoted;
 use crate::report::result::split_next_command;
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
@@ -71,7 +72,7 @@ impl Explanation {
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
-    if let Some(warning) = details.stopped_vm_warning() {
+    if let Some(warning) = details.warning() {
         explanation.headline.insert_str(0, &format!("{warning} "));
     }
     let state = &details.view.state;
@@ -134,12 +135,22 @@ fn explain_run(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
     evidence.extend(details.evidence(width.unwrap_or(usize::MAX)));
+    let mut options = options::of_run(details);
+    for gate in view.open_gates() {
+        evidence.push(format!(
+            "gate {} is open{}:",
+            gate.name,
+            lasted(details, gate.opened_at)
+        ));
+        evidence.extend(quoted(&details.hints.complete(&gate.text)));
+        options.insert(0, approve_command(details, gate));
+    }
     // Earlier approvals would push a cause off the screen.
     evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
     Explanation {
         headline: headline(details),
         evidence,
-        options: options::of_run(details),
+        options,
     }
 }
 
@@ -236,6 +247,11 @@ fn headline(details: &RunDetails<'_>) -> String {
                 situation.pace(step)
             )
         }
+        (Some(step), _)
+            if crate::network_outage_warning(view).is_some() && situation.doubt(step).is_none() =>
+        {
+            format!("In progress: {} ({}).", step.summary, situation.pace(step))
+        }
         (Some(step), _) => format!(
             "In progress, {}: {} ({}).",
             situation
@@ -307,11 +323,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
             gate.opened_at.map(local_time::moment).unwrap_or_default()
         ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
-        options.push(format!(
-            "windlass approve {run:#} {} --digest {} --reason '…'",
-            quote(&gate.name),
-            gate.digest()
-        ));
+        options.push(approve_command(details, gate));
         options.push(format!(
             "windlass reject {run:#} {} --reason '…'    ends the run",
             quote(&gate.name)
@@ -339,6 +351,15 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
         evidence,
         options,
     }
+}
+
+fn approve_command(details: &RunDetails<'_>, gate: &GateView) -> String {
+    format!(
+        "windlass approve {:#} {} --digest {} --reason '…'",
+        details.view.state.run,
+        quote(&gate.name),
+        gate.digest()
+    )
 }
 
 /// The gate decisions so far, and who made them.
@@ -400,4 +421,52 @@ fn lasted(details: &RunDetails<'_>, since: Option<Timestamp>) -> String {
             )
         })
         .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::view::RunView;
+    use windlass_engine::{Event, Record, Registry, RunId};
+
+    use super::*;
+    use crate::report::hints::Hints;
+
+    const EVENTS: &str = r#"[
+        {"RunStarted": {"workflow": "w", "revision": 1, "build": "b", "input": {}, "by": "ana"}},
+        {"ActivityScheduled": {"command": 0, "activity": "await-round", "class": "observe",
+            "input": {}, "summary": "wait", "site": "a.rs:1"}},
+        {"GateOpened": {"command": 1, "gate": "overrun-pool-a", "text": "Late.", "site": "a.rs:2"}}
+    ]"#;
+
+    #[test]
+    fn a_gate_beside_a_running_step_is_listed() {
+        let events: Vec<Event> = serde_json::from_str(EVENTS).unwrap();
+        let record = |(seq, event)| Record {
+            global: seq,
+            run: RunId::from_bytes([1; 16]),
+            seq,
+            at: Timestamp::default(),
+            event,
+        };
+        let records: Vec<Record> = (1..).zip(events).map(record).collect();
+        let details = RunDetails {
+            view: &RunView::fold(&records).unwrap(),
+            worker: None,
+            obstacle: None,
+            progress: &[],
+            planned: &[],
+            interference: &[],
+            alerts: &[],
+            first_approvals: &[],
+            registry: &Registry::default(),
+            replica: None,
+            fleet: None,
+            hints: &Hints::default(),
+            now: Timestamp::default(),
+        };
+        let text = explain(&details, None).text(None);
+        for part in ["#0 wait", "Late.", "approve 01010101 overrun-pool-a"] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
 }

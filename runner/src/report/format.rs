@@ -69,8 +69,7 @@ pub const fn effect(effect: Effect) -> &'static str {
         Effect::Observe => "read-only",
         Effect::Declare => "idempotent",
         Effect::Guarded => "conditional",
-        Effect::Once => "at most once",
-        Effect::Irreversible => "irreversible",
+        Effect::Once | Effect::Irreversible => "irreversible",
     }
 }
 

@@ -13,11 +13,18 @@ pub struct Interference {
     pub last_at: Timestamp,
     /// The number of the last one's event.
     pub last_seq: u64,
+    /// Whether it was last seen before the run was adopted, by a worker with its own notifications.
+    pub is_inherited: bool,
 }
 
 impl Interference {
     /// Adds a record to a list that has the latest first.
     pub fn collect(list: &mut Vec<Self>, record: &Record) {
+        if matches!(record.event, Event::RunAdopted { .. }) {
+            for one in &mut *list {
+                one.is_inherited = true;
+            }
+        }
         let Some(undone) = interference_in(&record.event) else {
             return;
         };
@@ -27,6 +34,7 @@ impl Interference {
             times: earlier.map_or(0, |at| list.remove(at).times) + 1,
             last_at: record.at,
             last_seq: record.seq,
+            is_inherited: false,
         };
         list.insert(0, latest);
     }

@@ -42,7 +42,11 @@ impl RunDetails<'_> {
         replica.state.error.as_deref()
     }
 
-    pub(super) fn stopped_vm_warning(&self) -> Option<String> {
+    /// The sentence that a report begins with.
+    pub(super) fn warning(&self) -> Option<String> {
+        if let Some(outage) = crate::network_outage_warning(self.view) {
+            return Some(outage.to_owned());
+        }
         let warning = crate::stopped_vm_warning(&self.view.state, self.worker.is_some())?;
         Some(self.hints.complete(&warning))
     }

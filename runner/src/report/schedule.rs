@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
-use windlass_activities::windows::{Calendar, FindWindow, MissedWindow, Placement};
-use windlass_engine::view::{RunView, StepKind, StepState};
+use windlass_activities::windows::{Calendar, FindWindow, MissedWindow, Placement, Window};
+use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{Activity, Effect, OpenCommand, Timestamp};
 use windlass_workflows::{WINDOW_SIGNAL, paused_pool};
 
@@ -29,6 +29,8 @@ pub struct RunSchedule {
     deadlines: Vec<Deadline>,
     /// A run that has ended, or only reverts its changes, needs no further window.
     is_ending: bool,
+    /// Once it has ended: the windows in which it made changes.
+    used: Option<Vec<Window>>,
 }
 
 impl RunSchedule {
@@ -55,6 +57,7 @@ impl RunSchedule {
                 .map(|read| still_due(view, read))
                 .unwrap_or_default(),
             is_ending: ended || view.state.cancelling,
+            used: ended.then(|| used_windows(view)),
         }
     }
 
@@ -139,6 +142,13 @@ impl RunSchedule {
         let Some(calendar) = &self.calendar else {
             return lines;
         };
+        if let Some(used) = &self.used {
+            let line = |window: &Window| {
+                let [from, to] = [window.begins, window.ends].map(|at| calendar.local_text(at));
+                format!("used: {from} to {to}")
+            };
+            return used.iter().map(line).collect();
+        }
         lines.extend(
             calendar::text(calendar, now, SHOWN, &self.planned(now))
                 .lines()
@@ -152,6 +162,12 @@ impl RunSchedule {
         let Some(calendar) = &self.calendar else {
             return Vec::new();
         };
+        if let Some(used) = &self.used {
+            return used
+                .iter()
+                .map(|it| calendar::window_value(calendar, *it, now, &[]))
+                .collect();
+        }
         let objects = calendar::value(calendar, now, SHOWN, &self.planned(now))["windows"]
             .as_array()
             .cloned();
@@ -284,21 +300,35 @@ fn last_miss(view: &RunView) -> Option<MissedWindow> {
     input.to().ok()
 }
 
+/// The calendar may have changed since, so these are the windows that the run found at the time.
+fn used_windows(view: &RunView) -> Vec<Window> {
+    let mut used: Vec<Window> = Vec::new();
+    let mut found = None;
+    for step in &view.steps {
+        if let Some((_, placement)) = success::<FindWindow>(step) {
+            found = Some(placement.window);
+        } else if let (Some(window), StepKind::Activity { class, .. }) = (found, &step.kind)
+            && *class != Effect::Observe
+            && (window.begins..window.ends).contains(&step.started_at)
+        {
+            used.push(window);
+        }
+    }
+    used.dedup_by_key(|window| window.ends);
+    used
+}
+
 /// The input and output of an activity's last success.
 fn last<A: Activity>(view: &RunView) -> Option<(A, A::Output)> {
-    let done = view
-        .steps
-        .iter()
-        .rev()
-        .filter(|step| step.state == StepState::Done);
-    let mut found = done.filter_map(|step| match &step.kind {
-        StepKind::Activity { name, input, .. } if name == A::NAME.as_str() => {
-            Some((input.to().ok()?, step.output.as_ref()?.to().ok()?))
-        }
-        StepKind::Activity { .. }
-        | StepKind::Timer { .. }
-        | StepKind::Signal { .. }
-        | StepKind::Gate { .. } => None,
-    });
-    found.next()
+    view.steps.iter().rev().find_map(success::<A>)
+}
+
+fn success<A: Activity>(step: &StepView) -> Option<(A, A::Output)> {
+    let StepKind::Activity { name, input, .. } = &step.kind else {
+        return None;
+    };
+    if step.state != StepState::Done || name != A::NAME.as_str() {
+        return None;
+    }
+    Some((input.to().ok()?, step.output.as_ref()?.to().ok()?))
 }

@@ -40,7 +40,7 @@ impl RunDetails<'_> {
     pub fn text(&self, style: TextStyle) -> Printable {
         let bold = Style::new().bold().force_styling(style.coloured);
         let width = style.width.unwrap_or(usize::MAX);
-        let warning = self.stopped_vm_warning().map(|it| it + "\n");
+        let warning = self.warning().map(|it| it + "\n");
         let head = (warning.unwrap_or_default() + &self.head())
             .lines()
             .flat_map(|line| wrap(line, width, HEAD))

@@ -235,7 +235,7 @@ pub(super) fn needs(watched: &WatchedRun, now: Timestamp) -> Vec<Need> {
             notice: Notice::new(NotifyEvent::ClusterFailed, watched, &text, &next),
         });
     }
-    for one in &watched.interference {
+    for one in watched.interference.iter().filter(|it| !it.is_inherited) {
         let text = format!("interference: {}", one.line(state));
         needs.push(Need {
             key: format!("{run}/interference/{}", one.last_seq),

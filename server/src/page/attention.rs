@@ -90,7 +90,7 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
                 (widgets::observations(run, EVIDENCE_LINES))
             }
         }
-        (widgets::commands(options))
+        (forms.commands(options))
         div.controls id={ "controls-" (run.state().run) } { (forms.remedies(&explanation.options)) }
     }
 }

@@ -3,6 +3,7 @@
 //! A reason is typed into a text area, where Enter starts a new line. So no single key submits.
 
 use maud::{Markup, html};
+use windlass_cluster::own_secrets::TOKEN_VARIABLE;
 use windlass_cluster::shell::quote;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
@@ -13,6 +14,7 @@ use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
 use super::times::ClusterTime;
+use super::widgets;
 use crate::access::{Role, RunRights};
 use crate::call::Params;
 use crate::steer::state_digest;
@@ -158,6 +160,22 @@ impl RunForms<'_> {
                 }
                 @if !self.rights.rule.applies() {
                     code.command { (text::verbatim(&hints.complete(&command))) }
+                }
+            }
+        }
+    }
+
+    /// Commands to paste. Under a rule they are refused without a token, so it says that.
+    pub(super) fn commands<'o>(&self, options: impl Iterator<Item = &'o String>) -> Markup {
+        let options: Vec<&String> = options.collect();
+        let steers = self.run.state().ended.is_none()
+            && options.iter().any(|it| it.starts_with("windlass "));
+        html! {
+            (widgets::commands(options.into_iter()))
+            @if steers && self.rights.rule.applies() {
+                p.muted {
+                    "A rule about approvals applies. A command that lets the run go on needs your "
+                    "token in " code { (TOKEN_VARIABLE) } ", and the same role as on this page."
                 }
             }
         }

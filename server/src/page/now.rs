@@ -61,7 +61,7 @@ pub(super) fn tab(
                 (ahead::section(forms, &expected))
                 section #options {
                     h2 { "In a terminal" }
-                    div.card { (widgets::commands(explanation.options.iter().filter(works))) }
+                    div.card { (forms.commands(explanation.options.iter().filter(works))) }
                 }
             }
             aside #aside { (side_notes(run, time)) (facts(run, time, details)) }

@@ -77,7 +77,7 @@ fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
                     span { (text::shown(&step.summary)) }
                     @if is_current { " " span.state.blue { "now" } }
                     @if step.class != Effect::Observe {
-                        " " span.tag.red[step.class == Effect::Irreversible] {
+                        " " span.tag.red[matches!(step.class, Effect::Once | Effect::Irreversible)] {
                             (format::effect(step.class))
                         }
                     }

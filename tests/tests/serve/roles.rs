@@ -373,6 +373,7 @@ fn under_a_rule_the_retry_of_a_cluster_is_an_approval() {
         let page = get(&served, "cy", &format!("/runs/{run}")).body;
         assert!(page.contains("retry prod-1: 1 of 2: ben"), "{page}");
         assert_eq!(act("cy", "retry").status, 200);
+        assert!(page.contains("token in <code>WINDLASS_TOKEN"), "{page}");
     }
 }
 

@@ -248,3 +248,23 @@ async fn a_command_that_fails_is_only_reported() {
         ["the notify command failed (exit status: 6): no such host; the run continues"]
     );
 }
+
+#[tokio::test]
+async fn an_adopted_run_reports_only_new_interference() {
+    let undone = Event::SignalReceived {
+        signal: windlass_engine::UNDONE_SIGNAL.to_owned(),
+        payload: Json::of(&serde_json::json!({"key": "pool", "what": "unpaused"})).unwrap(),
+        by: "worker".to_owned(),
+    };
+    let mut harness = Harness::new();
+    harness.happens(undone.clone());
+    harness.happens(Event::RunAdopted {
+        from: "the cluster".to_owned(),
+        host: "laptop".to_owned(),
+        by: "ben".to_owned(),
+        reason: None,
+    });
+    assert!(harness.calls().await.is_empty());
+    harness.happens(undone);
+    assert_eq!(harness.calls().await[0]["event"], "interference");
+}

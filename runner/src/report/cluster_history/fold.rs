@@ -178,9 +178,9 @@ impl HistoryFold {
             update.holds.retain(|hold| !outdated.contains(hold));
         }
         if state.stage == NodeStage::Settled {
-            // A node that has joined, or was only unready for a while, has not been updated.
+            // A node that has joined, changed its pool or was only unready has not been updated.
             let has_moved = state.boot != before.boot
-                || (state.config != before.config && !before.config.is_empty());
+                || (content(&state.config) != content(&before.config) && !before.config.is_empty());
             let update = track.update.take();
             self.finished.extend(update.filter(|_| has_moved));
             track.before = state;
@@ -233,6 +233,11 @@ fn stale_holds(holds: &[(Hold, Timestamp)], subject: &str, end: Moment) -> Vec<S
         .iter()
         .filter(|(hold, at)| hold.subject == subject && *at > end.at);
     stale.map(|(hold, _)| hold.what.clone()).collect()
+}
+
+/// The hash in `rendered-POOL-HASH`, which is the same for equal configurations of two pools.
+fn content(config: &str) -> &str {
+    config.rsplit('-').next().unwrap_or(config)
 }
 
 const fn exact(at: Timestamp) -> Moment {
@@ -358,6 +363,23 @@ mod tests {
             at: at(minute),
             holds: vec![hold],
             ..ClusterChanges::default()
+        }
+    }
+
+    #[test]
+    fn a_node_that_only_changes_its_pool_is_not_listed() {
+        for (config, updates) in [("rendered-worker-1a", 0), ("rendered-worker-2b", 1)] {
+            let mut fold = HistoryFold::default();
+            for (stage, config) in [
+                (NodeStage::Settled, "rendered-canary-1a"),
+                (NodeStage::Working, "rendered-canary-1a"),
+                (NodeStage::Settled, config),
+            ] {
+                let mut changes = node(1, stage, "same", 0);
+                changes.nodes[0].config = config.to_owned();
+                fold.changed(changes);
+            }
+            assert_eq!(fold.finish().nodes.len(), updates, "{config}");
         }
     }
 

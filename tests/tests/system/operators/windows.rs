@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use chrono::Datelike as _;
+use windlass_engine::view::RunView;
+use windlass_runner::report::schedule::RunSchedule;
 
 use super::*;
 
@@ -52,6 +54,7 @@ fn a_chain_goes_on_in_the_next_window_and_nothing_changes_before_the_first() {
             .filter(|it| it.namespace == "anchor-system");
         let nights: BTreeSet<u32> = chain.map(|it| it.at.ordinal()).collect();
         assert_eq!(nights.len(), 2, "{approvals:#?}");
+        assert_lists_its_windows(&trial);
     });
 }
 
@@ -78,4 +81,21 @@ fn the_digest_does_not_depend_on_how_the_edges_fall_into_windows() {
         let approvals = summaries.filter(|it| it.contains("InstallPlan in anchor-system"));
         assert_eq!(approvals.count(), 1);
     });
+}
+
+/// Catches: the status of a completed run lists future windows, not the ones that it used.
+fn assert_lists_its_windows(trial: &Trial) {
+    let view = RunView::fold(&trial.cluster.history()).expect("the run exists");
+    let schedule = RunSchedule::of(&view);
+    let lines = schedule.windows(view.state.last_at);
+    assert!(lines.iter().all(|it| it.starts_with("used: ")), "{lines:?}");
+    assert_eq!(
+        schedule.window_objects(view.state.last_at).len(),
+        lines.len()
+    );
+    let approvals = trial.cluster.sim.ledger().operators.approvals.clone();
+    for approval in approvals.iter().filter(|it| it.by_client) {
+        let day = approval.at.date_naive().to_string();
+        assert_eq!(lines.iter().filter(|it| it.contains(&day)).count(), 1);
+    }
 }

@@ -182,6 +182,7 @@ impl OlmState {
                 operator.managed_by = Some(product.package.clone());
             }
         }
+        assign_to_top_products(&mut all);
         all
     }
 
@@ -251,6 +252,19 @@ impl OlmState {
             is_guess: false,
             approved_channel: None,
         })
+    }
+}
+
+/// A dependent may have dependents of its own. All follow the product that the run moves.
+fn assign_to_top_products(operators: &mut [Tracked]) {
+    let managers: BTreeMap<String, String> = operators
+        .iter()
+        .filter_map(|it| Some((it.id.package.clone(), it.managed_by.clone()?)))
+        .collect();
+    for operator in operators {
+        let above = std::iter::successors(operator.managed_by.as_ref(), |it| managers.get(*it));
+        // The user's rules may form a circle.
+        operator.managed_by = above.take(managers.len()).last().cloned();
     }
 }
 

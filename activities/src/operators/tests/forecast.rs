@@ -351,6 +351,7 @@ fn a_product_manages_the_subscriptions_that_it_owns_or_its_rule_lists() {
         "odf-operator",
         "ocs-tls-profiles",
         "cnsa-dependencies",
+        "ibm-spectrum-scale-operator",
         "tenant",
     ];
     let mut state = cluster(&packages.map(|it| ("odf", it, "stable-4.16", "4.16.0")));
@@ -364,7 +365,7 @@ fn a_product_manages_the_subscriptions_that_it_owns_or_its_rule_lists() {
         .iter()
         .map(|it| (it.id.package.as_str(), it.dependents.len()))
         .collect();
-    assert_eq!(moved, [("odf-operator", 3), ("tenant", 0)]);
+    assert_eq!(moved, [("odf-operator", 4), ("tenant", 0)]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The objects of a cluster from a file, served as they are: no controller changes them.
 
+mod files;
 mod read;
 
 use std::collections::BTreeMap;
@@ -39,6 +40,13 @@ pub struct FrozenError {
 }
 
 impl FrozenError {
+    fn new(path: &Path, error: impl Into<InputError>) -> Self {
+        Self {
+            path: path.into(),
+            error: error.into(),
+        }
+    }
+
     /// The suggested fix.
     pub fn advice(&self) -> &str {
         &self.error.advice
@@ -47,12 +55,9 @@ impl FrozenError {
 
 impl FrozenCluster {
     /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a
-    /// snapshot, as YAML or JSON.
+    /// snapshot, as YAML or JSON. Of a directory, such as a must-gather, it reads all YAML files.
     pub fn load(path: &Path) -> Result<Self, FrozenError> {
-        let mut cluster = read::read(path).map_err(|error| FrozenError {
-            path: path.into(),
-            error,
-        })?;
+        let mut cluster = read::read(path)?;
         cluster.identify();
         Ok(cluster)
     }

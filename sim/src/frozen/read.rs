@@ -1,4 +1,4 @@
-//! Parses a file of objects, with line numbers in errors.
+//! Parses files of objects, with line numbers in errors.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde_saphyr::Spanned;
 use windlass_input::InputError;
 use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS, count_text};
 
-use super::FrozenCluster;
+use super::{FrozenCluster, FrozenError, files};
 use crate::api::check_object;
 use crate::store::ResourceType;
 use crate::world::json::{name, namespace, text};
@@ -40,50 +40,104 @@ impl DocumentError {
     }
 }
 
-pub(super) fn read(path: &Path) -> Result<FrozenCluster, InputError> {
-    let text = SNAPSHOT.text(path)?;
-    let cluster = cluster(&text, documents(&text)?).map_err(|fault| InputError {
-        line: line(&text, fault.at),
-        ..fault.error
-    })?;
-    if cluster.objects.is_empty() {
-        return Err(InputError::new(
-            "it has no objects that can be served",
-            WRITE_IT,
-        ));
-    }
-    Ok(cluster)
-}
-
-fn cluster(text: &str, documents: Vec<Value>) -> Result<FrozenCluster, DocumentError> {
-    let mut cluster = FrozenCluster::default();
-    let mut places = HashMap::new();
-    for (document, content) in documents.into_iter().enumerate() {
-        for (place, object) in entries(document, content)? {
-            let Some(resource) = resource(place, &object)? else {
-                *cluster.left_out.entry(type_name(&object)).or_default() += 1;
-                continue;
-            };
-            check(place, resource, &object)?;
-            let key = (
-                resource.group,
-                resource.plural,
-                namespace(&object).to_owned(),
-                name(&object).to_owned(),
-            );
-            if let Some(first) = places.insert(key, place) {
-                let first = line(text, first)
-                    .map_or_else(String::new, |line| format!(", first on line {line}"));
-                return Err(DocumentError::at(
-                    place,
-                    format!("{} appears twice{first}", named(&object)),
-                    CORRECT_IT,
-                ));
-            }
-            cluster.objects.push((resource, object));
+pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
+    let files = if path.is_dir() {
+        files::below(path)?
+    } else {
+        vec![path.to_owned()]
+    };
+    let mut reader = ObjectReader::default();
+    for file in &files {
+        reader
+            .read(file)
+            .map_err(|error| FrozenError::new(file, error))?;
+        if reader.cluster.len() > SNAPSHOT_OBJECTS {
+            return Err(FrozenError::new(path, too_many_objects()));
         }
     }
-    Ok(cluster)
+    if reader.cluster.is_empty() {
+        let error = InputError::new("it has no objects that can be served", WRITE_IT);
+        return Err(FrozenError::new(path, error));
+    }
+    Ok(reader.cluster)
+}
+
+#[derive(Default)]
+struct ObjectReader<'a> {
+    cluster: FrozenCluster,
+    /// By group, plural, namespace and name.
+    first_copies: HashMap<[String; 4], FirstCopy<'a>>,
+}
+
+struct FirstCopy<'a> {
+    file: &'a Path,
+    place: DocumentPosition,
+    /// Among the cluster's objects.
+    index: usize,
+}
+
+impl<'a> ObjectReader<'a> {
+    fn read(&mut self, file: &'a Path) -> Result<(), InputError> {
+        let text = SNAPSHOT.text(file)?;
+        let locate = |fault: DocumentError| InputError {
+            line: line(&text, fault.at),
+            ..fault.error
+        };
+        for (document, content) in documents(&text)?.into_iter().enumerate() {
+            for (place, object) in entries(document, content).map_err(locate)? {
+                self.add(file, &text, place, object).map_err(locate)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A must-gather has some objects twice: in a list, and in a file of their own.
+    fn add(
+        &mut self,
+        file: &'a Path,
+        text: &str,
+        place: DocumentPosition,
+        object: Value,
+    ) -> Result<(), DocumentError> {
+        let Some(resource) = resource(place, &object)? else {
+            *self.cluster.left_out.entry(type_name(&object)).or_default() += 1;
+            return Ok(());
+        };
+        check(place, resource, &object)?;
+        let key = [
+            resource.group,
+            resource.plural,
+            namespace(&object),
+            name(&object),
+        ]
+        .map(str::to_owned);
+        let Some(first) = self.first_copies.get(&key) else {
+            let index = self.cluster.len();
+            self.first_copies
+                .insert(key, FirstCopy { file, place, index });
+            self.cluster.objects.push((resource, object));
+            return Ok(());
+        };
+        if self.cluster.objects[first.index].1 == object {
+            return Ok(());
+        }
+        let origin = if first.file == file
+            && let Some(line) = line(text, first.place)
+        {
+            format!("on line {line}")
+        } else {
+            format!("in {}", first.file.display())
+        };
+        let message = format!(
+            "{} appears twice, first {origin}, and the copies differ",
+            named(&object)
+        );
+        Err(DocumentError::at(place, message, CORRECT_IT))
+    }
+}
+
+fn too_many_objects() -> InputError {
+    SNAPSHOT.exceeded(&format!("{} objects", count_text(SNAPSHOT_OBJECTS)))
 }
 
 fn documents(text: &str) -> Result<Vec<Value>, InputError> {
@@ -97,7 +151,7 @@ fn documents(text: &str) -> Result<Vec<Value>, InputError> {
         (listed("items") + listed("objects")).max(1)
     };
     if documents.iter().map(objects).sum::<usize>() > SNAPSHOT_OBJECTS {
-        return Err(SNAPSHOT.exceeded(&format!("{} objects", count_text(SNAPSHOT_OBJECTS))));
+        return Err(too_many_objects());
     }
     Ok(documents)
 }

@@ -1,5 +1,6 @@
 //! Invariants that must hold after a simulated maintenance, regardless of faults.
 
+mod continued;
 mod hosted;
 mod kuryr;
 mod network;
@@ -24,6 +25,7 @@ use crate::vsphere::Vcenter;
 use crate::world::json::{condition_is, cordoned, has_annotation, label, name, text};
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
 use crate::world::rhel::is_rhel;
+use continued::EarlierRun;
 pub use hosted::HostedBaseline;
 pub use kuryr::CloudBaseline;
 pub use operators::{approved_once, operators_sound};
@@ -53,6 +55,7 @@ pub struct ClusterBaseline {
     /// The workers that the playbook may reboot once more.
     rhel: BTreeSet<String>,
     version: String,
+    earlier: EarlierRun,
 }
 
 impl ClusterBaseline {
@@ -82,6 +85,7 @@ impl ClusterBaseline {
             roles: roles(&nodes),
             cordoned: cordoned_nodes(&nodes),
             holds: operators::holds(store),
+            earlier: EarlierRun::of(store),
             control_plane: named(true),
             workers: &named(false) - &rhel,
             rhel,
@@ -98,10 +102,13 @@ impl ClusterBaseline {
         let audit = sim.audit().records();
         let mut found = hops_requested_once(&audit, hops);
         found.extend(hops_completed(store, hops));
+        let done = self.earlier.nodes_done(hops);
         for (nodes, least, most) in [
             (&self.control_plane, hops.len(), hops.len()),
-            (&self.workers, 1, 1),
-            (&self.rhel, 1, 2),
+            (&(&self.workers - &done), 1, 1),
+            (&(&self.workers & &done), 0, 0),
+            (&(&self.rhel - &done), 1, 2),
+            (&(&self.rhel & &done), 0, 1),
         ] {
             // A node that the scenario removed may not have rebooted.
             let (lost, kept): (BTreeSet<&String>, BTreeSet<&String>) =
@@ -109,7 +116,11 @@ impl ClusterBaseline {
             found.extend(rebooted(&ledger.reboots, &kept, least..=most));
             found.extend(rebooted(&ledger.reboots, &lost, 0..=most));
         }
-        found.extend(self.with_resumed_pools(sim).check_reverted(sim));
+        found.extend(
+            self.with_resumed_pools(sim)
+                .without_earlier_pauses()
+                .check_reverted(sim),
+        );
         found.extend(no_machine_deleted(&ledger));
         found.extend(no_node_remediated(&ledger));
         found.extend(budgets_kept(&ledger));

@@ -357,6 +357,9 @@ impl CapturedKind {
             copy(object, &mut trimmed, path);
         }
         match self.kind {
+            "MachineConfigPool" if object["spec"]["paused"] == true => {
+                keep_pausers(metadata, &mut trimmed["metadata"])
+            }
             "Pod" => keep_pod(&object["spec"], &mut trimmed["spec"]),
             "Deployment" | "ReplicaSet" | "StatefulSet" => {
                 keep_pod(
@@ -401,6 +404,23 @@ fn annotations(metadata: &Value) -> Map<String, Value> {
     all.filter(|(key, _)| known(key))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()
+}
+
+/// Keeps who owns `spec.paused`, by which a run knows an earlier run's pause.
+fn keep_pausers(metadata: &Value, kept: &mut Value) {
+    let mut pausers = vec![];
+    for entry in metadata["managedFields"].as_array().into_iter().flatten() {
+        if entry["fieldsV1"]["f:spec"]["f:paused"].is_object() {
+            let mut pauser = json!({ "fieldsV1": { "f:spec": { "f:paused": {} } } });
+            for field in ["apiVersion", "fieldsType", "manager", "operation", "time"] {
+                copy(entry, &mut pauser, field);
+            }
+            pausers.push(pauser);
+        }
+    }
+    if !pausers.is_empty() {
+        kept["managedFields"] = pausers.into();
+    }
 }
 
 /// Keeps a pod's scheduling fields and only the type of each volume.

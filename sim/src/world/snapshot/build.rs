@@ -14,11 +14,13 @@ use crate::store::resources::{
 };
 use crate::store::{ApiError, ResourceType, Store};
 use crate::world::config::{namespace, namespaces};
-use crate::world::json::{self, annotation, condition_is, name, text, time};
+use crate::world::graph::Release;
+use crate::world::json::{self, ConditionValue, annotation, condition_is, name, text, time};
 use crate::world::nodes::{MACHINE_FINALIZER, NodePlan, node_object};
 use crate::world::operators::OPERATORS;
 use crate::world::placement::is_windows;
 use crate::world::pools::mco;
+use crate::world::version::payload_loaded_from;
 use crate::world::workloads::start;
 use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft, image_mode, overlays, pools};
 
@@ -71,14 +73,17 @@ impl SnapshotFile {
             let fields = [
                 "/metadata/labels",
                 "/metadata/annotations",
+                "/metadata/managedFields",
                 "/spec/nodeSelector",
                 "/spec/maxUnavailable",
             ];
             overlay_fields(store, pool, &fields)?;
         }
         let fields = ["/spec/clusterID", "/spec/overrides", "/status/history"];
-        self.of("ClusterVersion")
-            .try_for_each(|version| overlay_fields(store, version, &fields))?;
+        for version in self.of("ClusterVersion") {
+            overlay_fields(store, version, &fields)?;
+            keep_release_image(store, version)?;
+        }
         self.hold_back(store)?;
         [CLUSTERVERSIONS, MACHINECONFIGPOOLS]
             .iter()
@@ -208,6 +213,26 @@ impl SnapshotFile {
             .filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
         running.map(|pod| pod_draft(pod, plan)).collect()
     }
+}
+
+/// Replaces the invented image of the installed release by the one that the history has, too.
+fn keep_release_image(store: &Store, real: &Value) -> Result<(), ApiError> {
+    let image = text(real, "/status/desired/image");
+    if image.is_empty() {
+        return Ok(());
+    }
+    let release = Release::unlisted(text(real, "/status/desired/version"));
+    let accepted = ConditionValue::new(
+        "True",
+        "PayloadLoaded",
+        payload_loaded_from(&release, image),
+    );
+    let now = store.clock().now();
+    store.modify(&CLUSTERVERSIONS, None, name(real), |version| {
+        version["status"]["desired"]["image"] = json!(image);
+        json::set_condition(version, "ReleaseAccepted", &accepted, now);
+    })?;
+    Ok(())
 }
 
 /// Marks overlaid objects as observed by their operators, since they predate the simulation.

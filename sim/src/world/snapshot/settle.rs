@@ -67,9 +67,25 @@ impl SnapshotFile {
             .collect()
     }
 
+    /// By pool: the nodes that have not been chosen for its target.
+    fn waiting_nodes(&self) -> BTreeMap<String, Vec<String>> {
+        let desired: BTreeMap<&str, &str> = self
+            .of("Node")
+            .map(|node| (name(node), annotation(node, &mco("desiredConfig"))))
+            .collect();
+        let mut all: BTreeMap<_, _> = self.nodes_by_pool().into_iter().collect();
+        for pool in self.of("MachineConfigPool") {
+            let target = text(pool, "/spec/configuration/name");
+            if let Some(nodes) = all.get_mut(name(pool)) {
+                nodes.retain(|node| desired.get(node.as_str()) != Some(&target));
+            }
+        }
+        all
+    }
+
     /// Paused pools whose nodes run an older release than the control plane, with that release.
     fn held_back(&self) -> BTreeMap<String, Release> {
-        let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
+        let nodes = self.waiting_nodes();
         let history = self
             .one("ClusterVersion")
             .and_then(|v| v["status"]["history"].as_array())
@@ -98,9 +114,9 @@ impl SnapshotFile {
         paused.filter_map(running).collect()
     }
 
-    /// Keeps the nodes of paused pools on their old release.
+    /// Keeps the waiting nodes of paused pools on their old release.
     pub(super) fn hold_back(&self, store: &Store) -> Result<(), ApiError> {
-        let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
+        let nodes = self.waiting_nodes();
         for (pool, release) in self.held_back() {
             let Some(object) = store.get(&MACHINECONFIGPOOLS, None, &pool) else {
                 continue;
@@ -129,6 +145,8 @@ impl SnapshotFile {
                     }
                 })?;
             }
+            let size = object["status"]["machineCount"].as_u64().unwrap_or(0);
+            let updated = size.saturating_sub(nodes.get(&pool).map_or(0, Vec::len) as u64);
             store.modify(&MACHINECONFIGPOOLS, None, &pool, |pool| {
                 let waits = ConditionValue::new(
                     "False",
@@ -136,10 +154,8 @@ impl SnapshotFile {
                     format!("Pool is paused; will not update to {target}"),
                 );
                 pool["status"]["configuration"] = json!({ "name": config });
-                (
-                    pool["status"]["updatedMachineCount"],
-                    pool["status"]["readyMachineCount"],
-                ) = (json!(0), json!(0));
+                pool["status"]["updatedMachineCount"] = json!(updated);
+                pool["status"]["readyMachineCount"] = json!(updated);
                 set_condition(pool, "Updated", &ConditionValue::no(), self.taken);
                 set_condition(pool, "Updating", &waits, self.taken);
             })?;

@@ -72,12 +72,21 @@ pub struct Member {
 pub enum Health {
     /// Its servers are being started.
     Starting,
-    /// The readiness probe passes: both servers are members that know a leader.
+    /// The readiness probe passes. Its servers may still be joining, or know no leader.
     Ready,
     /// Running, but the readiness probe fails for this reason.
     Unready(String),
     /// The start script exited with this message; the kubelet restarts it.
     Ended(String),
+}
+
+/// How an attempt to open a TCP connection ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Dialed {
+    Connected,
+    Refused,
+    /// Nothing answers.
+    Dropped,
 }
 
 /// Runs ovn-central pods. Calls do not block; results show up in `health`.
@@ -95,6 +104,9 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Freezes or resumes a pod's servers, to simulate a hung or isolated host.
     fn suspend(&self, pod: &str, suspended: bool);
+
+    /// Connects from a node to the Raft port of a database on a host.
+    fn dial(&self, node: &str, host: Ipv4Addr, database: Database) -> Dialed;
 
     /// Crashes one of a pod's servers.
     fn crash(&self, pod: &str, database: Database);

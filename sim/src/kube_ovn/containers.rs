@@ -2,6 +2,7 @@
 //! any pod.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures::FutureExt as _;
@@ -10,10 +11,15 @@ use serde_json::Value;
 
 use super::disks::Disks;
 use super::objects::CENTRAL;
-use super::{Backend, Database, commands};
+use super::{Backend, Database, Dialed, commands};
 use crate::clock::SimClock;
 use crate::containers::{Containers, Output};
 use crate::world::json::{label, name, text};
+
+/// How bash connects to the host and port in its arguments.
+const CONNECT: &str = r#"exec 3<>"/dev/tcp/$0/$1""#;
+/// The exit code of `timeout`.
+const TIMED_OUT: i32 = 124;
 
 /// An attempt to remove a server from a database.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,6 +60,29 @@ impl OvnContainers {
             .clone()
     }
 
+    /// Runs `timeout SECONDS bash -c SCRIPT HOST PORT`, if that opens a connection to a Raft port.
+    fn dial(&self, node: &str, command: &[String]) -> Option<BoxFuture<'static, Option<Output>>> {
+        let words: Vec<&str> = command.iter().map(String::as_str).collect();
+        let ["timeout", seconds, "bash", "-c", CONNECT, host, port] = words[..] else {
+            return None;
+        };
+        let limit = Duration::from_secs(seconds.parse::<u16>().ok()?.into());
+        let database = Database::BOTH
+            .into_iter()
+            .find(|it| port.parse() == Ok(it.raft_port()))?;
+        let refusal = format!("{host}: connect: Connection refused\n");
+        let (wait, output) = match self.backend.dial(node, host.parse().ok()?, database) {
+            Dialed::Connected => (Duration::ZERO, Output::default()),
+            Dialed::Refused => (Duration::ZERO, Output::failed(1, refusal)),
+            Dialed::Dropped => (limit, Output::failed(TIMED_OUT, "")),
+        };
+        let clock = self.clock.clone();
+        Some(Box::pin(async move {
+            clock.sleep(wait).await;
+            Some(output)
+        }))
+    }
+
     async fn noted(
         kicks: Arc<Mutex<Vec<Kick>>>,
         clock: SimClock,
@@ -86,6 +115,9 @@ impl Containers for OvnContainers {
         };
         if let Some(output) = commands::run(&command, host, &find) {
             return ready(Some(output)).boxed();
+        }
+        if let Some(attempt) = self.dial(text(&pod, "/spec/nodeName"), &command) {
+            return attempt;
         }
         if label(&pod, "app") != Some(CENTRAL) || container != CENTRAL {
             return ready(None).boxed();

@@ -161,6 +161,21 @@ impl KubeOvn {
         }
     }
 
+    /// Closes or opens a node's firewall for Raft, also for its later pods. The client ports stay
+    /// open. Model only.
+    pub fn close_raft_ports(&self, node: &str, closed: bool) {
+        if let Some(model) = &self.model {
+            model.close_raft_ports(node, closed);
+        }
+    }
+
+    /// Leaves a member listed, but joining until its files are moved. Model only.
+    pub fn stick_joining(&self, node: &str) {
+        if let (Some(pod), Some(model)) = (self.pod(node), &self.model) {
+            model.stick_joining(&pod);
+        }
+    }
+
     /// The model; `None` with real servers.
     pub fn model(&self) -> Option<&Modelled> {
         self.model.as_ref()

@@ -13,6 +13,7 @@ mod model;
 mod nodes;
 pub(crate) mod objects;
 pub mod real;
+mod script;
 pub(crate) mod shape;
 
 use std::net::Ipv4Addr;
@@ -26,7 +27,7 @@ use crate::world::workloads::mark_ready;
 use disks::Disks;
 use objects::CENTRAL;
 
-pub use backend::{Backend, Database, Health, Member};
+pub use backend::{Backend, Database, Dialed, Health, Member};
 pub use containers::Kick;
 pub(crate) use containers::OvnContainers;
 pub use handle::KubeOvn;
@@ -67,16 +68,13 @@ pub(crate) fn install(
             &members(store, shape, kube_ovn, &disks),
             kube_ovn.ghost.then_some(GHOST),
         );
-        if kube_ovn.stale_files {
-            let members = kube_ovn.member_nodes(shape);
-            for (node, address) in kube_ovn
-                .nodes(shape)
-                .into_iter()
-                .filter(|node| !members.contains(node))
+        let members = kube_ovn.member_nodes(shape).len();
+        for (node, address) in kube_ovn.nodes(shape).into_iter().skip(members) {
+            model.close_raft_ports(&node, kube_ovn.closed_raft_ports);
+            if kube_ovn.stale_files
+                && let Some(directory) = disks.on_host(&node, &kube_ovn.directory)
             {
-                if let Some(directory) = disks.on_host(&node, &kube_ovn.directory) {
-                    model.leave_files(&directory, address);
-                }
+                model.leave_files(&directory, address);
             }
         }
         (Arc::new(model.clone()) as Arc<dyn Backend>, Some(model))

@@ -23,6 +23,8 @@ pub struct KubeOvnShape {
     pub monitor: bool,
     /// Whether every non-member node has stale database files from a past membership.
     pub stale_files: bool,
+    /// Whether a firewall keeps every non-member node from the Raft ports. Model only.
+    pub closed_raft_ports: bool,
     /// Whether the leader labels are on the last member's pod, which is not a leader. Otherwise no
     /// pod has them.
     pub stale_leader_labels: bool,
@@ -78,6 +80,7 @@ impl Default for KubeOvnShape {
             members: None,
             monitor: true,
             stale_files: false,
+            closed_raft_ports: false,
             stale_leader_labels: false,
             ghost: false,
             installer: InstallerShape::Chart,

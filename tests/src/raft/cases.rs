@@ -54,6 +54,7 @@ cases! {
         "one left: \"\"",
         "1 leaving of 1, no leader",
     ],
+    a_header_restores_the_id => [],
     an_unknown_database => ["unknown cluster (2)"],
     a_kick_of_one_that_hangs => [
         "1 says \"started removal\"",
@@ -389,6 +390,17 @@ async fn the_first_joins_where_a_leader_is(pods: &Pods) -> Result<Vec<String>> {
         pods.view(Northbound, &ALL).await?,
         "the same cluster".to_owned(),
     ])
+}
+
+async fn a_header_restores_the_id(pods: &Pods) -> Result<Vec<String>> {
+    pods.three_of("1.16.2").await?;
+    let id = pods.status(3, Northbound).await?.server;
+    pods.stop(3).await?;
+    std::fs::remove_file(pods.home.path().join("3/ovn").join(Northbound.file()))?;
+    pods.start_version("1.16.2", &[3], &ALL);
+    pods.members(Northbound, &ALL).await?;
+    ensure!(pods.status(3, Northbound).await?.server == id, "another id");
+    Ok(vec![])
 }
 
 async fn a_version_that_deletes(pods: &Pods) -> Result<Vec<String>> {

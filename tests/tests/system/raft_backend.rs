@@ -52,6 +52,7 @@ cases! {
     the_leader_is_kicked_in_its_own_pod,
     the_leader_is_kicked_by_a_follower,
     the_last_one_takes_any_name_for_its_own,
+    a_header_restores_the_id,
     an_unknown_database,
     a_kick_of_one_that_hangs,
     a_kick_without_quorum,

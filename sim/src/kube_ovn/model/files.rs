@@ -78,6 +78,11 @@ impl RaftModel {
                     *database,
                     &server.disk,
                 );
+                if let Some(cluster) = server.disk.cluster
+                    && script.member.keeps_headers()
+                {
+                    script.member.save_header(*database, server.id(), cluster);
+                }
                 self.saved
                     .insert((pod.clone(), *database), server.disk.clone());
             }

@@ -21,13 +21,13 @@ use data::CommandReply;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use super::{Backend, Database, Health, Member};
+use super::{Backend, Database, Dialed, Health, Member};
 use crate::clock::SimClock;
 use crate::containers::Output;
 use crate::rng::Rng;
 use raft::{Net, Servers};
 use script::Script;
-use server::Disk;
+use server::{Disk, ModelServer};
 
 /// The smallest time step.
 const STEP: TimeDelta = TimeDelta::milliseconds(100);
@@ -56,6 +56,9 @@ struct RaftModel {
     servers: BTreeMap<Database, Servers>,
     suspended: BTreeSet<String>,
     cut: BTreeSet<String>,
+    /// The nodes whose Raft ports are closed, and their pods.
+    firewalled_nodes: BTreeSet<String>,
+    firewalled: BTreeSet<String>,
     hung: BTreeSet<(String, Database)>,
     /// The state on disk.
     saved: BTreeMap<(String, Database), Disk>,
@@ -73,6 +76,8 @@ impl Modelled {
                 .into(),
             suspended: BTreeSet::new(),
             cut: BTreeSet::new(),
+            firewalled_nodes: BTreeSet::new(),
+            firewalled: BTreeSet::new(),
             hung: BTreeSet::new(),
             saved: BTreeMap::new(),
         };
@@ -101,6 +106,34 @@ impl Modelled {
         } else {
             world.cut.remove(pod)
         };
+    }
+
+    pub(super) fn close_raft_ports(&self, node: &str, closed: bool) {
+        let mut world = self.lock();
+        if closed {
+            world.firewalled_nodes.insert(node.to_owned());
+        } else {
+            world.firewalled_nodes.remove(node);
+        }
+        world.follow_firewalls();
+    }
+
+    /// Restarts a pod's servers from headers with their own ids, but no cluster's.
+    pub(super) fn stick_joining(&self, pod: &str) {
+        let mut world = self.lock();
+        let Some(member) = world.pods.get(pod).map(|it| it.member.clone()) else {
+            return;
+        };
+        let now = world.now;
+        for database in Database::BOTH {
+            if let Some(server) = world.servers_of(database).get_mut(pod) {
+                let remotes = member.remotes(database);
+                let mut disk = Disk::joining(server.id(), &server.disk.address, remotes, now);
+                disk.cluster = Some(uuid::Uuid::nil());
+                *server = ModelServer::opened(disk, now, now);
+            }
+        }
+        world.save();
     }
 
     /// Hangs or restores a server's control socket. The server keeps running.
@@ -191,6 +224,19 @@ impl Backend for Modelled {
         };
     }
 
+    fn dial(&self, node: &str, host: Ipv4Addr, database: Database) -> Dialed {
+        let world = self.lock();
+        let listener = world.server_at(host, database).map(|(pod, _)| pod);
+        match listener {
+            _ if world.firewalled_nodes.contains(node) => Dialed::Dropped,
+            Some(pod) if world.firewalled.contains(pod) || world.cut.contains(pod) => {
+                Dialed::Dropped
+            }
+            Some(_) => Dialed::Connected,
+            None => Dialed::Refused,
+        }
+    }
+
     fn crash(&self, pod: &str, database: Database) {
         self.lock().servers_of(database).remove(pod);
     }
@@ -205,6 +251,19 @@ impl RaftModel {
         self.servers.entry(database).or_default()
     }
 
+    /// The server that listens on a host, with its pod.
+    fn server_at(&self, host: Ipv4Addr, database: Database) -> Option<(&String, &ModelServer)> {
+        let address = database.raft_address(host);
+        let mut servers = self.servers.get(&database)?.iter();
+        servers.find(|(_, server)| server.disk.address == address && !server.disk.left)
+    }
+
+    fn follow_firewalls(&mut self) {
+        let members = self.pods.values().map(|script| &script.member);
+        let behind = members.filter(|member| self.firewalled_nodes.contains(&member.node));
+        self.firewalled = behind.map(|member| member.pod.clone()).collect();
+    }
+
     /// Runs `work` on a database's servers.
     fn on<T>(
         &mut self,
@@ -217,6 +276,7 @@ impl RaftModel {
             servers,
             suspended,
             cut,
+            firewalled,
             ..
         } = self;
         let mut net = Net {
@@ -224,6 +284,7 @@ impl RaftModel {
             rng,
             suspended,
             cut,
+            firewalled,
         };
         work(servers.entry(database).or_default(), &mut net)
     }

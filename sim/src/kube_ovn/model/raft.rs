@@ -24,6 +24,8 @@ pub(super) struct Net<'a> {
     pub(super) suspended: &'a BTreeSet<String>,
     /// Partitioned pods.
     pub(super) cut: &'a BTreeSet<String>,
+    /// Pods whose Raft ports are closed.
+    pub(super) firewalled: &'a BTreeSet<String>,
 }
 
 impl Net<'_> {
@@ -31,12 +33,16 @@ impl Net<'_> {
         !self.suspended.contains(pod)
     }
 
-    /// Whether two pods can reach each other.
+    /// Whether two pods can speak Raft.
     pub(super) fn reach(&self, one: &str, other: &str) -> bool {
         one != other
             && [one, other]
                 .iter()
-                .all(|pod| self.moves(pod) && !self.cut.contains(*pod))
+                .all(|pod| self.moves(pod) && self.is_open(pod))
+    }
+
+    fn is_open(&self, pod: &str) -> bool {
+        !self.cut.contains(pod) && !self.firewalled.contains(pod)
     }
 
     /// When a leaderless server starts an election.
@@ -97,6 +103,10 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
                     && server.commit == server.disk.log.len()
                     && has_majority(pod, server, servers, net)
             }
+            // A joiner that no leader answers goes on asking.
+            ServerRole::Follower if server.is_joining() => {
+                server.disk.is_astray() || !net.is_open(pod)
+            }
             ServerRole::Follower | ServerRole::Candidate => {
                 let leader = servers.iter().find(|(_, other)| {
                     other.leading().is_some() && Some(other.id()) == server.leader
@@ -107,7 +117,7 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
                         && leader.disk.log == server.disk.log
                         && leader.commit == server.commit
                 });
-                followed && !server.is_joining() && !server.leaving
+                followed && !server.leaving
             }
         })
 }
@@ -117,7 +127,12 @@ fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_
     let config = leader.disk.config();
     let others = servers
         .iter()
-        .filter(|(other, s)| net.reach(pod, other) && config.contains_key(&s.id()) && !s.disk.left)
+        .filter(|(other, s)| {
+            net.reach(pod, other)
+                && config.contains_key(&s.id())
+                && !s.disk.left
+                && !s.disk.is_astray()
+        })
         .count();
     others + usize::from(config.contains_key(&leader.id())) > config.len() / 2
 }
@@ -245,11 +260,10 @@ fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, p
     if let Some((id, _)) = leading.removing.take() {
         leaves = id == own;
         // A frozen server gets the message when it resumes.
-        let is_reachable = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
-        for (_, server) in servers
-            .iter_mut()
-            .filter(|(at, server)| server.id() == id && is_reachable(at))
-        {
+        let is_reachable = |at: &String| net.is_open(pod) && net.is_open(at);
+        for (_, server) in servers.iter_mut().filter(|(at, server)| {
+            server.id() == id && is_reachable(at) && !server.disk.is_astray()
+        }) {
             server.disk.left = true;
         }
     }

@@ -7,8 +7,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::RaftModel;
 use super::files;
 use super::raft::{stand, step};
-use super::server::{Data, Disk, ModelServer, RaftEntry};
+use super::server::{Data, Disk, ModelServer, RaftEntry, ServerRole};
 use super::status::membership;
+use crate::kube_ovn::script::{CONNECT_SECONDS, NO_NORTHD};
 use crate::kube_ovn::{Database, Health, Member};
 
 /// How long a script looks for a leader before it starts the servers.
@@ -45,6 +46,8 @@ pub(super) enum ScriptPhase {
 /// Observed state of running servers.
 #[derive(Default)]
 pub(super) struct ScriptMonitor {
+    /// Until when the script waits for them to connect.
+    connects_by: Option<DateTime<Utc>>,
     /// When one of them died.
     dead: Option<DateTime<Utc>>,
     /// When they became unready.
@@ -77,6 +80,7 @@ impl RaftModel {
             ))
         };
         self.pods.insert(pod, Script { member, state });
+        self.follow_firewalls();
     }
 
     /// Stops a pod's servers and removes it.
@@ -170,7 +174,10 @@ impl RaftModel {
             .collect();
         for member in due {
             let state = match self.open_both(&member) {
-                Ok(()) => ScriptPhase::Runs(ScriptMonitor::default()),
+                Ok(()) => ScriptPhase::Runs(ScriptMonitor {
+                    connects_by: Some(self.now + TimeDelta::seconds(CONNECT_SECONDS.into())),
+                    ..ScriptMonitor::default()
+                }),
                 Err(message) => self.end(&member.pod, message),
             };
             if let Some(script) = self.pods.get_mut(&member.pod) {
@@ -178,8 +185,47 @@ impl RaftModel {
             }
         }
         for pod in self.pods.keys().cloned().collect::<Vec<_>>() {
+            self.start_northd(&pod);
             self.watch(&pod);
+            self.check_leaders(&pod);
         }
+    }
+
+    /// Ends the script's wait once both databases are connected, or its time is up.
+    fn start_northd(&mut self, pod: &str) {
+        let now = self.now;
+        if let Some(script) = self.pods.get_mut(pod)
+            && let ScriptPhase::Runs(watch) = &mut script.state
+            && let Some(limit) = watch.connects_by
+        {
+            let mut own = self.servers.values().filter_map(|all| all.get(pod));
+            if limit <= now || own.all(|it| !it.is_joining() && it.has_leader(now)) {
+                watch.connects_by = None;
+            }
+        }
+    }
+
+    fn check_leaders(&mut self, pod: &str) {
+        let has_rivals = self
+            .servers
+            .values()
+            .any(|all| all.values().filter_map(ModelServer::leading).count() > 1);
+        if has_rivals
+            && let Some(script) = self.pods.get(pod)
+            && let Some(message) = script
+                .member
+                .rival_leader(|ip, database| self.finds_leader(pod, ip, database))
+        {
+            let state = self.end(pod, message);
+            self.set(pod, state);
+        }
+    }
+
+    /// Whether a pod finds a leader at the client port of a host.
+    fn finds_leader(&self, pod: &str, host: Ipv4Addr, database: Database) -> bool {
+        let answers = |pod: &str| !self.suspended.contains(pod) && !self.cut.contains(pod);
+        self.server_at(host, database)
+            .is_some_and(|(at, server)| server.leading().is_some() && answers(pod) && answers(at))
     }
 
     /// Stops a pod whose servers exited or stayed unready too long, or whose version wrongly
@@ -277,19 +323,12 @@ impl RaftModel {
     }
 
     /// The address in `NODE_IPS` where a leader responds.
-    fn leader_for(&mut self, member: &Member, database: Database) -> Option<Ipv4Addr> {
-        self.on(database, |servers, net| {
-            let leads = |ip: &Ipv4Addr| {
-                let address = database.raft_address(*ip);
-                servers.iter().any(|(at, s)| {
-                    s.disk.address == address && s.leading().is_some() && net.reach(&member.pod, at)
-                })
-            };
-            member.node_ips.iter().copied().find(leads)
-        })
+    fn leader_for(&self, member: &Member, database: Database) -> Option<Ipv4Addr> {
+        let mut listed = member.node_ips.iter().copied();
+        listed.find(|ip| self.finds_leader(&member.pod, *ip, database))
     }
 
-    /// Starts one server from its file, or by joining an address, or else as a new cluster.
+    /// Starts one server from its file or header, or by joining an address, or as a new cluster.
     fn open(
         &mut self,
         member: &Member,
@@ -299,7 +338,19 @@ impl RaftModel {
         let path = member.directory.join(database.file());
         let now = self.now;
         let hopeless = |disk: &Disk| !disk.remotes.is_empty() && now - disk.since >= JOINS_WITHIN;
-        let found = files::load(&path, database)?.filter(|disk| !hopeless(disk));
+        let found = match files::load(&path, database)? {
+            Some(disk) if hopeless(&disk) && !disk.is_astray() => None,
+            Some(disk) => Some(disk),
+            None => member.header(database).map(|header| Disk {
+                cluster: Some(header.cluster_id),
+                ..Disk::joining(
+                    header.server_id,
+                    &database.raft_address(member.address),
+                    member.remotes(database),
+                    now,
+                )
+            }),
+        };
         let disk = found.unwrap_or_else(|| {
             let id = self.rng.uuid();
             let cluster = self.rng.uuid();
@@ -340,6 +391,9 @@ impl RaftModel {
         match &script.state {
             ScriptPhase::Looking { .. } => return Health::Starting,
             ScriptPhase::Ended(message) => return Health::Ended(message.clone()),
+            ScriptPhase::Runs(watch) if watch.connects_by.is_some() => {
+                return Health::Unready(NO_NORTHD.to_owned());
+            }
             ScriptPhase::Runs(_) => {}
         }
         if self.suspended.contains(pod) {
@@ -353,8 +407,9 @@ impl RaftModel {
             let reports = match server {
                 None => "is not running",
                 Some(server) if server.disk.left => "unknown cluster",
-                Some(server) if server.is_joining() || server.retrying => membership(server),
-                Some(server) if !server.has_leader(self.now) => "has no leader",
+                Some(server) if server.retrying && server.part == ServerRole::Candidate => {
+                    membership(server)
+                }
                 Some(_) => return None,
             };
             Some(format!("{}: {reports}", database.schema()))

@@ -153,6 +153,11 @@ impl Disk {
         }
     }
 
+    /// Whether it asks to join a cluster that does not exist.
+    pub(super) fn is_astray(&self) -> bool {
+        self.cluster.is_some_and(|id| id.is_nil())
+    }
+
     /// The members according to its log.
     pub(super) fn config(&self) -> Config {
         let members = self.log.iter().rev().find_map(|entry| match &entry.data {

@@ -28,7 +28,7 @@ pub use addresses::Addresses;
 pub use tools::missing;
 
 use self::pod::{PodCommand, RealPod};
-use super::backend::{Backend, Database, Health, Member};
+use super::backend::{Backend, Database, Dialed, Health, Member};
 use crate::containers::Output;
 
 /// A socket path is limited to 107 bytes, and `/99999/ovnnb_db.sock` is appended to the directory.
@@ -158,6 +158,15 @@ impl Backend for RealRaft {
 
     fn suspend(&self, pod: &str, suspended: bool) {
         self.ask(pod, PodCommand::Suspend(suspended));
+    }
+
+    /// Loopback has no firewall.
+    fn dial(&self, _: &str, host: Ipv4Addr, _: Database) -> Dialed {
+        if self.pods().values().any(|pod| pod.runs_on(host)) {
+            Dialed::Connected
+        } else {
+            Dialed::Refused
+        }
     }
 
     fn crash(&self, pod: &str, database: Database) {

@@ -12,13 +12,17 @@ use rustix::process::Signal;
 
 use super::super::backend::{Database, Health, Member};
 use super::server::{OvsdbProcess, ProcessHealth};
-use super::{ContainerEnv, RealSettings, Shared, script};
+use super::{ContainerEnv, RealSettings, Shared, rpc, script};
+use crate::kube_ovn::script::{CONNECT_SECONDS, NO_NORTHD};
 
 /// Status poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Poll interval for an unresponsive server, whose request queue must not fill up.
 const UNRESPONSIVE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How often the leader checker looks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long the previous pod may take to release the address.
 const ADDRESS_FREE_WITHIN: Duration = Duration::from_secs(10);
@@ -104,6 +108,10 @@ impl RealPod {
         !matches!(self.health(), Health::Ended(_))
     }
 
+    pub(super) fn runs_on(&self, host: net::Ipv4Addr) -> bool {
+        self.runs() && self.state.member.address == host
+    }
+
     /// The container's directories; `None` if it is not running.
     pub(super) fn place(&self) -> Option<ContainerEnv> {
         self.runs().then(|| self.state.place.clone())
@@ -183,6 +191,9 @@ impl RealPodState {
                 Err(RecvTimeoutError::Timeout) => {}
             }
             pause = watch.poll(&mut servers);
+            if let Some(reason) = self.check_leaders(&mut watch) {
+                break reason;
+            }
             self.set(watch.health());
             if let Some(reason) = watch.end(&self.settings) {
                 break reason;
@@ -197,6 +208,20 @@ impl RealPodState {
         };
         servers.into_iter().for_each(OvsdbProcess::end);
         words
+    }
+
+    /// A round of the leader checker, if one is due; returns why it exits.
+    fn check_leaders(&self, watch: &mut ServerMonitor) -> Option<String> {
+        let is_due = watch
+            .checked
+            .is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
+        if !is_due || watch.trouble.is_some() {
+            return None;
+        }
+        watch.checked = Some(Instant::now());
+        script::save_headers(&self.member, &self.place);
+        self.member
+            .rival_leader(|ip, database| rpc::leads(ip, database, self.settings.query_limit))
     }
 
     /// The reason to delete the databases, in versions that do so.
@@ -234,6 +259,10 @@ struct ServerMonitor {
     members: Option<usize>,
     /// The peak of `members`.
     were: usize,
+    /// The first poll.
+    started: Option<Instant>,
+    /// The last round of the leader checker.
+    checked: Option<Instant>,
 }
 
 impl ServerMonitor {
@@ -255,7 +284,7 @@ impl ServerMonitor {
                 None
             };
             let message = match condition {
-                ProcessHealth::Member(_) => continue,
+                ProcessHealth::Member(_) | ProcessHealth::Unconnected => continue,
                 ProcessHealth::Unwell(message) => message,
                 // The socket appears shortly after the process starts.
                 ProcessHealth::Silent(message) => {
@@ -275,6 +304,10 @@ impl ServerMonitor {
         }
         self.members = members;
         self.were = self.were.max(members.unwrap_or(0));
+        let waited = self.started.get_or_insert_with(Instant::now).elapsed();
+        if words.is_empty() && self.were == 0 && waited.as_secs() < u64::from(CONNECT_SECONDS) {
+            words.push(NO_NORTHD.to_owned());
+        }
         self.dead = dead.then(|| self.dead.unwrap_or_else(Instant::now));
         self.note((!words.is_empty()).then(|| words.join("; ")));
         pause

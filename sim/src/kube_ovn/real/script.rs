@@ -10,9 +10,12 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use serde_json::json;
+
 use super::super::backend::{Database, Member};
 use super::server::OvsdbProcess;
 use super::{ContainerEnv, RealSettings, rpc, tools};
+use crate::kube_ovn::log_file::record;
 
 /// How a missing database file is created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,6 +46,8 @@ pub(super) fn start(
     let failed = |what: &str, error: std::io::Error| format!("{what}: {error}");
     fs::create_dir_all(&place.data).map_err(|error| failed("can't create /etc/ovn", error))?;
     for database in Database::BOTH {
+        rejoin(member, database, &place.file(database))
+            .map_err(|error| failed(database.schema(), error))?;
         drop_hopeless(&place.file(database), settings);
     }
     let leader = |database| {
@@ -120,6 +125,36 @@ fn make(
             ];
             tools::ovsdb_tool(&words)?;
         }
+    }
+    Ok(())
+}
+
+pub(super) fn save_headers(member: &Member, place: &ContainerEnv) {
+    if !member.keeps_headers() {
+        return;
+    }
+    for database in Database::BOTH {
+        let file = place.file(database);
+        let ids = ["db-sid", "db-cid"].map(|what| {
+            let id = tools::ovsdb_tool(&[what.as_ref(), file.as_os_str()]);
+            uuid::Uuid::parse_str(&id.ok()?).ok()
+        });
+        // A server that is still joining has no cluster id.
+        if let [Some(server), Some(cluster)] = ids {
+            member.save_header(database, server, cluster);
+        }
+    }
+}
+
+/// Rebuilds a missing file from its header. Only Kube-OVN's own `ovsdb-tool` has a command for that.
+fn rejoin(member: &Member, database: Database, path: &Path) -> std::io::Result<()> {
+    if !path.exists()
+        && let Some(header) = member.header(database)
+    {
+        let mut header = json!(header);
+        header["local_address"] = json!(database.raft_address(member.address));
+        header["remote_addresses"] = json!(member.remotes(database));
+        fs::write(path, record("CLUSTER", &header))?;
     }
     Ok(())
 }

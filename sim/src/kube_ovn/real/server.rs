@@ -33,7 +33,9 @@ pub(super) struct OvsdbProcess {
 pub(super) enum ProcessHealth {
     /// A member with a known leader, and the number of servers it lists.
     Member(usize),
-    /// Running, but not a healthy member.
+    /// Joining, leaving or without a leader, all of which the probe lets pass.
+    Unconnected,
+    /// Running, but the probe fails.
     Unwell(String),
     /// Unresponsive.
     Silent(String),
@@ -129,7 +131,7 @@ impl Drop for OvsdbProcess {
     }
 }
 
-/// Parses the status for display only. Code that makes decisions has its own parser.
+/// Judges a status as Kube-OVN's probe does.
 fn parse_health(status: &str) -> ProcessHealth {
     let line = |key: &str| {
         status
@@ -144,13 +146,41 @@ fn parse_health(status: &str) -> ProcessHealth {
         .skip(1)
         .filter(|line| !line.trim().is_empty())
         .count();
-    match (line("Status:"), line("Leader:")) {
-        ("cluster member", "unknown") => ProcessHealth::Unwell("no leader is known".to_owned()),
-        ("cluster member", _) => ProcessHealth::Member(servers),
-        (other, _) => ProcessHealth::Unwell(other.to_owned()),
+    let state = line("Status:");
+    if state.contains("failed") || (state.contains("disconnected") && line("Role:") == "candidate")
+    {
+        ProcessHealth::Unwell(state.to_owned())
+    } else if state == "cluster member" && line("Leader:") != "unknown" {
+        ProcessHealth::Member(servers)
+    } else {
+        ProcessHealth::Unconnected
     }
 }
 
 fn option(name: &str, value: &dyn std::fmt::Display) -> String {
     format!("{name}={value}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_probe_fails_only_for_a_failed_server_or_a_disconnected_candidate() {
+        let disconnected = "disconnected from the cluster (election timeout)";
+        for (state, role, fails) in [
+            ("joining cluster", "follower", false),
+            ("cluster member", "candidate", false),
+            (disconnected, "follower", false),
+            (disconnected, "candidate", true),
+            ("failed", "follower", true),
+        ] {
+            let health = parse_health(&format!("Status: {state}\nRole: {role}\nLeader: unknown\n"));
+            assert_eq!(
+                health != ProcessHealth::Unconnected,
+                fails,
+                "{state} {role}"
+            );
+        }
+    }
 }

@@ -54,6 +54,15 @@ pub enum Access {
     Unreachable,
 }
 
+/// How a registry differs from docker-registry, without harm to a pull.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quirk {
+    /// It answers HEAD of a blob with 404, as Harbor's proxy cache does before the first pull.
+    BlobsOnlyByGet,
+    /// Its token service answers 406 unless JSON is acceptable.
+    TokensOnlyAsJson,
+}
+
 /// A part of a mirrored release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -90,6 +99,8 @@ struct RegistryState {
     repositories: BTreeMap<String, StoredRepository>,
     /// By host.
     access: BTreeMap<String, Access>,
+    /// Each with its host.
+    quirks: Vec<(String, Quirk)>,
     /// When each digest was first tagged among the mirror's releases.
     tagged: BTreeMap<String, DateTime<Utc>>,
     copied: Vec<String>,
@@ -208,6 +219,14 @@ impl Registries {
     /// The signature store and the vendor's update service are reachable if the source is.
     pub fn set_access(&self, host: &str, access: Access) {
         self.state().access.insert(host.to_owned(), access);
+    }
+
+    pub fn add_quirk(&self, host: &str, quirk: Quirk) {
+        self.state().quirks.push((host.to_owned(), quirk));
+    }
+
+    fn has_quirk(&self, host: &str, quirk: Quirk) -> bool {
+        self.state().quirks.contains(&(host.to_owned(), quirk))
     }
 
     /// Removes a part of a release from every repository of the mirror.

@@ -9,7 +9,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use serde_json::{Value, json};
 
 use super::images::{LIST, MANIFEST, OCI_MANIFEST, StoredBlob, StoredRepository};
-use super::{Access, MIRROR, Registries, SIGNATURE_STORE, SOURCE, pgp};
+use super::{Access, MIRROR, Quirk, Registries, SIGNATURE_STORE, SOURCE, pgp};
 use crate::outside::{LOGIN, OutsideServer, OutsideWorld};
 
 /// Serves the source's blobs, to clients that send it no login.
@@ -49,6 +49,11 @@ impl OutsideServer for RegistryServer {
         let mut answer = match (signed, request.uri().path()) {
             (Some(path), _) => self.signature(path),
             (_, path) if host == STORAGE => self.stored_blob(request, path),
+            (_, "/v2/auth")
+                if self.0.has_quirk(host, Quirk::TokensOnlyAsJson) && !accepts_json(request) =>
+            {
+                answer(StatusCode::NOT_ACCEPTABLE, &[], "Not Acceptable")
+            }
             (_, "/v2/auth") => self.token(request, access),
             (_, path) => match path.strip_prefix("/v2/") {
                 Some(path) => self.api(request, host, path),
@@ -131,6 +136,12 @@ impl RegistryServer {
             let scope = needed.map(|_| format!(",scope=\"repository:{name}:{actions}\""));
             return challenge(host, &scope.unwrap_or_default());
         }
+        if kind == "/blobs/"
+            && request.method() == Method::HEAD
+            && self.0.has_quirk(host, Quirk::BlobsOnlyByGet)
+        {
+            return not_found();
+        }
         let state = self.0.state();
         let empty = StoredRepository::default();
         let known = state.repositories.get(&format!("{host}/{name}"));
@@ -152,7 +163,7 @@ impl RegistryServer {
                     let place = format!("https://{STORAGE}/{reference}");
                     answer(StatusCode::TEMPORARY_REDIRECT, &[("location", &place)], "")
                 }
-                Some(blob) => content(blob, "application/octet-stream"),
+                Some(blob) => blob_content(request, blob),
             },
             ("/tags/", "list") if known.is_none() => {
                 unknown("NAME_UNKNOWN", "repository name not known to registry")
@@ -189,6 +200,35 @@ fn manifest(request: &Request<String>, from: &StoredRepository, reference: &str)
         let old = json!({ "schemaVersion": 1, "tag": reference }).to_string();
         content(&StoredBlob::new(OLD_MANIFEST, old), OLD_MANIFEST)
     }
+}
+
+fn accepts_json(request: &Request<String>) -> bool {
+    let all = request.headers().get_all(header::ACCEPT).iter();
+    let all: Vec<&str> = all.filter_map(|it| it.to_str().ok()).collect();
+    let listed = all.join(",");
+    let matching = ["application/json", "application/*", "*/*"];
+    all.is_empty() || matching.iter().any(|media| listed.contains(media))
+}
+
+fn blob_content(request: &Request<String>, blob: &StoredBlob) -> HttpAnswer {
+    if let Some((first, last)) = range_of(request)
+        && let Some(part) = blob.bytes.get(first..=last)
+    {
+        let range = format!("bytes {first}-{last}/{}", blob.bytes.len());
+        return answer(
+            StatusCode::PARTIAL_CONTENT,
+            &[("content-range", &range)],
+            part,
+        );
+    }
+    content(blob, "application/octet-stream")
+}
+
+/// The first and the last byte that a request asks for.
+fn range_of(request: &Request<String>) -> Option<(usize, usize)> {
+    let range = request.headers().get(header::RANGE)?.to_str().ok()?;
+    let (first, last) = range.strip_prefix("bytes=")?.split_once('-')?;
+    Some((first.parse().ok()?, last.parse().ok()?))
 }
 
 fn content(blob: &StoredBlob, media: &str) -> HttpAnswer {

@@ -15,6 +15,13 @@ use crate::world::rhel::LAST_WITH_RHEL;
 const OLDEST: u64 = 12;
 /// The word by which the only known script is recognized. It begins that script's output, too.
 const REPORT: &str = "windlass-host";
+const SUDO_REFUSED: &str = r#"FAILED! => {
+    "changed": false,
+    "module_stderr": "sudo: a password is required\n",
+    "msg": "MODULE FAILURE\nSee stdout/stderr for the exact error",
+    "rc": 1
+}
+"#;
 
 fn exit(end: &ProgramExit, code: i32, output: &str) {
     end.get_or_init(|| Output {
@@ -44,7 +51,8 @@ fn unreachable(node: &str) -> String {
     )
 }
 
-/// `ansible workers -a SCRIPT`, for the script that reports on a host.
+/// `ansible workers -a SCRIPT`, for the script that reports on a host. A file of tasks is not read,
+/// and counts as one task that is delegated to localhost.
 pub(super) struct AdHoc(pub(super) RhelHosts);
 
 impl OutsideProgram for AdHoc {
@@ -53,6 +61,10 @@ impl OutsideProgram for AdHoc {
     }
 
     fn start(&self, arguments: &[String], end: ProgramExit) {
+        let module = option(arguments, ["-m", "--module-name"]).unwrap_or_default();
+        if module.ends_with("include_tasks") {
+            return self.delegate(&end);
+        }
         let script = option(arguments, ["-a", "--args"]).unwrap_or_default();
         if !script.contains(REPORT) || !arguments.iter().any(|one| one == WORKERS) {
             return exit(&end, 2, "the simulator does not know this command\n");
@@ -76,6 +88,19 @@ impl OutsideProgram for AdHoc {
 }
 
 impl AdHoc {
+    fn delegate(&self, end: &ProgramExit) {
+        let (code, result) = if self.0.state().refuses_local_become {
+            (2, SUDO_REFUSED)
+        } else {
+            (0, "SUCCESS => {\n    \"changed\": false\n}\n")
+        };
+        let workers = self.0.inventory().into_iter().filter(|(_, is_in)| *is_in);
+        let lines: Vec<String> = workers
+            .map(|(node, _)| format!("{node}{DOMAIN} | {result}"))
+            .collect();
+        exit(end, code, &lines.concat());
+    }
+
     fn report(&self, node: &str) -> String {
         let store = &self.0.store;
         let object = store.get(&NODES, None, node).unwrap_or_default();

@@ -29,6 +29,8 @@ const DOMAIN: &str = ".harbour.example.com";
 pub enum PlaybookFault {
     /// SSH fails before the first task.
     Unreachable,
+    /// `become` also applies to the first `oc`, which is delegated to a machine without `sudo`.
+    LocalBecome,
     /// It succeeds without any work.
     SkipsWork,
     /// The installation fails, after the drain.
@@ -84,6 +86,7 @@ struct RhelState {
     /// The nodes whose repositories have no newer minor release.
     withheld: BTreeSet<String>,
     faults: Vec<(String, PlaybookFault)>,
+    refuses_local_become: bool,
     runs: Vec<PlaybookRun>,
     /// The `ansible-playbook` processes that have not ended.
     plays: Vec<Play>,
@@ -105,6 +108,12 @@ impl RhelHosts {
     /// Makes a run on this node fail. Each call is for one more run.
     pub fn fail_next(&self, node: &str, fault: PlaybookFault) {
         self.state().faults.push((node.to_owned(), fault));
+    }
+
+    /// Makes each task fail that is delegated to localhost, as `ansible_become` under `[all:vars]`
+    /// does without `sudo` there.
+    pub fn refuse_local_become(&self, refuses: bool) {
+        self.state().refuses_local_become = refuses;
     }
 
     pub fn move_to_group(&self, node: &str, group: &str) {
@@ -148,6 +157,9 @@ impl RhelHosts {
             began: self.store.clock().now(),
             exit: None,
         });
+        if state.refuses_local_become {
+            return Some(PlaybookFault::LocalBecome);
+        }
         let index = state.faults.iter().position(|(of, _)| of == node)?;
         Some(state.faults.remove(index).1)
     }

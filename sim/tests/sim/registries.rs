@@ -7,7 +7,7 @@ use windlass_sim::containers::Output;
 use windlass_sim::graph::{digest, release_images};
 use windlass_sim::outside::ProgramExit;
 use windlass_sim::registry::{
-    Access, MIRROR, MIRROR_COMPONENTS, MIRROR_RELEASES, Pruned, SIGNATURE_STORE, SOURCE,
+    Access, MIRROR, MIRROR_COMPONENTS, MIRROR_RELEASES, Pruned, Quirk, SIGNATURE_STORE, SOURCE,
     public_key, signature,
 };
 
@@ -136,4 +136,43 @@ async fn gpgv_gives_the_claim_of_a_good_signature_only() {
     }
     let claim = std::fs::read_to_string(folder.path().join("claim")).unwrap();
     assert!(claim.contains(r#""docker-manifest-digest":"sha256:5e""#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_registry_with_quirks_refuses_what_no_pull_asks() {
+    let sim = disconnected("disconnected");
+    let reader = token(&sim, MIRROR, "openshift/release-images:pull");
+    let repository = format!("https://{MIRROR}/v2/openshift/release-images");
+    let image = registries(&sim).release("4.17.11");
+    let manifest = format!("{repository}/manifests/{}", digest(&image));
+    let manifest = send(&sim, "GET", &manifest, &reader).unwrap();
+    let manifest: Value = serde_json::from_slice(manifest.body()).unwrap();
+    let config = manifest["config"]["digest"].as_str().unwrap();
+    let blob = format!("{repository}/blobs/{config}");
+    let auth = format!("https://{MIRROR}/v2/auth");
+    let login = format!("Bearer {reader}");
+    let requests = [
+        Request::head(&blob).header("authorization", &login),
+        Request::get(&blob)
+            .header("authorization", &login)
+            .header("range", "bytes=0-0"),
+        Request::get(&auth).header("accept", "application/vnd.oci.image.index.v1+json"),
+        Request::get(&auth).header("accept", "application/json"),
+    ]
+    .map(|request| request.body(String::new()).unwrap());
+    let server = sim
+        .service()
+        .outside()
+        .server(requests[0].uri().host().unwrap())
+        .unwrap();
+    let codes = || {
+        requests
+            .each_ref()
+            .map(|it| server.answer(it).unwrap().status().as_u16())
+    };
+    assert_eq!(codes(), [200, 206, 200, 200]);
+    for quirk in [Quirk::BlobsOnlyByGet, Quirk::TokensOnlyAsJson] {
+        registries(&sim).add_quirk(MIRROR, quirk);
+    }
+    assert_eq!(codes(), [404, 206, 406, 200]);
 }

@@ -172,3 +172,17 @@ async fn an_annotation_runs_the_playbook_which_lifts_any_cordon() {
     assert!(!is_cordoned(&sim));
     assert_eq!(sim.rhel().runs()[0].exit, Some(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn become_fails_only_in_tasks_that_are_delegated() {
+    let sim = with("rhel");
+    let delegated = || {
+        let end = launch(&sim, "ansible", &["workers", "-m", "include_tasks"]);
+        end.get().expect("it answers at once").code
+    };
+    assert_eq!(delegated(), 0);
+    sim.rhel().refuse_local_become(true);
+    assert_eq!((ask_hosts(&sim).code, delegated()), (0, 2));
+    assert_eq!(playbook(&sim, HOST).await, 2);
+    assert!(!is_cordoned(&sim));
+}

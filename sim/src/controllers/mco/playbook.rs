@@ -81,6 +81,9 @@ impl Playbooks {
                 Err(PlaybookEnd::Unreachable)
             }
             (_, Some(PlaybookFault::Unreachable)) => Err(PlaybookEnd::Unreachable),
+            (_, Some(PlaybookFault::LocalBecome)) => Err(PlaybookEnd::Failed(
+                "'dict object' has no attribute 'stdout'",
+            )),
             (_, Some(PlaybookFault::SkipsWork)) => Err(PlaybookEnd::Succeeded),
             (PlaybookTask::Cordon, _) => {
                 // A node that is not ready is out of service already.

@@ -79,6 +79,9 @@ impl Vcenter {
         }
         let store = service.store();
         let infra = objects::install(store, &shape.version, vsphere.legacy)?;
+        if let Some(folder) = &vsphere.datacenter_folder {
+            objects::move_into(store, folder)?;
+        }
         let rng = Rng::new(shape.seed).fork("vsphere");
         let mut state = VcenterState::new(store, &infra, vsphere, rng);
         for node in store.list(&NODES) {

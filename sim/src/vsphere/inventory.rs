@@ -16,6 +16,10 @@ pub(super) const COMPUTE: ObjectName<'_> = ("ClusterComputeResource", "domain-c8
 pub(super) const BROWSER: ObjectName<'_> = ("EnvironmentBrowser", "envbrowser-8");
 pub(super) const POOL: ObjectName<'_> = ("ResourcePool", "resgroup-9");
 const CLUSTER_FOLDER: ObjectName<'_> = ("Folder", "group-v10");
+const DATACENTER_FOLDER: ObjectName<'_> = ("Folder", "group-d2");
+/// A datacenter that the cluster does not use.
+pub(super) const ANNEX: ObjectName<'_> = ("Datacenter", "datacenter-11");
+pub(super) const ANNEX_VM_FOLDER: ObjectName<'_> = ("Folder", "group-v12");
 
 /// Each hardware version that a host can run, with the first release that does.
 pub(super) const HARDWARE: [(u8, [u32; 3]); 8] = [
@@ -160,30 +164,42 @@ impl VcenterState {
             name: name.to_owned(),
             parent: parent.map(ManagedObject::new),
         };
-        let fixed = [
-            (ROOT, "Datacenters", None),
-            (DATACENTER, DATACENTER_NAME, Some(ROOT)),
+        let mut fixed = vec![(ROOT, "Datacenters", None)];
+        match &self.shape.datacenter_folder {
+            None => fixed.push((DATACENTER, DATACENTER_NAME, Some(ROOT))),
+            Some(folder) => fixed.extend([
+                (ANNEX, "annex-dc", Some(ROOT)),
+                (ANNEX_VM_FOLDER, "vm", Some(ANNEX)),
+                (DATACENTER_FOLDER, folder.as_str(), Some(ROOT)),
+                (DATACENTER, DATACENTER_NAME, Some(DATACENTER_FOLDER)),
+            ]),
+        }
+        fixed.extend([
             (VM_FOLDER, "vm", Some(DATACENTER)),
             (HOST_FOLDER, "host", Some(DATACENTER)),
             (CLUSTER_FOLDER, self.infra.as_str(), Some(VM_FOLDER)),
             (COMPUTE, COMPUTE_NAME, Some(HOST_FOLDER)),
             (POOL, "Resources", Some(COMPUTE)),
-        ];
-        let fixed = fixed.map(|(it, name, parent)| entity(ManagedObject::new(it), name, parent));
+        ]);
+        let fixed = fixed
+            .into_iter()
+            .map(|(it, name, parent)| entity(ManagedObject::new(it), name, parent));
         let hosts = (0..self.hosts.len()).map(|index| {
             let name = format!("esx-{index}.harbour.example.com");
             entity(EsxHost::object(index), &name, Some(COMPUTE))
         });
         let vms = self.vms.iter().map(|vm| {
             let is_foreign = vm.node.is_empty();
-            let folder = if is_foreign {
+            let folder = if is_foreign && vm.is_template {
+                ANNEX_VM_FOLDER
+            } else if is_foreign {
                 VM_FOLDER
             } else {
                 CLUSTER_FOLDER
             };
             entity(vm.object(), &vm.name, Some(folder))
         });
-        fixed.into_iter().chain(hosts).chain(vms).collect()
+        fixed.chain(hosts).chain(vms).collect()
     }
 
     /// The entity at a path below the root folder.

@@ -42,6 +42,9 @@ pub struct VsphereShape {
     pub restart_upgrades: bool,
     /// Whether the cluster was installed before its Infrastructure named the vCenter.
     pub legacy: bool,
+    /// The folder that holds the datacenter. With one, a second datacenter has a template of the
+    /// same name.
+    pub datacenter_folder: Option<String>,
 }
 
 impl Default for VsphereShape {
@@ -51,6 +54,7 @@ impl Default for VsphereShape {
             version: 15,
             restart_upgrades: true,
             legacy: false,
+            datacenter_folder: None,
         }
     }
 }

@@ -106,7 +106,22 @@ pub(super) fn install(store: &Store, version: &str, is_legacy: bool) -> Result<S
 
 /// Makes every object that names the vCenter name this address.
 pub(super) fn move_to(store: &Store, address: VcenterAddress<'_>) -> Result<(), ApiError> {
-    let rename = |object: &mut Value| rename_server(object, address);
+    replace_everywhere(store, SERVER, address.server)?;
+    change_all(store, &INFRASTRUCTURES, |object| {
+        if let Some(port) = object.pointer_mut("/spec/platformSpec/vsphere/vcenters/0/port") {
+            *port = json!(address.port);
+        }
+    })
+}
+
+/// Puts a folder before each absolute path. The datacenter is still named without it.
+pub(super) fn move_into(store: &Store, folder: &str) -> Result<(), ApiError> {
+    let path = format!("/{DATACENTER_NAME}/");
+    replace_everywhere(store, &path, &format!("/{folder}{path}"))
+}
+
+fn replace_everywhere(store: &Store, old: &str, new: &str) -> Result<(), ApiError> {
+    let rename = |object: &mut Value| replace_in(object, old, new);
     for resource in [&INFRASTRUCTURES, &MACHINES, &MACHINESETS] {
         change_all(store, resource, rename)?;
     }
@@ -114,18 +129,11 @@ pub(super) fn move_to(store: &Store, address: VcenterAddress<'_>) -> Result<(), 
     (store.modify(&CONFIGMAPS, Some(namespace), name, rename)).map(drop)
 }
 
-fn rename_server(value: &mut Value, address: VcenterAddress<'_>) {
+fn replace_in(value: &mut Value, old: &str, new: &str) {
     match value {
-        Value::String(text) => *text = text.replace(SERVER, address.server),
-        Value::Array(items) => items.iter_mut().for_each(|it| rename_server(it, address)),
-        Value::Object(fields) => {
-            fields
-                .values_mut()
-                .for_each(|it| rename_server(it, address));
-            if let Some(port) = fields.get_mut("port") {
-                *port = json!(address.port);
-            }
-        }
+        Value::String(text) => *text = text.replace(old, new),
+        Value::Array(items) => items.iter_mut().for_each(|it| replace_in(it, old, new)),
+        Value::Object(fields) => fields.values_mut().for_each(|it| replace_in(it, old, new)),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
@@ -234,6 +242,7 @@ fn control_plane_set(infra: &str, replicas: usize) -> Value {
     provider["value"]["network"] = json!({ "devices": null });
     provider["value"]["userDataSecret"]["name"] = json!("master-user-data");
     let labels = json!({
+        "machine.openshift.io/cluster-api-cluster": infra,
         "machine.openshift.io/cluster-api-machine-role": "master",
         "machine.openshift.io/cluster-api-machine-type": "master",
     });

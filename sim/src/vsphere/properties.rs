@@ -1,8 +1,8 @@
 //! The properties of each managed object. Large data objects have only some of their fields.
 
 use super::inventory::{
-    BROWSER, COMPUTE, DATACENTER, EsxHost, HARDWARE, HOST_FOLDER, POOL, Power, ROOT, UpgradePolicy,
-    UpgradeStatus, VM_FOLDER, Vm, version_key,
+    ANNEX, ANNEX_VM_FOLDER, BROWSER, COMPUTE, DATACENTER, EsxHost, HARDWARE, HOST_FOLDER, POOL,
+    Power, ROOT, UpgradePolicy, UpgradeStatus, VM_FOLDER, Vm, version_key,
 };
 use super::operations::VmTask;
 use super::state::{SoapSession, VcenterState};
@@ -110,6 +110,7 @@ impl VcenterState {
                 ("vmFolder", VM_FOLDER.into()),
                 ("hostFolder", HOST_FOLDER.into()),
             ],
+            ANNEX => vec![("vmFolder", ANNEX_VM_FOLDER.into())],
             COMPUTE => vec![
                 (
                     "host",

@@ -106,6 +106,12 @@ impl VcenterState {
         let template = state.add_vm(&template_name(infra), TEMPLATE);
         template.is_template = true;
         template.power = Power::Off;
+        if shape.datacenter_folder.is_some() {
+            let namesake = state.add_vm(&template_name(infra), "");
+            namesake.uuid = bios_uuid("namesake");
+            namesake.is_template = true;
+            namesake.power = Power::Off;
+        }
         state
     }
 

@@ -112,3 +112,23 @@ async fn the_objects_name_the_vcenter_as_the_installer_of_their_release_did() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_datacenter_in_a_folder_is_found_only_by_its_whole_path() {
+    let admin = Admin::of(super::shape(super::VsphereShape {
+        datacenter_folder: Some("north".into()),
+        ..super::VsphereShape::default()
+    }));
+    let template = admin.vcenter().vm("template").unwrap().name;
+    for (path, exists) in [
+        ("harbour-dc", false),
+        ("north/harbour-dc/vm", true),
+        (&format!("annex-dc/vm/{template}"), true),
+    ] {
+        let found = admin.send(&format!(
+            "<FindByInventoryPath xmlns='urn:vim25'><_this type='SearchIndex'>SearchIndex</_this>\
+             <inventoryPath>{path}</inventoryPath></FindByInventoryPath>"
+        ));
+        assert_eq!(found.contains("</returnval>"), exists, "{path}: {found}");
+    }
+}

@@ -205,6 +205,7 @@ fn faults_help() -> String {
         ("Hosted control planes", hazards::of_hosted_clusters()),
         ("Operators", hazards::OPERATORS.iter().collect()),
         ("Disconnected clusters", hazards::MIRROR.iter().collect()),
+        ("Silent failures", hazards::SILENT.iter().collect()),
     ];
     for (title, hazards) in groups {
         text.push('\n');

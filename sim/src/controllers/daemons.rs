@@ -63,6 +63,7 @@ impl Controller for DaemonSetController {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        collect_garbage(cx);
         let sets = cx.store.list(&DAEMONSETS);
         self.asleep &= sets
             .iter()
@@ -185,6 +186,17 @@ impl DaemonSetController {
         }]);
         pod["spec"]["nodeName"] = json!(node);
         cx.create(&PODS, pod);
+    }
+}
+
+/// Deletes the pods of sets that were just deleted.
+fn collect_garbage(cx: &ReconcileContext<'_>) {
+    for key in cx.change_set.keys(&DAEMONSETS) {
+        if cx.store.get(&DAEMONSETS, Some(&key.0), &key.1).is_none() {
+            for (pod, _) in cx.informer.pods_of(key) {
+                delete(cx, pod);
+            }
+        }
     }
 }
 

@@ -17,7 +17,6 @@ use crate::store::resources::{
 use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotation, set_condition, text};
 use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
-use crate::world::network::Network;
 use crate::world::nodes::{beat, install, kubelet_conditions};
 use crate::world::pools::mco;
 use crate::world::render::prepared_for;
@@ -308,8 +307,7 @@ impl Kubelets {
             Host::Up => Host::Up,
             // OpenShift SDN needs no bridge.
             Host::Stranded
-                if !cx.shared.both_plugins
-                    && Network::read(cx.store).running == NetworkPlugin::Sdn =>
+                if !cx.shared.both_plugins && cx.deployed_plugin() == NetworkPlugin::Sdn =>
             {
                 self.connect(cx, node, NetworkPlugin::Sdn)
             }
@@ -402,7 +400,6 @@ impl Kubelets {
 
     /// Starts the plugin that a host has booted for with this config, if it can.
     fn choose_plugin(&mut self, cx: &mut ReconcileContext<'_>, node: &str, config: &str) -> Host {
-        let network = Network::read(cx.store);
         let prepared = cx
             .store
             .get(&MACHINECONFIGS, None, config)
@@ -410,7 +407,7 @@ impl Kubelets {
         // With both plugins deployed, multus chooses by whether the host has `br-ex`.
         let plugin = prepared
             .filter(|_| cx.shared.both_plugins)
-            .unwrap_or(network.running);
+            .unwrap_or_else(|| cx.deployed_plugin());
         // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes
         // does not start.
         if plugin == NetworkPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {

@@ -119,7 +119,6 @@ impl Kuryr {
             .count();
         let address = cloud::address(&made, 200 + used);
         let tags = vec![format!("openshiftClusterID={infra}")];
-        let project = state.project().to_owned();
         let mut tenant = Tenant {
             state: &mut state,
             infra,
@@ -135,7 +134,6 @@ impl Kuryr {
             pod: pod_name,
             uid,
             node,
-            project: &project,
             port: &port,
             address: &address,
         };

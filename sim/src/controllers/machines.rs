@@ -20,7 +20,6 @@ use crate::world::json::{
     condition, has_annotation, name, namespace, node_ready, selects, text, time,
 };
 use crate::world::kubelets::{DEFAULT_MAX_PODS, max_pods, show_max_pods};
-use crate::world::network::Network;
 use crate::world::nodes::{
     HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object,
 };
@@ -292,7 +291,7 @@ impl MachineController {
             let mut joined = node_object(&plan, &mut self.rng);
             show_max_pods(&mut joined, DEFAULT_MAX_PODS, max_pods(&rendered));
             cx.create(&NODES, joined);
-            for (set, mut pod) in daemon_pods(&node, Network::read(cx.store).running) {
+            for (set, mut pod) in daemon_pods(&node, cx.deployed_plugin()) {
                 let owner = cx.store.get(&DAEMONSETS, Some(namespace(&pod)), set);
                 let uid = owner.map_or(Value::Null, |o| o["metadata"]["uid"].clone());
                 pod["metadata"]["ownerReferences"] = json!([{

@@ -127,6 +127,7 @@ struct WorldState {
     accepted: Vec<DateTime<Utc>>,
     /// When the network plugin was switched.
     switched: Option<DateTime<Utc>>,
+    switched_to: Option<NetworkPlugin>,
     wake: BTreeSet<&'static str>,
 }
 
@@ -183,13 +184,21 @@ impl ReconcileContext<'_> {
         }
     }
 
+    /// The default plugin. After a failed conversion, the status still names the old one.
+    fn deployed_plugin(&self) -> NetworkPlugin {
+        match self.shared.switched_to {
+            Some(plugin) => plugin,
+            None => Network::read(self.store).running,
+        }
+    }
+
     /// Whether a pod starting on a node gets a network. False if the node still runs the old
     /// plugin.
     fn finds_network(&self, node: &str, pod: &Value) -> bool {
         if self.shared.switched.is_none() || !is_connected(pod) {
             return true;
         }
-        let running = Network::read(self.store).running;
+        let running = self.deployed_plugin();
         !self.shared.stranded.contains(node)
             && self
                 .shared
@@ -380,6 +389,7 @@ impl Controllers {
             started,
             accepted: vec![],
             switched: None,
+            switched_to: None,
             wake: BTreeSet::new(),
         };
         Self {

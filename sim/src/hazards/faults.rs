@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::{
-    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, MIRROR, NETWORK, OPERATORS, UNSEEN, all,
-    numbered, of_hosted_clusters,
+    AROUND_UPDATES, Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, MIRROR, NETWORK, OPERATORS, SILENT, UNSEEN,
+    all, numbered, of_hosted_clusters,
 };
 use crate::scenario::{Scenario, ScenarioError};
 use crate::world::shape::ClusterShape;
@@ -111,6 +111,7 @@ fn not_shown(number: u8) -> ScenarioError {
                 .chain(of_hosted_clusters())
                 .chain(OPERATORS)
                 .chain(MIRROR)
+                .chain(SILENT)
                 .map(|hazard| format!("F{}", hazard.number))
                 .collect::<Vec<_>>()
                 .join(", ")
@@ -153,7 +154,7 @@ mod tests {
         check("F199", Err("name one of F1, F2, "));
         check(
             "F1,no-such-file",
-            Err("(calm, harsh, clock-jump) or a hazard (F1 to F131)"),
+            Err("(calm, harsh, clock-jump) or a hazard (F1 to F137)"),
         );
         check(&format!("F1,{file}"), Err("node worker/7"));
     }

@@ -11,6 +11,7 @@ mod mirror;
 mod network;
 mod nodes;
 mod operators;
+mod silent;
 mod updates;
 
 pub use faults::Faults;
@@ -78,6 +79,9 @@ pub const OPERATORS: &[Hazard] = operators::ALL;
 /// Hazards of a mirror registry, by number. Each disconnects the cluster.
 pub const MIRROR: &[Hazard] = mirror::ALL;
 
+/// Failures that the usual status hides, by number.
+pub const SILENT: &[Hazard] = silent::ALL;
+
 /// The remaining Kube-OVN numbers, each with why it is not simulated.
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
@@ -113,6 +117,7 @@ pub fn numbered(number: u8) -> Option<&'static Hazard> {
         .chain(of_hosted_clusters())
         .chain(OPERATORS)
         .chain(MIRROR)
+        .chain(SILENT)
         .find(|hazard| hazard.number == number)
 }
 

@@ -192,7 +192,6 @@ impl KuryrInstaller<'_> {
                 pod: name(pod),
                 uid,
                 node,
-                project: &project,
                 port: &port,
                 address,
             };

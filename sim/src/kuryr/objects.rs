@@ -27,7 +27,6 @@ pub(crate) struct PodPort<'a> {
     pub(crate) pod: &'a str,
     pub(crate) uid: &'a str,
     pub(crate) node: &'a str,
-    pub(crate) project: &'a str,
     pub(crate) port: &'a str,
     pub(crate) address: &'a str,
 }
@@ -38,7 +37,6 @@ pub(crate) fn port(of: &PodPort<'_>, network: &NamespaceNetwork) -> Value {
         pod,
         uid,
         node,
-        project,
         port,
         address,
     } = *of;
@@ -73,7 +71,7 @@ pub(crate) fn port(of: &PodPort<'_>, network: &NamespaceNetwork) -> Value {
             "labels": { "kuryr.openstack.org/nodeName": node },
         },
         "spec": { "podUid": uid, "podNodeName": node },
-        "status": { "projectId": project, "vifs": { "eth0": { "default": true, "vif": vif } } },
+        "status": { "vifs": { "eth0": { "default": true, "vif": vif } } },
     })
 }
 

@@ -371,6 +371,8 @@ pub enum PayloadFailure {
     LoadPayload,
     /// The pull hangs, and each attempt ends only at its timeout.
     PullHangs,
+    /// The pull takes minutes, and succeeds even if the request is withdrawn meanwhile.
+    PullSlow,
     /// The signature store has no signature for it.
     SignatureMissing,
     /// The signature store cannot be reached.

@@ -38,7 +38,7 @@ pub enum ScenarioError {
     /// The file could not be read.
     #[error(
         "read the scenario {}: check the path, or name a built-in scenario ({}) or a hazard (F1 \
-         to F131)",
+         to F137)",
         path.display(),
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]

@@ -50,6 +50,7 @@ pub const ALL: &[&ResourceType] = &[
     &MACHINECONFIGNODES,
     &CONTROLLERCONFIGS,
     &KUBELETCONFIGS,
+    &CONTAINERRUNTIMECONFIGS,
     &MACHINEOSCONFIGS,
     &MACHINEOSBUILDS,
     &MACHINES,
@@ -433,6 +434,17 @@ pub const KUBELETCONFIGS: ResourceType = custom(
     "v1",
     ["kubeletconfigs", "kubeletconfig", "KubeletConfig"],
     &[],
+)
+.with_status();
+pub const CONTAINERRUNTIMECONFIGS: ResourceType = custom(
+    "machineconfiguration.openshift.io",
+    "v1",
+    [
+        "containerruntimeconfigs",
+        "containerruntimeconfig",
+        "ContainerRuntimeConfig",
+    ],
+    &["ctrcfg"],
 )
 .with_status();
 pub const MACHINEOSCONFIGS: ResourceType = custom(

@@ -12,6 +12,10 @@ use crate::clock::rfc3339;
 
 /// The default pod grace period.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
+/// How long a pod takes to stop, if its grace period allows.
+const STOP_SECONDS: i64 = 45;
+/// The annotation of a pod that takes another number of seconds.
+const STOPS_AFTER: &str = "sim.windlass.dev/stops-after";
 
 impl Store {
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
@@ -62,7 +66,7 @@ impl Store {
         })
     }
 
-    /// Runs indefinitely, removing pods whose grace period is over. Skips pods for which `held` is
+    /// Runs indefinitely, removing pods that have stopped. Skips pods for which `held` is
     /// true (unresponsive node).
     ///
     /// Run one alongside the controllers: it is the part of the kubelet that confirms termination.
@@ -93,13 +97,12 @@ impl Store {
             let Some(pod) = self.get(&resources::PODS, Some(&ns), &name) else {
                 continue;
             };
-            let until = DateTime::parse_from_rfc3339(str_at(&pod, "/metadata/deletionTimestamp"))
-                .unwrap_or_default();
+            let until = stops_at(&pod);
             if held(self, &pod) || has_finalizers(&pod) {
                 continue;
             }
             if until > now {
-                next = Some(next.map_or(until.to_utc(), |n: DateTime<Utc>| n.min(until.to_utc())));
+                next = Some(next.map_or(until, |n: DateTime<Utc>| n.min(until)));
                 continue;
             }
             // Losing the race against another deletion is as good as winning it.
@@ -109,6 +112,18 @@ impl Store {
         }
         next
     }
+}
+
+/// The grace period is a limit: the deletion timestamp says when the pod would be killed.
+fn stops_at(pod: &Value) -> DateTime<Utc> {
+    let metadata = &pod["metadata"];
+    let killed = DateTime::parse_from_rfc3339(str_at(metadata, "/deletionTimestamp"));
+    let killed = killed.unwrap_or_default().to_utc();
+    let grace = metadata["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
+    let own = metadata["annotations"][STOPS_AFTER].as_str();
+    let needed = own.and_then(|it| it.parse().ok()).unwrap_or(STOP_SECONDS);
+    let spare = u32::try_from(grace.saturating_sub(needed)).unwrap_or(0);
+    killed - TimeDelta::seconds(spare.into())
 }
 
 fn pod_grace(pod: &Value, asked: Option<i64>) -> i64 {

@@ -134,7 +134,11 @@ fn installed_operators(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
                     "namespace": op.namespace,
                     "annotations": annotations,
                 },
-                "spec": { "displayName": op.name, "version": version },
+                "spec": {
+                    "displayName": op.name,
+                    "version": version,
+                    "install": { "strategy": "deployment" },
+                },
                 "status": { "phase": "Succeeded", "reason": "InstallSucceeded" },
             }),
         ));
@@ -235,7 +239,6 @@ fn infrastructure(plan: &BuildContext<'_>) -> ObjectDraft {
         "platformStatus": platform_status,
         "controlPlaneTopology": topology,
         "infrastructureTopology": "HighlyAvailable",
-        "cpuPartitioning": "None",
         "apiServerURL": "https://api.harbour.example.com:6443",
         "apiServerInternalURI": "https://api-int.harbour.example.com:6443",
         "etcdDiscoveryDomain": "",

@@ -2,6 +2,7 @@
 //! conversion between them.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -33,6 +34,7 @@ const CLOUD_RANGE: &str = "cloud.network.openshift.io/egress-ipconfig";
 /// The first minor release that finds a node's range on non-cloud platforms, and converts
 /// HostSubnets with a range but no address.
 const READS_RANGES_SINCE: u64 = 16;
+const MAX_POLICY_RULES: usize = 1000;
 
 /// Sets up each feature in some namespaces, using the active plugin's kinds.
 pub(super) fn install(
@@ -120,8 +122,13 @@ impl Conversion<'_> {
             .iter()
             .map(|object| (namespace(object), &object["spec"]["egress"]))
             .collect();
-        last.into_iter()
-            .try_for_each(|(within, rules)| apply(self.store, &firewall(to, within, rules)))
+        for (within, rules) in last {
+            if to == NetworkPlugin::Sdn {
+                validate_policy(rules).map_err(ApiError::bad_request)?;
+            }
+            apply(self.store, &firewall(to, within, rules))?;
+        }
+        Ok(())
     }
 
     /// To OVN-Kubernetes. Egress IPs are moved, not copied: NetNamespaces and HostSubnets are
@@ -245,6 +252,39 @@ impl Conversion<'_> {
     }
 }
 
+/// The schema of an EgressNetworkPolicy. The operator applies a firewall's rules unchanged, and a
+/// server-side apply prunes nothing.
+fn validate_policy(rules: &Value) -> Result<(), String> {
+    let rules = rules.as_array().ok_or("spec.egress: Required value")?;
+    if rules.len() > MAX_POLICY_RULES {
+        return Err(format!("spec.egress: Too many: {}", rules.len()));
+    }
+    for (index, rule) in rules.iter().enumerate() {
+        if rule.get("ports").is_some() {
+            return Err(format!(
+                ".spec.egress[{index}].ports: field not declared in schema"
+            ));
+        }
+        let to = &rule["to"];
+        let has_one_field = to.as_object().is_some_and(|fields| fields.len() == 1);
+        let is_known = is_ipv4_range(text(to, "/cidrSelector")) || is_host(text(to, "/dnsName"));
+        if !has_one_field || !is_known {
+            return Err(format!("spec.egress[{index}].to: Invalid value: {to}"));
+        }
+    }
+    Ok(())
+}
+
+fn is_ipv4_range(range: &str) -> bool {
+    let (address, bits) = range.split_once('/').unwrap_or_default();
+    address.parse::<Ipv4Addr>().is_ok() && bits.parse::<u8>().is_ok_and(|bits| bits <= 32)
+}
+
+fn is_host(host: &str) -> bool {
+    let mut labels = host.strip_suffix('.').unwrap_or(host).split('.');
+    labels.all(|it| !it.is_empty() && it.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'))
+}
+
 /// Deletes a plugin's objects, as removing its CRDs would.
 pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiError> {
     let kinds: &[&ResourceType] = match plugin {
@@ -289,6 +329,7 @@ fn addresses(plugin: NetworkPlugin, namespace: &str, ips: &Value) -> Value {
             "kind": "NetNamespace",
             "metadata": { "name": namespace },
             "netname": namespace,
+            "netid": net_id(namespace),
             "egressIPs": ips,
         });
     }
@@ -310,6 +351,7 @@ fn multicast(plugin: NetworkPlugin, namespace: &str) -> Value {
             "kind": "NetNamespace",
             "metadata": { "name": namespace, "annotations": { SDN_MULTICAST: "true" } },
             "netname": namespace,
+            "netid": net_id(namespace),
         });
     }
     json!({
@@ -319,6 +361,18 @@ fn multicast(plugin: NetworkPlugin, namespace: &str) -> Value {
     })
 }
 
+/// A namespace's VXLAN id, which has 24 bits.
+fn net_id(namespace: &str) -> u32 {
+    let [high, middle, low, ..] = *blake3::hash(namespace.as_bytes()).as_bytes();
+    u32::from_be_bytes([0, high, middle, low])
+}
+
+/// A node's part of the default cluster network.
+fn pod_subnet(node: &str) -> String {
+    let [high, low, ..] = *blake3::hash(node.as_bytes()).as_bytes();
+    format!("10.{}.{}.0/23", 128 + high % 4, low / 2 * 2)
+}
+
 fn host_subnet(node: &Value, ranges: &Value) -> Value {
     json!({
         "apiVersion": "network.openshift.io/v1",
@@ -326,6 +380,7 @@ fn host_subnet(node: &Value, ranges: &Value) -> Value {
         "metadata": { "name": name(node) },
         "host": name(node),
         "hostIP": address_of(node),
+        "subnet": pod_subnet(name(node)),
         "egressCIDRs": ranges,
     })
 }

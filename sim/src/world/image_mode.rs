@@ -17,7 +17,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     for pool in &plan.shape.add_ons.image_mode {
         let rendered = pools::initial_rendered(plan, pool);
         let mut config = os_config(pool);
-        let mut build = os_build(&config, &rendered, &plan.ago(super::workloads::POD_AGE));
+        let began = plan.ago(super::workloads::POD_AGE + chrono::TimeDelta::minutes(10));
+        let mut build = os_build(&config, &rendered, &began);
         succeed(
             &mut config,
             &mut build,
@@ -109,7 +110,11 @@ pub(crate) fn succeed(config: &mut Value, build: &mut Value, now: &str) {
     build["status"]["digestedImagePushSpec"] = json!(image);
     build["status"]["conditions"] = conditions("Succeeded", now);
     config["status"]["currentImagePullSpec"] = json!(image);
-    config["status"]["machineOSBuild"] = json!({ "name": name(build) });
+    config["status"]["machineOSBuild"] = json!({
+        "group": MACHINEOSBUILDS.group,
+        "resource": MACHINEOSBUILDS.plural,
+        "name": name(build),
+    });
     super::json::annotate(config, &mco("current-machine-os-build"), name(build));
 }
 

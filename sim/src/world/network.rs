@@ -121,6 +121,8 @@ pub(crate) struct NodeNetworkConfig {
     pub(crate) plugin: NetworkPlugin,
     /// The MTU of routes to pods, during a migration that needs one.
     pub(crate) routable_mtu: Option<u64>,
+    /// A digest of the exceptions from the proxy, once they have changed.
+    pub(crate) no_proxy: Option<blake3::Hash>,
 }
 
 impl From<NetworkPlugin> for NodeNetworkConfig {
@@ -128,6 +130,7 @@ impl From<NetworkPlugin> for NodeNetworkConfig {
         Self {
             plugin,
             routable_mtu: None,
+            no_proxy: None,
         }
     }
 }
@@ -154,6 +157,7 @@ impl Network {
         NodeNetworkConfig {
             plugin: self.prepared.unwrap_or(self.running),
             routable_mtu: self.routable_mtu,
+            no_proxy: None,
         }
     }
 }

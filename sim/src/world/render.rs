@@ -45,8 +45,10 @@ pub(crate) fn rendered_object(
     release: &Release,
     network: NodeNetworkConfig,
 ) -> Value {
-    let spec = merge(sources, release, network);
+    let mut spec = merge(sources, release, network);
     let digest = blake3::hash(spec.to_string().as_bytes()).to_hex();
+    // It is fixed at installation, so it tells no two configs apart.
+    spec["fips"] = json!(false);
     let mut annotations = json!({
         GENERATED_BY: controller_version(release),
         RELEASE: release.version,
@@ -86,7 +88,10 @@ fn merge(sources: &[&Value], release: &Release, network: NodeNetworkConfig) -> V
         }
         entries
     };
-    let templates = vec![file(TEMPLATES, &release.version)];
+    let mut templates = vec![file(TEMPLATES, &release.version)];
+    if let Some(no_proxy) = network.no_proxy {
+        templates.push(file("/etc/mco/proxy.env", &no_proxy.to_hex()));
+    }
     json!({
         "config": {
             "ignition": { "version": "3.4.0" },

@@ -53,10 +53,7 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
         "spec": spec,
         "status": {
             "availableUpdates": null,
-            "capabilities": {
-                "enabledCapabilities": CAPABILITIES,
-                "knownCapabilities": CAPABILITIES,
-            },
+            "capabilities": capabilities(&plan.release),
             "desired": plan.release.reported_by(plan.release.ordinal()),
             "history": history(plan),
             "observedGeneration": 1,
@@ -114,22 +111,32 @@ pub(crate) fn version_hash(release: &Release) -> String {
     format!("{}=", &hash[..11])
 }
 
-const CAPABILITIES: [&str; 14] = [
-    "Build",
-    "CSISnapshot",
-    "CloudControllerManager",
-    "CloudCredential",
-    "Console",
-    "DeploymentConfig",
-    "ImageRegistry",
-    "Ingress",
-    "Insights",
-    "MachineAPI",
-    "NodeTuning",
-    "OperatorLifecycleManager",
-    "Storage",
-    "marketplace",
+/// Each with the first minor release that knows it.
+const CAPABILITIES: [(&str, u64); 14] = [
+    ("Build", 14),
+    ("CSISnapshot", 12),
+    ("CloudControllerManager", 16),
+    ("CloudCredential", 15),
+    ("Console", 12),
+    ("DeploymentConfig", 14),
+    ("ImageRegistry", 14),
+    ("Ingress", 16),
+    ("Insights", 12),
+    ("MachineAPI", 14),
+    ("NodeTuning", 13),
+    ("OperatorLifecycleManager", 15),
+    ("Storage", 12),
+    ("marketplace", 11),
 ];
+
+fn capabilities(release: &Release) -> Value {
+    let known: Vec<&str> = CAPABILITIES
+        .into_iter()
+        .filter(|(_, since)| release.ordinal() >= *since)
+        .map(|(name, _)| name)
+        .collect();
+    json!({ "enabledCapabilities": known, "knownCapabilities": known })
+}
 
 fn history(plan: &BuildContext<'_>) -> Value {
     let entry = |release: &Release, age: TimeDelta, verified: bool| {

@@ -161,7 +161,7 @@ fn infra_workloads(plan: &BuildContext<'_>, workers: usize) -> Vec<Workload> {
             "router-default",
             two,
             infra,
-            45,
+            3600,
             Some(json!({ "maxUnavailable": "50%" })),
         ),
         platform(

@@ -57,7 +57,7 @@ fn pods(sim: &Sim, app: &str) -> Vec<(String, bool)> {
 }
 
 /// Sets the members of ovn-central: replicas and `NODE_IPS` at once.
-fn set_members(sim: &Sim, addresses: &str) {
+pub fn set_members(sim: &Sim, addresses: &str) {
     let members = addresses.split(',').count();
     sim.store()
         .modify(
@@ -80,7 +80,7 @@ fn set_members(sim: &Sim, addresses: &str) {
         .expect("ovn-central");
 }
 
-fn set_role(sim: &Sim, node: &str, member: bool) {
+pub fn set_role(sim: &Sim, node: &str, member: bool) {
     sim.store()
         .modify(&NODE, None, node, |n| {
             let labels = n["metadata"]["labels"].as_object_mut().expect("labels");
@@ -94,7 +94,7 @@ fn set_role(sim: &Sim, node: &str, member: bool) {
 }
 
 /// Peak number of missing ovn-central pods during its rollout.
-async fn most_missing(sim: &Sim, least: usize) -> usize {
+pub async fn most_missing(sim: &Sim, least: usize) -> usize {
     let mut most = 0;
     until(sim, 900, "ovn-central is rolled out", async |sim| {
         most = most.max(

@@ -221,3 +221,26 @@ async fn a_gate_opens_some_seconds_after_its_acknowledgement() {
     let expected = TimeDelta::seconds(3)..TimeDelta::seconds(16);
     assert!(expected.contains(&waited), "{waited}");
 }
+
+/// upstream: withdraw-by-removing
+#[tokio::test(start_paused = true)]
+async fn a_request_that_is_withdrawn_in_a_slow_pull_is_accepted_and_turned_back() {
+    let (sim, _) = asked(PayloadFailure::PullSlow, None).await;
+    advance_minutes(&sim, 1).await;
+    patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": null } })).await;
+    let accepted = until(&sim, 3, "acceptance", is_accepted).await;
+    until(&sim, 1, "the turn", |sim| !is_accepted(sim)).await;
+    assert_eq!(seconds_since(&sim, accepted), 6);
+    advance_minutes(&sim, 120).await;
+    let history = version(&sim)["status"]["history"].clone();
+    let newest = [0, 1].map(|at| json!([history[at]["version"], history[at]["state"]]));
+    assert_eq!(
+        newest,
+        [json!(["4.16.21", "Completed"]), json!([TARGET, "Partial"])]
+    );
+    assert!(sim.reboots().is_empty() && is_observed(&sim));
+
+    request_update(&sim, TARGET).await;
+    advance_minutes(&sim, 5).await;
+    assert!(is_accepted(&sim));
+}

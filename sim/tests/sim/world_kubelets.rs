@@ -8,8 +8,8 @@ use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_pools::{delete_pool, label, settled, suffix, target, with_canaries};
 use crate::world_support::{
-    advance_minutes, calm, condition, condition_status, get, hop, node, pause, pool, prepare,
-    release, request_update, rolled_out, send, start, until,
+    advance_minutes, calm, condition, condition_status, get, hop, node, patch, pause, pool,
+    prepare, release, request_update, rolled_out, send, small, start, until, with_hazard,
 };
 
 const API: &str = "/apis/machineconfiguration.openshift.io/v1";
@@ -174,4 +174,80 @@ async fn nodes_with_their_own_image_keep_their_kubelet_until_it_is_rebuilt() {
     advance_minutes(&sim, 2).await;
     until(&sim, 600, "the workers", |sim| rolled_out(sim, "worker")).await;
     assert_eq!(system("worker-0"), system("master-0"));
+}
+
+fn release_of_target(sim: &Sim, pool: &str) -> Value {
+    let rendered = get(sim, &MACHINECONFIGS, None, &target(sim, pool));
+    assert_eq!(rendered["spec"]["fips"], false);
+    rendered["metadata"]["annotations"]["machineconfiguration.openshift.io/release-image-version"]
+        .clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_completes_without_the_pool_of_a_failed_kubelet_config() {
+    let sim = with_hazard(small(), 132);
+    advance_minutes(&sim, 1).await;
+    let before = pool(&sim, "worker")["status"]["conditions"].clone();
+    hop(&sim, "4.16.25").await;
+    assert_eq!(pool(&sim, "worker")["status"]["conditions"], before);
+    assert_eq!(release_of_target(&sim, "worker"), "4.16.21");
+    assert_eq!(release_of_target(&sim, "infra"), "4.16.25");
+
+    let repair = json!({ "spec": { "kubeletConfig": { "featureGates": null } } });
+    patch(
+        &sim,
+        &format!("{API}/kubeletconfigs/worker-reserve"),
+        repair,
+    )
+    .await;
+    advance_minutes(&sim, 1).await;
+    assert_eq!(release_of_target(&sim, "worker"), "4.16.25");
+    let config = get(&sim, &KUBELETCONFIGS, None, "worker-reserve");
+    let kinds = [0, 1].map(|index| config["status"]["conditions"][index]["type"].clone());
+    assert_eq!(kinds, ["Failure", "Success"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_renders_only_if_its_runtime_configs_have_succeeded() {
+    let labels = json!({ "pools.operator.machineconfiguration.openshift.io/worker": "" });
+    let workers = json!({ "matchLabels": labels });
+    for (version, selector, pids, annotation, renders) in [
+        ("4.16.21", &workers, 4096, "note", true),
+        (
+            "4.16.21",
+            &workers,
+            4096,
+            "sim.windlass.dev/unobserved",
+            false,
+        ),
+        ("4.16.21", &workers, 5, "note", false),
+        ("4.16.21", &json!({}), 4096, "note", false),
+        ("4.16.21", &Value::Null, 4096, "note", true),
+        ("4.13.21", &workers, 5, "note", true),
+    ] {
+        let sim = start(small().with_version(version), vec![]);
+        let before = target(&sim, "worker");
+        let config = json!({
+            "metadata": { "name": "limits", "annotations": { annotation: "" } },
+            "spec": {
+                "machineConfigPoolSelector": selector,
+                "containerRuntimeConfig": { "pidsLimit": pids },
+            },
+        });
+        let path = format!("{API}/containerruntimeconfigs");
+        send(&sim, Method::POST, &path, Some(config.clone())).await;
+        add_config(
+            &sim,
+            "50-quiet",
+            "worker",
+            json!({ "kernelArguments": ["quiet"] }),
+        )
+        .await;
+        advance_minutes(&sim, 1).await;
+        assert_eq!(
+            target(&sim, "worker") != before,
+            renders,
+            "{version} {config}"
+        );
+    }
 }

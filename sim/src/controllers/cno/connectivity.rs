@@ -7,7 +7,6 @@ use crate::controllers::ReconcileContext;
 use crate::rng::Rng;
 use crate::store::resources::CLUSTEROPERATORS;
 use crate::world::json::{ConditionValue, set_condition, text};
-use crate::world::network::Network;
 use crate::world::operators::PayloadOperator;
 
 /// Seconds that operators take to recover once all pods are connected again.
@@ -38,7 +37,7 @@ impl Connectivity {
         cx: &ReconcileContext<'_>,
         rng: &mut Rng,
     ) -> Option<DateTime<Utc>> {
-        let running = Network::read(cx.store).running;
+        let running = cx.deployed_plugin();
         let split =
             !cx.shared.both_plugins
                 && cx.shared.plugins.iter().any(|(node, plugin)| {

@@ -40,6 +40,7 @@ pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec)
     cx.shared.both_plugins = spec.is_live();
     if previous.plugin() != spec.plugin() {
         cx.shared.switched = Some(cx.now);
+        cx.shared.switched_to = spec.plugin();
         cx.store
             .note_disruption(Kind::NetworkSwitch, "", "", Cause::Client);
         cx.shared.wake("disruptions");

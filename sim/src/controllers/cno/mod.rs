@@ -7,6 +7,7 @@
 mod connectivity;
 mod deploy;
 mod live;
+mod reboots;
 mod spec;
 mod subnets;
 mod validate;
@@ -19,7 +20,7 @@ use super::informer::ChangeSet;
 use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{
-    CLUSTEROPERATORS, CLUSTERVERSIONS, NETWORKS_CONFIG, NETWORKS_OPERATOR,
+    CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, NETWORKS_CONFIG, NETWORKS_OPERATOR,
 };
 use crate::world::egress::{self, Conversion};
 use crate::world::graph::{ordinal, parse};
@@ -27,6 +28,7 @@ use crate::world::json::{ConditionValue, set_condition, text};
 use crate::world::network::CLUSTER;
 use crate::world::shape::NetworkPlugin;
 use connectivity::Connectivity;
+use reboots::ProxyExceptions;
 use spec::Spec;
 
 /// Seconds from a change of `network.operator` to its effect.
@@ -34,6 +36,9 @@ const APPLIES_IN: std::ops::Range<u64> = 10..40;
 /// Seconds until the operator notices what it does not watch: pools, DaemonSets, a request for a
 /// live migration.
 const RESYNC: u64 = 180;
+/// The longest back-off after a failed pass, in seconds.
+const MAX_BACK_OFF: u64 = 1000;
+const OWN_NAMESPACE: &str = "openshift-network-operator";
 /// The first minor release that converts egress objects only once the target is the default plugin.
 const CONVERTS_AFTER_SWITCH: u64 = 16;
 const NETWORK: &str = "network";
@@ -53,6 +58,11 @@ pub(super) struct Cno {
     degraded: ConditionValue,
     progressing: ConditionValue,
     connectivity: Connectivity,
+    /// Since when each pass has failed to convert the egress objects.
+    failing_since: Option<DateTime<Utc>>,
+    /// The boot of the node that it runs on, which is the first of the control plane.
+    boot: String,
+    exceptions: ProxyExceptions,
 }
 
 impl Cno {
@@ -66,6 +76,9 @@ impl Cno {
             degraded: ConditionValue::no(),
             progressing: ConditionValue::no(),
             connectivity: Connectivity::Full,
+            failing_since: None,
+            boot: String::new(),
+            exceptions: ProxyExceptions::default(),
         }
     }
 
@@ -102,12 +115,43 @@ impl Cno {
             || !spec.target().is_empty()
             || live::is_in_progress(&config)
         {
-            self.due = earlier(self.due, Some(cx.in_seconds(RESYNC)));
+            self.due = earlier(self.due, Some(cx.in_seconds(self.pause(cx.now))));
         }
         if !cx.shared.faults.degraded(NETWORK) {
             report(cx, "Degraded", &mut self.degraded, degraded);
         }
         self.seen = spec.0;
+    }
+
+    /// Seconds until the next pass. A back-off that doubles is as long as all earlier ones together.
+    fn pause(&self, now: DateTime<Utc>) -> u64 {
+        let Some(since) = self.failing_since else {
+            return RESYNC;
+        };
+        let failed_for = (now - since).num_seconds().unsigned_abs();
+        failed_for.clamp(APPLIES_IN.start, MAX_BACK_OFF)
+    }
+
+    /// Starts the operator again after a reboot of its node, which ends a back-off.
+    fn follow_host(&mut self, cx: &ReconcileContext<'_>) {
+        let host = cx.informer.masters.first();
+        let host = host.and_then(|node| cx.informer.nodes.get(node));
+        let boot = host.map_or("", |node| text(node, "/status/nodeInfo/bootID"));
+        if self.boot != boot {
+            boot.clone_into(&mut self.boot);
+            self.exceptions.sync(cx);
+            if self.failing_since.take().is_some() {
+                self.due = Some(cx.now);
+            }
+        }
+    }
+
+    /// Whether a ConfigMap that the operator watches cuts its back-off short.
+    fn is_prompted(&self, change_set: &ChangeSet) -> bool {
+        self.failing_since.is_some()
+            && change_set
+                .keys(&CONFIGMAPS)
+                .any(|(ns, _)| ns == OWN_NAMESPACE)
     }
 
     fn apply(
@@ -120,11 +164,14 @@ impl Cno {
         *spec = accept(cx, previous, spec, &config["status"])?;
         self.applied = Some(spec.clone());
         deploy::apply(cx, previous, spec);
+        reboots::sync_ipsec(cx, previous, spec);
         if let Err(error) = convert_egress(cx, previous, spec) {
             // The real operator only logs this, and never gets to the status.
             tracing::debug!(error, "failed to migrate egress objects");
+            self.failing_since.get_or_insert(cx.now);
             return Ok(());
         }
+        self.failing_since = None;
         let mut updated = config.clone();
         spec.write_status(previous, &mut updated["status"]);
         let rollout = live::is_in_progress(config)
@@ -162,9 +209,14 @@ impl Controller for Cno {
         change_set.of(&NETWORKS_CONFIG)
             || change_set.of(&NETWORKS_OPERATOR)
             || !change_set.nodes.is_empty()
+            || self.is_prompted(change_set)
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        self.follow_host(cx);
+        if self.is_prompted(cx.change_set) {
+            self.due = Some(cx.now);
+        }
         let changed = cx.change_set.of(&NETWORKS_CONFIG) || cx.change_set.of(&NETWORKS_OPERATOR);
         if changed || self.applied.is_none() || self.due.is_some_and(|at| at <= cx.now) {
             self.sync(cx);

@@ -10,7 +10,8 @@ use crate::controllers::ReconcileContext;
 use crate::registry::{SIGNATURE_STORE, is_signed};
 use crate::rng::Rng;
 use crate::scenario::PayloadFailure;
-use crate::store::resources::{CLUSTEROPERATORS, EVENTS};
+use crate::store::Preconditions;
+use crate::store::resources::{CLUSTEROPERATORS, EVENTS, PODS};
 use crate::world::graph::{Release, digest};
 
 const RETRIEVE: &str = "RetrievePayload";
@@ -21,6 +22,8 @@ pub(super) const PRECONDITIONS: &str = "PreconditionChecks";
 const RETRIEVE_TIMEOUT: TimeDelta = TimeDelta::minutes(4);
 /// Seconds that the first pull takes.
 const PULL_SECONDS: std::ops::Range<u64> = 15..90;
+const SLOW_PULL: TimeDelta = TimeDelta::minutes(3);
+const PULL_POD: &str = "version-4kq7d";
 const NAMESPACE: &str = "openshift-cluster-version";
 const JOB_FAILED: &str = "deadline exceeded, reason: \"DeadlineExceeded\", message: \"Job was \
      active longer than specified deadline\"";
@@ -43,6 +46,8 @@ pub(super) struct PayloadLoad {
 /// How an attempt to get the payload ends.
 enum Fetch {
     Succeeds,
+    /// It succeeds, shortly before the timeout.
+    Lags,
     Fails(LoadFailure),
     /// It fails only at the timeout.
     Hangs(LoadFailure),
@@ -79,8 +84,9 @@ impl PayloadLoad {
         self.attempt.is_some()
     }
 
+    /// Whether the attempt keeps the operator from seeing a new spec.
     pub(super) fn hangs(&self) -> bool {
-        matches!(self.attempt, Some(Fetch::Hangs(_)))
+        matches!(self.attempt, Some(Fetch::Hangs(_) | Fetch::Lags))
     }
 
     /// Begins the next attempt if it is due.
@@ -98,10 +104,26 @@ impl PayloadLoad {
         let fetch = self.pull(cx, scripted);
         if matches!(fetch, Fetch::Hangs(_)) {
             self.due = cx.now + RETRIEVE_TIMEOUT;
+        } else if is_first && matches!(fetch, Fetch::Lags) {
+            self.due = cx.now + SLOW_PULL;
+            cx.create(&PODS, self.pull_pod(cx));
         } else if is_first {
             self.due = cx.in_seconds(rng.range(PULL_SECONDS));
         }
         self.attempt = Some(fetch);
+    }
+
+    fn pull_pod(&self, cx: &ReconcileContext<'_>) -> Value {
+        let labels = json!({ "k8s-app": "retrieve-openshift-release" });
+        json!({
+            "metadata": { "name": PULL_POD, "namespace": NAMESPACE, "labels": labels },
+            "spec": {
+                "nodeName": cx.informer.masters.first(),
+                "containers": [{ "name": "payload", "image": self.image }],
+                "terminationGracePeriodSeconds": 0,
+            },
+            "status": { "phase": "Pending" },
+        })
     }
 
     /// Ends the attempt: the release and its accepted risks, or why it is refused.
@@ -110,6 +132,12 @@ impl PayloadLoad {
         cx: &ReconcileContext<'_>,
         version: &Value,
     ) -> Result<(Release, Option<String>), LoadFailure> {
+        let always = Preconditions::default();
+        if matches!(self.attempt, Some(Fetch::Lags))
+            && let Err(error) = cx.store.delete(&PODS, Some(NAMESPACE), PULL_POD, &always)
+        {
+            tracing::debug!(%error, "the pod of a pull was already gone");
+        }
         match (self.attempt.take(), &self.release) {
             (Some(Fetch::Fails(refusal) | Fetch::Hangs(refusal)), _) => Err(refusal),
             (_, None) => Err(self.not_pulled(JOB_FAILED)),
@@ -155,6 +183,7 @@ impl PayloadLoad {
             Some(PayloadFailure::PullHangs) => Fetch::Hangs(
                 self.not_pulled("fetching update payload: timed out waiting for the condition"),
             ),
+            Some(PayloadFailure::PullSlow) => Fetch::Lags,
             Some(PayloadFailure::RetrievePayload) => Fetch::Fails(self.not_pulled(JOB_FAILED)),
             Some(PayloadFailure::VerifyPayloadVersion) => {
                 Fetch::Fails(self.other_version("0.0.1-snapshot"))

@@ -1,5 +1,6 @@
 //! The cluster version operator: accepts or rejects a release, and updates every operator to it.
 
+mod history;
 mod load;
 mod preconditions;
 mod rollout;
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use super::informer::ChangeSet;
 use super::ledger::Accepted;
 use super::{Controller, ReconcileContext, earlier};
-use crate::clock::rfc3339;
 use crate::disruption::{Cause, Kind};
 use crate::registry::{LOCAL_QUERY, SCAN_SECONDS};
 use crate::rng::Rng;
@@ -22,7 +22,8 @@ use crate::world::graph::{Release, digest, ordinal, parse};
 use crate::world::json::{
     ConditionValue, condition, condition_is, drop_condition, name, set_condition, text, time,
 };
-use crate::world::version::{STATIC_REVISION, payload_loaded_from, version_hash};
+use crate::world::version::STATIC_REVISION;
+use history::{TurnBack, complete, show_accepted};
 use load::{PRECONDITIONS, PayloadLoad};
 use rollout::PayloadRollout;
 
@@ -57,6 +58,7 @@ pub(super) struct Cvo {
     request: Option<UpdateRequest>,
     load: Option<PayloadLoad>,
     rollout: Option<PayloadRollout>,
+    turn_back: Option<TurnBack>,
     revision: u64,
 }
 
@@ -82,6 +84,7 @@ impl Cvo {
             request: None,
             load: None,
             rollout: None,
+            turn_back: None,
             revision: STATIC_REVISION,
         }
     }
@@ -99,10 +102,16 @@ impl Controller for Cvo {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        if let Some(turn) = self.turn_back.take_if(|turn| turn.due <= cx.now) {
+            turn.show(cx);
+        }
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
         self.observe(cx, &version);
         let scan = self.retrieve(cx, &version);
         self.try_load(cx);
+        if let Some(turn) = &self.turn_back {
+            return Some(turn.due);
+        }
         self.start_pass(cx);
         self.sync_upgradeable(cx);
         let rollout = self.advance(cx);
@@ -171,7 +180,10 @@ impl Cvo {
         let at = *self
             .sync_at
             .get_or_insert_with(|| cx.in_seconds(self.rng.range(1..5)));
-        if at > cx.now || self.load.as_ref().is_some_and(PayloadLoad::hangs) {
+        if at > cx.now
+            || self.turn_back.is_some()
+            || self.load.as_ref().is_some_and(PayloadLoad::hangs)
+        {
             return;
         }
         self.sync_at = None;
@@ -244,15 +256,22 @@ impl Cvo {
         let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else {
             return;
         };
-        if let Some(sync_at) = self.sync_at.filter(|_| !load.hangs())
-            && request_of(&version).as_ref() != Some(&load.request)
+        let is_withdrawn = request_of(&version).as_ref() != Some(&load.request);
+        if let Some(sync_at) = self.sync_at
+            && is_withdrawn
+            && !load.hangs()
         {
-            // Withdrawn during the load. The real operator may accept it, but turns back at once.
+            // The real operator may accept it all the same. Here only a slow pull shows that.
             load.due = sync_at;
             self.load = Some(load);
             return;
         }
         match load.end(cx, &version) {
+            Ok((release, risks)) if is_withdrawn => {
+                self.turn_back = Some(TurnBack::new(cx, &version));
+                self.request = None;
+                show_accepted(cx, &release, &load.image, !load.request.force, risks);
+            }
             Ok((release, risks)) => self.accept(cx, release, &load, risks),
             Err(refusal) => {
                 let young =
@@ -281,41 +300,7 @@ impl Cvo {
         risks: Option<String>,
     ) {
         let PayloadLoad { image, request, .. } = load;
-        let mut entry = json!({
-            "state": "Partial",
-            "startedTime": rfc3339(cx.now),
-            "completionTime": null,
-            "version": release.version,
-            "image": image,
-            "verified": !request.force,
-        });
-        if let Some(risks) = risks {
-            entry["acceptedRisks"] = json!(risks);
-        }
-        write(cx, |v| {
-            v["status"]["desired"] = release.reported_by(release.ordinal());
-            v["status"]["desired"]["image"] = json!(image);
-            if let Some(history) = v["status"]["history"].as_array_mut() {
-                if let Some(open) = history
-                    .first_mut()
-                    .filter(|h| h["completionTime"].is_null())
-                {
-                    open["completionTime"] = json!(rfc3339(cx.now));
-                }
-                history.insert(0, entry);
-                history.truncate(100);
-            }
-            let loaded = payload_loaded_from(&release, image);
-            let accepted = ConditionValue::new("True", "PayloadLoaded", loaded);
-            set_condition(v, "ReleaseAccepted", &accepted, cx.now);
-            set_condition(
-                v,
-                "Progressing",
-                &ConditionValue::new("True", "", format!("Working towards {}", release.version)),
-                cx.now,
-            );
-            set_condition(v, "Failing", &ConditionValue::no(), cx.now);
-        });
+        show_accepted(cx, &release, image, !request.force, risks);
         let update = Kind::Update(release.version.clone());
         cx.store.note_disruption(update, "", "", Cause::Client);
         cx.shared.accepted.push(cx.now);
@@ -534,32 +519,4 @@ fn pause_of_verdict(version: &Value, now: DateTime<Utc>) -> TimeDelta {
     } else {
         UPGRADEABLE_EVERY
     }
-}
-
-fn complete(version: &mut Value, release: &Release, now: DateTime<Utc>) {
-    if let Some(entry) = version["status"]["history"]
-        .as_array_mut()
-        .and_then(|h| h.first_mut())
-    {
-        entry["state"] = json!("Completed");
-        entry["completionTime"] = json!(rfc3339(now));
-    }
-    version["status"]["versionHash"] = json!(version_hash(release));
-    set_condition(
-        version,
-        "Available",
-        &ConditionValue::new("True", "", format!("Done applying {}", release.version)),
-        now,
-    );
-    set_condition(
-        version,
-        "Progressing",
-        &ConditionValue::new(
-            "False",
-            "",
-            format!("Cluster version is {}", release.version),
-        ),
-        now,
-    );
-    set_condition(version, "Failing", &ConditionValue::no(), now);
 }

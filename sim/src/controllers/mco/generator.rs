@@ -6,15 +6,15 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
-use super::configs;
 use super::sync::SYNC_DELAY;
+use super::{configs, settings};
 use crate::controllers::{ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{KUBELETCONFIGS, MACHINECONFIGS};
 use crate::world::graph::Release;
-use crate::world::json::{annotate, annotation, name};
+use crate::world::json::{annotate, annotation, label, name};
 use crate::world::kubelets::{GENERATED, defaults, requested};
-use crate::world::render::{GENERATED_BY, controller_version};
+use crate::world::render::{GENERATED_BY, ROLE, controller_version};
 
 /// Seconds by which a new release's generator may start later than its renderer.
 const LATE_SECONDS: std::ops::Range<u64> = 5..16;
@@ -89,7 +89,14 @@ fn generate_defaults(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &
 }
 
 fn generate_requested(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
-    let asked = cx.store.list(&KUBELETCONFIGS);
+    let all = cx.store.list(&KUBELETCONFIGS).into_iter();
+    let (asked, failed): (Vec<_>, Vec<_>) = all.partition(|it| settings::has_succeeded(it));
+    // What a KubeletConfig generated before it failed stays.
+    let untouched: Vec<Option<&str>> = pools
+        .iter()
+        .filter(|pool| failed.iter().any(|it| settings::is_for(it, pool)))
+        .map(|pool| Some(name(pool)))
+        .collect();
     let of = |pool: &Arc<Value>| {
         let labels = &pool["metadata"]["labels"];
         requested(name(pool), labels, asked.iter().map(Arc::as_ref), release)
@@ -99,7 +106,9 @@ fn generate_requested(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: 
         apply(cx, config);
     }
     configs::delete_where(cx, |config| {
-        is_requested(config) && wanted.iter().all(|kept| name(kept) != name(config))
+        is_requested(config)
+            && !untouched.contains(&label(config, ROLE))
+            && wanted.iter().all(|kept| name(kept) != name(config))
     });
 }
 

@@ -11,6 +11,7 @@ mod pinned;
 mod playbook;
 mod pool;
 mod registries;
+mod settings;
 mod sync;
 mod tickets;
 mod update;
@@ -29,13 +30,13 @@ use super::{Controller, ReconcileContext, earlier};
 use crate::registry::rules::RULES;
 use crate::rng::Rng;
 use crate::store::resources::{
-    CLUSTEROPERATORS, CONFIGMAPS, KUBELETCONFIGS, MACHINECONFIGPOOLS, MACHINECONFIGS,
-    MACHINEOSCONFIGS, NETWORKS_CONFIG, NODES,
+    CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSCONFIGS,
+    NETWORKS_CONFIG, NODES, PROXIES,
 };
 use crate::world::config::MCO_IMAGES;
 use crate::world::graph::Release;
 use crate::world::json::{ConditionValue, annotate, annotation, name, set_condition, text};
-use crate::world::network::Network;
+use crate::world::network::{CLUSTER, Network, NodeNetworkConfig};
 use crate::world::pools::{CERTIFICATES_SINCE, WAITING_TAINT, mco, spell_out_conditions};
 use crate::world::render::{
     GENERATED_BY, configuration, controller_version, rendered_object, selected,
@@ -62,6 +63,8 @@ pub(super) struct Mco {
     rolling: operator::Rolling,
     /// Nodes that are being updated.
     updates: BTreeMap<String, NodeUpdate>,
+    /// The first `status.noProxy` of the Proxy, which counts as part of the templates.
+    installed_no_proxy: String,
 }
 
 /// The operator's per-pool state.
@@ -100,6 +103,7 @@ impl Mco {
             membership: PoolAssignments::default(),
             rolling: operator::Rolling::default(),
             updates: BTreeMap::new(),
+            installed_no_proxy: String::new(),
         }
     }
 }
@@ -114,7 +118,7 @@ impl Controller for Mco {
             &MACHINECONFIGPOOLS,
             &MACHINECONFIGS,
             &MACHINEOSCONFIGS,
-            &KUBELETCONFIGS,
+            &PROXIES,
             &CONFIGMAPS,
             &CLUSTEROPERATORS,
             &NETWORKS_CONFIG,
@@ -123,6 +127,7 @@ impl Controller for Mco {
         let is_refused = self.pools.values().any(|pool| pool.refusal.is_some());
         !change_set.nodes.is_empty()
             || tables.any(|r| change_set.of(r))
+            || settings::have_changed(change_set)
             || is_refused && tickets::may_have_changed(change_set)
     }
 
@@ -131,11 +136,15 @@ impl Controller for Mco {
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
         registries::sync(cx, &release);
+        let reconfigured = reshaped || settings::have_changed(cx.change_set);
+        if reconfigured || cx.change_set.of(&MACHINECONFIGPOOLS) {
+            settings::report(cx, &pools);
+        }
         let recovered = self.generator.step(cx, &pools, &release);
-        if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG]
+        if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG, &PROXIES]
             .iter()
             .any(|r| cx.change_set.of(r))
-            || reshaped
+            || reconfigured
             || recovered
         {
             self.plan_renders(cx, &pools, &release);
@@ -216,10 +225,22 @@ impl Mco {
         met
     }
 
+    fn network(&mut self, cx: &ReconcileContext<'_>) -> NodeNetworkConfig {
+        let mut network = Network::read(cx.store).rendered();
+        let proxy = cx.store.get(&PROXIES, None, CLUSTER).unwrap_or_default();
+        let no_proxy = text(&proxy, "/status/noProxy");
+        if self.installed_no_proxy.is_empty() {
+            no_proxy.clone_into(&mut self.installed_no_proxy);
+        } else if self.installed_no_proxy != no_proxy {
+            network.no_proxy = Some(blake3::hash(no_proxy.as_bytes()));
+        }
+        network
+    }
+
     /// Detects pools whose sources or templates changed.
     fn plan_renders(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
         let configs = cx.store.list(&MACHINECONFIGS);
-        let network = Network::read(cx.store).rendered();
+        let network = self.network(cx);
         for pool in pools {
             let sources = selected(
                 &pool["spec"]["machineConfigSelector"],
@@ -228,6 +249,10 @@ impl Mco {
             let Some(state) = self.pools.get_mut(name(pool)) else {
                 continue;
             };
+            if settings::hold_up(cx, pool, release) {
+                state.render_at = None;
+                continue;
+            }
             let failure = render_failure(&sources, release);
             show_render(cx, pool, failure.as_deref(), self.generator.is_recovering());
             if failure.is_some() {
@@ -245,7 +270,7 @@ impl Mco {
 
     /// Renders configs, even for paused pools, whose nodes then wait.
     fn render_due(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &Release) {
-        let network = Network::read(cx.store).rendered();
+        let network = self.network(cx);
         for pool in pools {
             let Some(state) = self.pools.get_mut(name(pool)) else {
                 continue;

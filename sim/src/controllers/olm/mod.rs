@@ -21,7 +21,7 @@ use crate::store::ResourceType;
 use crate::store::resources::{
     CATALOGSOURCES, CLUSTERCATALOGS, CLUSTEREXTENSIONS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS,
     DEPLOYMENTS, HYPERCONVERGEDS, INSTALLPLANS, JOBS, MACHINECONFIGPOOLS, OPERATORCONDITIONS,
-    SUBSCRIPTIONS,
+    SRIOVNETWORKNODESTATES, SUBSCRIPTIONS,
 };
 use crate::world::shape::OlmOperator;
 use catalogs::CatalogRegistries;
@@ -31,7 +31,7 @@ use products::ProductOperators;
 use queue::{OlmQueue, OlmTask};
 use subscriptions::SubscriptionController;
 
-const WATCHED: [&ResourceType; 12] = [
+const WATCHED: [&ResourceType; 13] = [
     &CATALOGSOURCES,
     &CLUSTERCATALOGS,
     &CLUSTEREXTENSIONS,
@@ -43,6 +43,7 @@ const WATCHED: [&ResourceType; 12] = [
     &JOBS,
     &MACHINECONFIGPOOLS,
     &OPERATORCONDITIONS,
+    &SRIOVNETWORKNODESTATES,
     &SUBSCRIPTIONS,
 ];
 
@@ -119,6 +120,7 @@ impl Olm {
         let follows_pools = cx.shared.shape.add_ons.olm.has(OlmOperator::Sriov);
         if is_hop
             || changes.of(&HYPERCONVERGEDS)
+            || changes.of(&SRIOVNETWORKNODESTATES)
             || follows_pools && changes.of(&MACHINECONFIGPOOLS)
         {
             queue.soon(OlmTask::Products);

@@ -27,7 +27,7 @@ use crate::world::virtual_machines::OUTDATED;
 
 /// How long after the start of the first hop a veto ends.
 const VETO: TimeDelta = TimeDelta::hours(6);
-/// How long after the start SR-IOV unpauses its pool.
+/// How long after the start of a drain SR-IOV unpauses its pool.
 const SRIOV_DRAIN: TimeDelta = TimeDelta::minutes(20);
 
 #[derive(Default)]
@@ -37,6 +37,8 @@ pub(super) struct ProductOperators {
     /// Whether the HyperConverged had no workload update methods when it was last seen.
     are_machines_held: bool,
     is_veto_over: bool,
+    /// When SR-IOV began its last drain, unless that was before the simulation.
+    sriov_drain: Option<DateTime<Utc>>,
 }
 
 /// The operator of a product that runs now.
@@ -160,8 +162,8 @@ impl ProductOperators {
         }
     }
 
-    /// After an update its nodes are in progress until their pool is no longer behind. It unpauses a
-    /// pool that it has marked, also one that another client wants paused.
+    /// After an update its nodes are in progress until their pool is no longer behind. A drain
+    /// waits for the same, and not for a pause. Afterwards it ends any pause of the pool.
     fn sriov(
         &mut self,
         cx: &ReconcileContext<'_>,
@@ -171,8 +173,26 @@ impl ProductOperators {
         let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, "worker") else {
             return;
         };
-        if annotation(&pool, POOL_STATE) == "Paused" {
-            if !queue.has_reached(cx.shared.started + SRIOV_DRAIN, OlmTask::Products) {
+        let is_behind =
+            pool["spec"]["configuration"]["name"] != pool["status"]["configuration"]["name"];
+        let mut asking = cx.store.list(&SRIOVNETWORKNODESTATES);
+        asking.retain(|state| products::asks_for_drain(state));
+        let is_marked = annotation(&pool, POOL_STATE) == "Paused";
+        if !is_marked && let Some(state) = asking.first() {
+            if is_behind {
+                return;
+            }
+            self.sriov_drain = Some(cx.now);
+            change(cx, &MACHINECONFIGPOOLS, &pool, |pool| {
+                products::pause_for_sriov(pool, true);
+            });
+            change(cx, &SRIOVNETWORKNODESTATES, state, |state| {
+                products::report_drain(state, true);
+            });
+        }
+        if is_marked || !asking.is_empty() {
+            let began = self.sriov_drain.unwrap_or(cx.shared.started);
+            if !queue.has_reached(began + SRIOV_DRAIN, OlmTask::Products) {
                 return;
             }
             change(cx, &MACHINECONFIGPOOLS, &pool, |pool| {
@@ -180,8 +200,6 @@ impl ProductOperators {
             });
         }
         let is_busy = self.roll(queue, product, 60..120) == Some(false);
-        let is_behind =
-            pool["spec"]["configuration"]["name"] != pool["status"]["configuration"]["name"];
         for state in cx.store.list(&SRIOVNETWORKNODESTATES) {
             let waits = is_behind && state["status"]["syncStatus"] == "InProgress";
             change(cx, &SRIOVNETWORKNODESTATES, &state, |state| {
@@ -259,10 +277,14 @@ fn migrate_outdated(cx: &ReconcileContext<'_>) -> bool {
 fn lead_dependents(cx: &ReconcileContext<'_>, causes: &mut PlanCauses, odf: &RunningProduct<'_>) {
     let version = parse(odf.version);
     let channel = format!("stable-{}.{}", version.major, version.minor);
+    let own = cx.store.get(&SUBSCRIPTIONS, Some(STORAGE), ODF);
     let listings = catalog::listings(&cx.shared.shape.add_ons.olm);
     for listing in listings.filter(|one| one.operator == OlmOperator::Odf && one.package != ODF) {
         let changed = cx.modify(&SUBSCRIPTIONS, Some(STORAGE), listing.package, |object| {
             object["spec"]["channel"] = json!(channel);
+            if let Some(own) = &own {
+                object["metadata"]["ownerReferences"] = controlled_by(own);
+            }
         });
         if let Some(subscription) = changed {
             causes.expect_channel(&subscription, &channel);
@@ -288,6 +310,17 @@ fn lead_dependents(cx: &ReconcileContext<'_>, causes: &mut PlanCauses, odf: &Run
             }
         }
     }
+}
+
+fn controlled_by(owner: &Value) -> Value {
+    json!([{
+        "apiVersion": owner["apiVersion"],
+        "kind": owner["kind"],
+        "name": name(owner),
+        "uid": owner["metadata"]["uid"],
+        "controller": true,
+        "blockOwnerDeletion": true,
+    }])
 }
 
 /// The engine brings a HyperShift operator that supports one more release.

@@ -146,6 +146,10 @@ pub(crate) fn report_drain(state: &mut Value, is_draining: bool) {
     state["status"]["syncStatus"] = json!(sync);
 }
 
+pub(crate) fn asks_for_drain(state: &Value) -> bool {
+    state["metadata"]["annotations"]["sriovnetwork.openshift.io/desired-state"] == "Drain_Required"
+}
+
 pub(crate) fn pause_for_sriov(pool: &mut Value, is_paused: bool) {
     pool["spec"]["paused"] = json!(is_paused);
     annotate(pool, POOL_STATE, if is_paused { "Paused" } else { "Idle" });

@@ -111,3 +111,17 @@ async fn the_engine_moves_one_release_at_a_time_and_then_hosts_a_newer_one() {
     assert_eq!(follow("stable-2.8").await, json!(["2.6.0", "4.16"]));
     assert_eq!(follow("stable-2.7").await, json!(["2.7.0", "4.17"]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn sriov_drains_in_a_paused_pool_and_then_unpauses_it() {
+    let sim = running(shape(&[Sriov])).await;
+    pause(&sim, "worker", true).await;
+    let state = "/apis/sriovnetwork.openshift.io/v1/namespaces/openshift-sriov-network-operator/\
+                 sriovnetworknodestates/worker-0";
+    let asked = json!({ "sriovnetwork.openshift.io/desired-state": "Drain_Required" });
+    patch(&sim, state, json!({ "metadata": { "annotations": asked } })).await;
+    advance_minutes(&sim, 19).await;
+    assert_eq!(pool(&sim, "worker")["spec"]["paused"], true);
+    advance_minutes(&sim, 2).await;
+    assert_eq!(pool(&sim, "worker")["spec"]["paused"], false);
+}

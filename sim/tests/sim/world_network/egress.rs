@@ -1,12 +1,13 @@
 //! When each release converts egress IPs, and what is left of them.
 
+use serde_json::json;
 use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
 use windlass_sim::shape::Platform;
 use windlass_sim::store::resources::{EGRESSIPS, HOSTSUBNETS, NETNAMESPACES};
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_network::{OVN, SDN, assert_degraded, set_migration, set_type, small};
-use crate::world_support::{advance_minutes, start};
+use crate::world_network::{OVN, SDN, assert_degraded, network, set_migration, set_type, small};
+use crate::world_support::{advance_minutes, patch, pause, start, until, with_hazard};
 
 /// Addresses in NetNamespaces, HostSubnets and EgressIPs.
 fn addresses(sim: &Sim) -> [usize; 3] {
@@ -67,4 +68,51 @@ async fn rollback_needs_a_cloud_or_saved_ranges_before_4_16() {
         );
         assert_degraded(&sim, "", "");
     }
+}
+
+const FIREWALL: &str = "/apis/k8s.ovn.org/v1/namespaces/payments/egressfirewalls/default";
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_that_sdn_lacks_keeps_the_status_from_being_written() {
+    let allow = |to| json!({ "type": "Allow", "to": to });
+    let plain = allow(json!({ "dnsName": "bank.example.com." }));
+    for (rule, times, converts) in [
+        (plain.clone(), 1000, true),
+        (plain, 1001, false),
+        (allow(json!({ "dnsName": "*.example.com" })), 1, false),
+        (allow(json!({ "cidrSelector": "::/0" })), 1, false),
+        (allow(json!({ "nodeSelector": {} })), 1, false),
+    ] {
+        // Up to 4.15 the conversion comes at the request.
+        let sim = with_hazard(small(Ovn, "4.15.31"), 134);
+        patch(
+            &sim,
+            FIREWALL,
+            json!({ "spec": { "egress": vec![&rule; times] } }),
+        )
+        .await;
+        set_migration(&sim, Some(SDN)).await;
+        let is_written = network(&sim)["status"]["migration"].is_object();
+        assert_eq!(is_written, converts, "{times} of {rule}");
+        assert_degraded(&sim, "", "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repaired_firewall_is_noticed_only_after_the_back_off() {
+    let sim = with_hazard(small(Ovn, "4.16.21"), 134);
+    for pool in ["master", "worker"] {
+        pause(&sim, pool, true).await;
+    }
+    set_migration(&sim, Some(SDN)).await;
+    set_type(&sim, SDN).await;
+    advance_minutes(&sim, 23).await;
+    assert_degraded(&sim, "", "");
+    patch(&sim, FIREWALL, json!({ "spec": { "egress": [] } })).await;
+    advance_minutes(&sim, 5).await;
+    assert_eq!(network(&sim)["status"]["networkType"], OVN);
+    until(&sim, 12, "the status", |sim| {
+        network(sim)["status"]["networkType"] == SDN
+    })
+    .await;
 }

@@ -5,6 +5,7 @@
 
 mod egress;
 mod live;
+mod reboots;
 mod rollback;
 mod settings;
 

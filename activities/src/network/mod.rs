@@ -7,6 +7,7 @@
 
 pub mod backup;
 pub mod check;
+mod daemons;
 pub mod egress;
 pub mod goal;
 pub mod infer;
@@ -35,7 +36,7 @@ use crate::card::{ActivityOptions, minutes, slow};
 pub use plugin::NetworkPlugin;
 
 pub(crate) use rbac::EXEC_ON_HOSTS;
-pub use rbac::narrowed;
+pub use rbac::{beyond_old_namespace, narrowed};
 
 /// The name of both network objects.
 const CLUSTER: &str = "cluster";

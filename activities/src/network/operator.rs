@@ -11,12 +11,15 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::egress::EgressObjects;
+use super::daemons::{READ_DAEMONS, is_deployed};
+use super::egress::{
+    EgressObjects, RESTART_OPERATOR, StallWatch, cause_of_stall, refuse_request, refuse_stalled,
+};
 use super::settings::{Features, OvnSettings};
 use super::{CLUSTER, NetworkPlugin};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::network::OPERATOR_LIMIT;
-use crate::network::rbac::{LIST_EGRESS, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
+use crate::network::rbac::{FIND_STALL, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -123,6 +126,7 @@ impl Activity for PrepareMigration {
         if self.to.is_prepared_after_switch() {
             refuse_unpaused_pools(cx.world()).await?;
         }
+        refuse_request(cx.world(), self.to, self.features).await?;
         let set: NetworkOperator = cx
             .world()
             .patch(None, CLUSTER, &Patch::Merge(patch))
@@ -139,11 +143,11 @@ impl ClusterActivity for PrepareMigration {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_OPERATOR,
+        let own = vec![
             PATCH_OPERATOR,
             on("list", MACHINE_CONFIG, "machineconfigpools"),
-        ]
+        ];
+        [own, FIND_STALL.concat()].concat()
     }
 }
 
@@ -289,17 +293,21 @@ impl Activity for EndMigration {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationEnded, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
+        let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+        let was = operator.spec.migration.network_type;
+        if was == self.applied.name() {
+            // The operator would delete the objects that it has not converted.
+            refuse_stalled(cx.world()).await?;
+        }
         if network.status.network_type != self.applied.name() {
             let message = format!(
-                "the applied network is {}, not {}: ending the migration now would roll back \
-                 every node; check `oc get network.config cluster -o yaml`",
+                "the network operator reports {}, not {}, so its work is not finished; fix what \
+                 `{OPERATOR_LOG}` shows; {RESTART_OPERATOR}",
                 network.status.network_type,
                 self.applied.name()
             );
             return Err(ActivityError::permanent("too-early", message));
         }
-        let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
-        let was = operator.spec.migration.network_type;
         if was.is_empty() {
             return Ok(MigrationEnded { was: None });
         }
@@ -321,12 +329,12 @@ impl ClusterActivity for EndMigration {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [LIST_EGRESS, &[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR]].concat()
+        [vec![READ_CONFIG, PATCH_OPERATOR], FIND_STALL.concat()].concat()
     }
 }
 
 /// Waits until the network operator has applied a plugin and a migration. A rejection fails the
-/// wait immediately, with the operator's message.
+/// wait immediately, with the operator's message. After a switch the DaemonSets are enough.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNetworkOperator {
     /// The plugin it must have applied.
@@ -339,6 +347,9 @@ pub struct AwaitNetworkOperator {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NetworkApplied {
     pub evidence: String,
+    /// Why the operator has not reported a switch that it has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<String>,
 }
 
 impl Activity for AwaitNetworkOperator {
@@ -360,11 +371,13 @@ impl Activity for AwaitNetworkOperator {
     fn assumed(&self) -> Option<NetworkApplied> {
         Some(NetworkApplied {
             evidence: ASSUMED.to_owned(),
+            stall: None,
         })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
         let started = cx.now();
+        let mut stall = StallWatch::after(started.plus(SILENCE));
         loop {
             let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
             let plugin = network.status.network_type;
@@ -380,28 +393,59 @@ impl Activity for AwaitNetworkOperator {
             if plugin == self.applied.name()
                 && migration == self.migration.map_or("", NetworkPlugin::name)
             {
-                return Ok(NetworkApplied { evidence: seen });
+                return Ok(NetworkApplied {
+                    evidence: seen,
+                    stall: None,
+                });
             }
             let operator: ClusterOperator = cx.world().must_get(None, "network").await?;
+            let is_late = cx.now().since(started) >= SILENCE;
+            if (is_late || refusal(&operator).is_some())
+                && self.has_replaced(cx.world(), &plugin).await?
+            {
+                let evidence = format!("only {} is deployed, although {seen}", self.applied);
+                let stall = match cause_of_stall(cx.world()).await {
+                    Ok(cause) => cause,
+                    // No read may hold up the reboots.
+                    Err(error) => Some(format!("the egress objects were not checked: {error}")),
+                };
+                return Ok(NetworkApplied { evidence, stall });
+            }
             if let Some(refused) = refusal(&operator) {
                 return Err(ActivityError::permanent(
                     "refused-by-operator",
                     refused.message.clone(),
                 ));
             }
-            cx.progress(match operator.holds("Degraded") {
-                Some(found) => format!(
-                    "!! the network operator is degraded ({}): {}; {seen}",
-                    found.reason,
-                    found.explanation()
-                ),
-                None if cx.now().since(started) >= SILENCE => {
-                    format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
-                }
-                None => seen,
-            });
+            cx.progress(
+                match (operator.holds("Degraded"), stall.cause(&cx).await?) {
+                    (Some(found), _) => format!(
+                        "!! the network operator is degraded ({}): {}; {seen}",
+                        found.reason,
+                        found.explanation()
+                    ),
+                    (None, Some(cause)) => format!("!! {cause}; {RESTART_OPERATOR}"),
+                    (None, None) if is_late => {
+                        format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
+                    }
+                    (None, None) => seen,
+                },
+            );
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl AwaitNetworkOperator {
+    /// Whether it waits for a switch that has happened. Pods then have no network, and an operator
+    /// that fails after deploying the plugin never reports it.
+    async fn has_replaced(&self, cluster: &Cluster, reported: &str) -> Result<bool, ActivityError> {
+        let Some(old) = NetworkPlugin::named(reported) else {
+            return Ok(false);
+        };
+        Ok(self.migration == Some(self.applied)
+            && is_deployed(cluster, self.applied).await?
+            && !is_deployed(cluster, old).await?)
     }
 }
 
@@ -410,10 +454,11 @@ impl ClusterActivity for AwaitNetworkOperator {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![
+        let own = vec![
             READ_CONFIG,
             on("get", CONFIG, "clusteroperators").named("network"),
-        ]
+        ];
+        [own, READ_DAEMONS.to_vec(), FIND_STALL.concat()].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -11,7 +11,8 @@ pub(super) const PATCH_OPERATOR: Permission =
 pub(super) const HOST_POLICIES: &str = "nodenetworkconfigurationpolicies";
 const MCO_NAMESPACE: &str = "openshift-machine-config-operator";
 const SDN: &str = "network.openshift.io";
-const OVN: &str = "k8s.ovn.org";
+pub(super) const OVN: &str = "k8s.ovn.org";
+const POLICY: &str = "policy.networking.k8s.io";
 
 pub(super) const LIST_EGRESS: &[Permission] = &[
     on("list", SDN, "netnamespaces"),
@@ -21,6 +22,14 @@ pub(super) const LIST_EGRESS: &[Permission] = &[
     on("list", OVN, "egressfirewalls"),
     on("list", "", "namespaces"),
 ];
+
+/// For finding the egress objects that stall the operator.
+pub(super) const FIND_STALL: [&[Permission]; 2] =
+    [LIST_EGRESS, &[READ_OPERATOR, on("list", "", "nodes")]];
+
+/// [`narrowed`] confines it to the old plugin's namespace.
+pub(super) const LIST_OLD_DAEMONS: Permission =
+    within("<old-plugin>", "list", "apps", "daemonsets");
 
 pub(super) const FEATURE_GATES: Permission = on("list", CONFIG, "featuregates");
 
@@ -35,9 +44,16 @@ pub(super) const CHECK_TO_OVN: &[Permission] = &[
     on("list", "networking.k8s.io", "networkpolicies"),
 ];
 
-pub(super) const CHECK_FROM_SDN: &[Permission] = &[
-    within("openshift-sdn", "list", "apps", "daemonsets"),
-    on("list", "rbac.authorization.k8s.io", "clusterroles"),
+pub(super) const CHECK_FROM_SDN: &[Permission] =
+    &[on("list", "rbac.authorization.k8s.io", "clusterroles")];
+
+/// The kinds that the operator does not convert in a rollback.
+pub(super) const ONLY_ON_OVN: &[Permission] = &[
+    on("list", POLICY, "adminnetworkpolicies"),
+    on("list", POLICY, "baselineadminnetworkpolicies"),
+    on("list", OVN, "adminpolicybasedexternalroutes"),
+    on("list", OVN, "egressqoses"),
+    on("list", OVN, "egressservices"),
 ];
 
 /// Exec uses GET over WebSocket, and POST otherwise.
@@ -52,27 +68,48 @@ pub(crate) const EXEC_ON_HOSTS: &[Permission] = &[
 /// Narrows a permission of this family to the objects of the two plugins: only the old one's
 /// namespace is ever deleted.
 pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) -> Vec<Permission> {
-    let daemons = |plugin: NetworkPlugin| Permission {
-        namespace: Some(plugin.namespace()),
-        ..permission.named(plugin.daemons())
-    };
     match (permission.verb, permission.resource, permission.name) {
         ("delete", "namespaces", None) => vec![permission.named(from.namespace())],
         ("get", "namespaces", None) => vec![
             permission.named(from.namespace()),
             permission.named(to.namespace()),
         ],
-        ("get", "daemonsets", None) => vec![daemons(from), daemons(to)],
+        // Not in a Role: one namespace appears only at the switch, and the other is deleted.
+        ("get", "daemonsets", None) => vec![
+            permission.named(from.daemons()),
+            permission.named(to.daemons()),
+        ],
         ("list", "namespaces", None) => vec![permission],
         // Kuryr has no egress objects to compare.
         _ if from == NetworkPlugin::Kuryr && LIST_EGRESS.contains(&permission) => Vec::new(),
-        _ if from == NetworkPlugin::Kuryr && permission == FEATURE_GATES => Vec::new(),
+        _ if from == NetworkPlugin::Kuryr
+            && [FEATURE_GATES, LIST_OLD_DAEMONS].contains(&permission) =>
+        {
+            Vec::new()
+        }
+        _ if permission == LIST_OLD_DAEMONS => vec![Permission {
+            namespace: Some(from.namespace()),
+            ..permission
+        }],
         _ if from == NetworkPlugin::OvnKubernetes && CHECK_TO_OVN.contains(&permission) => {
             Vec::new()
         }
         _ if from != NetworkPlugin::OpenShiftSdn && CHECK_FROM_SDN.contains(&permission) => {
             Vec::new()
         }
+        _ if from != NetworkPlugin::OvnKubernetes && ONLY_ON_OVN.contains(&permission) => {
+            Vec::new()
+        }
         _ => vec![permission],
     }
+}
+
+/// The same permission without its Role, if that is deleted with the old plugin's namespace. An
+/// adoption repeats the step. Only a permission on one named object is widened.
+pub fn beyond_old_namespace(permission: Permission, from: NetworkPlugin) -> Option<Permission> {
+    let is_lost = permission.namespace == Some(from.namespace()) && permission.name.is_some();
+    is_lost.then_some(Permission {
+        namespace: None,
+        ..permission
+    })
 }

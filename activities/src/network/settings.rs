@@ -5,6 +5,7 @@ use std::fmt;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::NetworkOperator;
 
 /// The default port of OVN-Kubernetes' tunnels.
 pub(super) const GENEVE_PORT: u16 = 6081;
@@ -84,6 +85,16 @@ impl OvnSettings {
 }
 
 impl Features {
+    /// Those of the migration that the cluster has.
+    pub(super) fn requested(operator: &NetworkOperator) -> Self {
+        let features = &operator.spec.migration.features;
+        Self {
+            egress_ip: features.egress_ip,
+            egress_firewall: features.egress_firewall,
+            multicast: features.multicast,
+        }
+    }
+
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

@@ -11,11 +11,12 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
 };
 
+use super::egress::{UNCONVERTIBLE, cause_of_stall};
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, slow};
 use crate::network::OPERATOR_LIMIT;
-use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG};
+use crate::network::rbac::{FIND_STALL, PATCH_CONFIG, READ_CONFIG};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
@@ -99,6 +100,10 @@ impl Activity for SwitchPlugin {
             );
             return Err(ActivityError::permanent("network-changed", message));
         }
+        if let Some(cause) = cause_of_stall(cx.world()).await? {
+            let message = format!("the network was not switched: {cause}");
+            return Err(ActivityError::permanent(UNCONVERTIBLE, message));
+        }
         let set: ClusterNetwork = cx.world().patch(None, CLUSTER, &self.patch()).await?;
         Ok(PluginSwitched {
             network_type: set.spec.network_type,
@@ -130,7 +135,7 @@ impl ClusterActivity for SwitchPlugin {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_CONFIG, PATCH_CONFIG]
+        [vec![READ_CONFIG, PATCH_CONFIG], FIND_STALL.concat()].concat()
     }
 }
 

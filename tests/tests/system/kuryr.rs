@@ -709,6 +709,8 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
         } = from_kuryr();
         input["migration"]["adopt"] = json!(true);
         approvals.push("adopt".to_owned());
+        let held = cluster.state().expect("it is on record").held;
+        assert_contains(&held["kuryr-clean-up"].text, "adopt-procedure kuryr-to-ovn");
         let cluster = cluster.next_run(workflow);
         cluster
             .start(&input, &approvals, None, None)

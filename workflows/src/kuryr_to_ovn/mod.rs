@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::NetworkPlugin::{Kuryr, OvnKubernetes};
+use windlass_cluster::shell::quote;
 use windlass_engine::WorkflowResult;
 
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
@@ -125,7 +126,8 @@ async fn take_inventory(run: &Run, cloud: &str, when: &str) -> WorkflowResult<Ku
 fn record_unfinished(run: &Run, cloud: &str, inventory: &KuryrInventory) -> WorkflowResult<()> {
     let text = format!(
         "what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue \
-         deleting it: windlass resume"
+         deleting it: windlass adopt-procedure kuryr-to-ovn --os-cloud {}",
+        quote(cloud)
     );
     run.hold(UNFINISHED_KEY, text, &inventory.cluster)
 }

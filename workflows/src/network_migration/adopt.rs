@@ -50,6 +50,8 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     resume_health_checks(migration.run).await?;
     if let Some(report) = &before_switch {
         migration.compare_egress(report, &copy).await?;
+    } else if step <= MigrationStep::Rebooted {
+        migration.compare_old_egress(&copy).await?;
     }
     Ok(Some(found))
 }

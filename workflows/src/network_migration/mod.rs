@@ -30,7 +30,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
         network::backup::{BackUpNetwork},
         network::check::{CheckMigration},
-        network::egress::{AwaitEgress},
+        network::egress::{AwaitEgress, FindOldEgress},
         network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration},
         network::withdraw::{WithdrawMigration},
         network::policies::{BackUpHostPolicies, DeleteHostPolicy},
@@ -48,6 +48,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         windows::{FindWindow, MissedWindow},
     }),
     Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
+    // A retry of the preparation runs it too. Before the switch, the main role covers its reads.
     Activities::Optional(
         Purpose::AdoptProcedure,
         cards! { network::infer::{InferStep} },

@@ -5,12 +5,14 @@ use serde_json::Value;
 use windlass_cluster::views::{
     ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure,
     MachineConfigPool, MutatingWebhooks, Namespace, NetworkOperator, Node, NodeHealthCheck,
-    NodeNetworkPolicy, NodeNetworkState, OvnConfig, Proxy, SdnConfig, ValidatingWebhooks, Webhook,
+    NodeNetworkPolicy, NodeNetworkState, OvnConfig, Proxy, SdnConfig, Service, ValidatingWebhooks,
+    Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
-use crate::network::egress::{EgressObjects, egress_routers};
+use crate::network::egress::{EgressObjects, Unconvertible, egress_routers};
 use crate::network::machines::INSTALL_CONFIG;
+use crate::network::rbac::{ONLY_ON_OVN, OVN};
 use crate::network::{CLUSTER, NetworkPlugin};
 
 /// Where the network operator keeps the MTU that it once measured on one host.
@@ -34,6 +36,7 @@ pub(super) struct NetworkFacts {
     pub(super) egress: EgressObjects,
     /// The new plugin's objects, once a migration to it is requested.
     pub(super) moved_egress: EgressObjects,
+    pub(super) unconvertible: Vec<Unconvertible>,
     pub(super) egress_routers: Vec<String>,
     /// Which of the following could not be read.
     pub(super) unchecked: Unchecked,
@@ -45,9 +48,13 @@ pub(super) struct NetworkFacts {
     pub(super) attachments: Vec<Value>,
     pub(super) sriov_states: Vec<Value>,
     pub(super) ptp_configs: Vec<Value>,
-    pub(super) sdn_daemons: Vec<DaemonSet>,
+    /// In the old plugin's namespace.
+    pub(super) old_daemons: Vec<DaemonSet>,
     pub(super) cluster_roles: Vec<Value>,
     pub(super) network_policies: Vec<Value>,
+    pub(super) services: Vec<Service>,
+    /// The kinds in use that OpenShift SDN has no equivalent for.
+    pub(super) ovn_only_kinds: Vec<&'static str>,
 }
 
 impl NetworkFacts {
@@ -74,6 +81,7 @@ impl NetworkFacts {
                 .await?,
             login_needs_pods: cluster.login_needs_pods().await,
             infrastructure: cluster.get(None, CLUSTER).await?.unwrap_or_default(),
+            unconvertible: Unconvertible::among(cluster, &egress).await?,
             egress,
             moved_egress,
             egress_routers: egress_routers(cluster, from).await?,
@@ -134,13 +142,35 @@ impl NetworkFacts {
             self.ptp_configs =
                 unchecked.note("PTP", objects("ptp.openshift.io/v1", "ptpconfigs").await)?;
         }
-        if from == NetworkPlugin::OpenShiftSdn {
+        self.read_workloads(cluster, from).await
+    }
+
+    async fn read_workloads(
+        &mut self,
+        cluster: &Cluster,
+        from: NetworkPlugin,
+    ) -> Result<(), CallError> {
+        let unchecked = &mut self.unchecked;
+        let objects = |api_version, plural| list_objects(cluster, api_version, plural);
+        if from != NetworkPlugin::Kuryr && self.namespace.is_some() {
             let within = Query {
                 namespace: Some(from.namespace().to_owned()),
-                ..all
+                ..Query::default()
             };
-            self.sdn_daemons =
+            self.old_daemons =
                 unchecked.note("your own DaemonSets", cluster.list_if_served(&within).await)?;
+        }
+        if from == NetworkPlugin::OvnKubernetes {
+            self.ovn_only_kinds = unchecked.note(
+                "features that OpenShift SDN lacks",
+                ovn_only_kinds(cluster).await,
+            )?;
+        }
+        if from == NetworkPlugin::OpenShiftSdn {
+            self.services = unchecked.note(
+                "external IPs",
+                cluster.list_if_served(&Query::default()).await,
+            )?;
             self.cluster_roles = unchecked.note(
                 "rights to egress firewalls",
                 objects("rbac.authorization.k8s.io/v1", "clusterroles").await,
@@ -229,6 +259,24 @@ pub(super) fn items(list: &Value) -> &[Value] {
 /// A JSON string that may be absent.
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+async fn ovn_only_kinds(cluster: &Cluster) -> Result<Vec<&'static str>, CallError> {
+    let mut used = Vec::new();
+    for kind in ONLY_ON_OVN {
+        let version = if kind.group == OVN {
+            "k8s.ovn.org/v1"
+        } else {
+            "policy.networking.k8s.io/v1alpha1"
+        };
+        if !list_objects(cluster, version, kind.resource)
+            .await?
+            .is_empty()
+        {
+            used.push(kind.resource);
+        }
+    }
+    Ok(used)
 }
 
 async fn list_objects(

@@ -99,10 +99,17 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     for pool in facts
         .pools
         .iter()
-        .filter(|pool| pool.spec.paused && pool.status.machine_count == 0)
+        .filter(|pool| pool.status.machine_count == 0)
     {
+        let (state, remedy) = if pool.spec.paused {
+            ("paused", "unpause")
+        } else if pool.holds("Degraded").is_some() {
+            ("degraded", "repair or delete")
+        } else {
+            continue;
+        };
         found.live.blockers.push(format!(
-            "pool {} is paused: a live migration waits even for a pool without nodes; unpause it \
+            "pool {} is {state}: a live migration waits even for a pool without nodes; {remedy} it \
              first",
             pool.name()
         ));

@@ -13,18 +13,18 @@ mod workloads;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::{MigrationFeatures, View as _};
+use windlass_cluster::views::View as _;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::NetworkPlugin;
-use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
+use super::egress::{Egress, Moment, ranges_unknown, stalls_live_rollback};
 use super::machines::INSTALL_CONFIG;
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::network::rbac::{
-    CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
-    READ_OPERATOR,
+    CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, LIST_OLD_DAEMONS,
+    ONLY_ON_OVN, READ_CONFIG, READ_OPERATOR,
 };
 use crate::preflight::{Check, CheckFamily, CheckIds, PlanFindings, reconcilers, shared};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
@@ -185,10 +185,12 @@ const CHECK_REQUIRED: &[Permission] = &[
     on("list", "", "pods"),
 ];
 
-/// Without one of these, or of the next two lists, the check warns that it skipped the subject.
+/// Without one of these, or of the next three lists, the check warns that it skipped the subject.
 const CHECK_OPTIONAL: &[Permission] = &[
     within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
     FEATURE_GATES,
+    LIST_OLD_DAEMONS,
+    on("list", "", "services"),
     on("get", CONFIG, "proxies").named("cluster"),
 ];
 
@@ -208,6 +210,7 @@ impl ClusterActivity for CheckMigration {
             CHECK_OPTIONAL,
             CHECK_TO_OVN,
             CHECK_FROM_SDN,
+            ONLY_ON_OVN,
             &crate::preflight::rbac::before_reboots(),
         ]
         .concat()
@@ -306,6 +309,17 @@ impl CheckMigration {
 
     fn egress(&self, facts: &NetworkFacts, found: &mut ByMode) {
         let features = self.features(facts);
+        let moment = match (self.adopt, self.live) {
+            (false, _) => Moment::BeforeRequest,
+            (true, false) => Moment::AfterRequest,
+            (true, true) => Moment::Live,
+        };
+        for object in &facts.unconvertible {
+            found
+                .both
+                .blockers
+                .extend(object.describe(features, moment));
+        }
         found
             .both
             .block_acceptably(EGRESS, facts.egress.blockers(features));
@@ -366,17 +380,8 @@ impl CheckMigration {
 
     /// An adopted migration's features are read from the cluster.
     fn features(&self, facts: &NetworkFacts) -> Features {
-        let MigrationFeatures {
-            egress_ip,
-            egress_firewall,
-            multicast,
-        } = facts.operator.spec.migration.features;
         if self.adopt {
-            Features {
-                egress_ip,
-                egress_firewall,
-                multicast,
-            }
+            Features::requested(&facts.operator)
         } else {
             self.features
         }

@@ -26,6 +26,9 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     found.both.blockers.extend(release(asked, facts));
     earlier_migration(asked, facts, found);
     further_rollouts(asked, facts, found);
+    if asked.to == NetworkPlugin::OpenShiftSdn {
+        lost_on_sdn(facts, found);
+    }
     found.offline.block_acceptably(
         TOKEN,
         facts.login_needs_pods.then(|| LOGIN_NEEDS_PODS.to_owned()),
@@ -45,6 +48,22 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
             "{} nodes: the vendor asks to be contacted before a cluster of more than {MANY_NODES} \
              is migrated",
             facts.nodes.len()
+        ));
+    }
+}
+
+/// What only OVN-Kubernetes provides.
+fn lost_on_sdn(facts: &NetworkFacts, found: &mut ByMode) {
+    for node in facts.nodes.iter().filter(|node| node.is_windows()) {
+        found.both.blockers.push(format!(
+            "node {} runs Windows, which has no network on OpenShift SDN; remove it first",
+            node.name()
+        ));
+    }
+    for kind in &facts.ovn_only_kinds {
+        found.both.warnings.push(format!(
+            "{kind} stop working on OpenShift SDN, and are neither converted nor backed up; save \
+             them: `oc get {kind} -A -o yaml`"
         ));
     }
 }

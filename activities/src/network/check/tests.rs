@@ -465,7 +465,7 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
     let from = |name, peer: Value| object(name, &json!({"ingress": [{"from": [peer]}]}));
     let facts = NetworkFacts {
         egress_routers: vec!["pier/router".to_owned()],
-        sdn_daemons: of(json!([{"metadata": {"name": "sdn"}}, {"metadata": {"name": "capture"}}])),
+        old_daemons: of(json!([{"metadata": {"name": "sdn"}}, {"metadata": {"name": "capture"}}])),
         cluster_roles: vec![
             role("owners", "create"),
             role("readers", "get"),
@@ -625,4 +625,59 @@ fn settings_that_cost_a_third_reboot_block() {
     expect(&ranges("10.132.0.0/14"), &facts, &["a third time"], &[]);
     facts.operator.spec.default_network.ovn = of(json!({"ipsecConfig": {}}));
     expect(&offline(), &facts, &["IPsec"], &[]);
+}
+
+/// upstream: external-ips-meet-policies
+#[test]
+fn an_external_ip_behind_a_policy_is_named() {
+    let routers = json!({"matchLabels": {"policy-group.network.openshift.io/ingress": ""}});
+    let check = |namespace: &str, app: &str, admitted: &Value, warnings: &[&str]| {
+        let mut facts = on_sdn();
+        for (name, ips) in [("inner", json!(null)), ("tides", json!(["192.0.2.7"]))] {
+            facts.services.push(of(json!({
+                "metadata": {"namespace": "port", "name": name},
+                "spec": {"selector": {"app": "tides"}, "externalIPs": ips},
+            })));
+        }
+        facts.network_policies = vec![json!({
+            "metadata": {"namespace": namespace},
+            "spec": {
+                "podSelector": {"matchLabels": {"app": app}},
+                "ingress": [{"from": [{"namespaceSelector": admitted}]}],
+            },
+        })];
+        expect(&offline(), &facts, &[], warnings);
+        expect(&live(), &facts, &[], warnings);
+    };
+    check("port", "tides", &routers, &["external IPs: port/tides;"]);
+    check("port", "tides", &json!({}), &[]);
+    check("port", "other", &routers, &[]);
+    check("other", "tides", &routers, &[]);
+}
+
+#[test]
+fn a_rollback_names_what_only_ovn_provides() {
+    let mut facts = on_ovn();
+    facts.nodes[0].metadata.labels = of(json!({"kubernetes.io/os": "windows"}));
+    facts.ovn_only_kinds = vec!["egressqoses"];
+    expect(
+        &back(json!({})),
+        &facts,
+        &["runs Windows"],
+        &["egressqoses stop"],
+    );
+}
+
+/// upstream: live-waits-for-all
+#[test]
+fn a_degraded_empty_pool_and_foreign_daemons_block_a_live_rollback() {
+    let mut facts = on_ovn();
+    let status = json!({"conditions": [{"type": "Degraded", "status": "True"}]});
+    facts.pools = of(json!([{"metadata": {"name": "spare"}, "status": status}]));
+    facts.old_daemons = of(json!([{"metadata": {"name": "capture"}}]));
+    let blockers = [
+        "pool spare is degraded",
+        "openshift-ovn-kubernetes has DaemonSets",
+    ];
+    expect(&back(json!({"live": true})), &facts, &blockers, &[]);
 }

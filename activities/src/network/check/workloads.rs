@@ -1,10 +1,11 @@
 //! Users' own objects that hold a migration up, or stop working after it.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use serde::Deserialize as _;
 use serde_json::Value;
-use windlass_cluster::views::{AdmissionRequest, DaemonSet, LabelSelector, View, Webhook};
+use windlass_cluster::views::{AdmissionRequest, DaemonSet, LabelSelector, Service, View, Webhook};
 
 use super::facts::{items, text};
 use super::{ByMode, CheckMigration, DAEMON_SETS, NetworkFacts};
@@ -40,10 +41,7 @@ const PLUGIN_OBJECTS: [AdmissionRequest; 7] = [
     AdmissionRequest::cluster_scoped("CREATE", "", "namespaces"),
 ];
 
-pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
-    let line = |what: &str, names: &[&str], remedy: &str| {
-        (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)))
-    };
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let hooks: Vec<&str> = facts
         .webhooks
         .iter()
@@ -74,12 +72,13 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
     ));
 
     let daemons: Vec<&str> = facts
-        .sdn_daemons
+        .old_daemons
         .iter()
         .filter(|daemons| !is_operators(daemons))
         .map(View::name)
         .collect();
-    let what = "openshift-sdn has DaemonSets that are not the network operator's";
+    let namespace = asked.from.namespace();
+    let what = &format!("{namespace} has DaemonSets that are not the network operator's");
     found.offline.warnings.extend(line(
         what,
         &daemons,
@@ -106,6 +105,25 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
             .collect::<Vec<_>>(),
         "add egressfirewalls of k8s.ovn.org to them",
     ));
+    check_policies(facts, found);
+}
+
+fn line(what: &str, names: &[impl Display], remedy: &str) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)))
+}
+
+fn check_policies(facts: &NetworkFacts, found: &mut ByMode) {
+    let cut_off: Vec<String> = facts
+        .services
+        .iter()
+        .filter(|service| loses_clients(service, &facts.network_policies))
+        .map(|service| format!("{}/{}", service.namespace_name(), service.name()))
+        .collect();
+    found.both.warnings.extend(line(
+        "network policies will also apply to pods that call these services by their external IPs",
+        &cut_off,
+        "admit the namespaces of those pods",
+    ));
     found.both.warnings.extend(line(
         "network policies admit no traffic from openshift-ingress in these namespaces",
         &closed_to(&ROUTER_LABELS, &facts.network_policies),
@@ -125,6 +143,20 @@ pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode
         &closed,
         "admit namespaces with the label policy-group.network.openshift.io/host-network",
     ));
+}
+
+/// Whether it has an external IP, and its pods don't admit every namespace.
+fn loses_clients(service: &Service, policies: &[Value]) -> bool {
+    let spec = &service.spec;
+    if spec.external_ips.is_empty() || spec.selector.is_empty() {
+        return false;
+    }
+    let of_its_pods = policies.iter().filter(|policy| {
+        let pods = LabelSelector::deserialize(&policy["spec"]["podSelector"]).unwrap_or_default();
+        policy["metadata"]["namespace"] == service.namespace_name()
+            && pods.selects(Some(&spec.selector))
+    });
+    !closed_to(&[], of_its_pods).is_empty()
 }
 
 /// Whether the release, one of its operators or the API server maintains the object.
@@ -158,13 +190,15 @@ fn holds_up(hook: &Webhook, facts: &NetworkFacts) -> bool {
 }
 
 fn is_operators(daemons: &DaemonSet) -> bool {
-    matches!(daemons.name(), "sdn" | "sdn-controller")
-        || daemons
-            .metadata
-            .owner_references
-            .iter()
-            .flatten()
-            .any(|owner| owner.kind == "Network")
+    matches!(
+        daemons.name(),
+        "sdn" | "sdn-controller" | "ovnkube-node" | "ovnkube-master"
+    ) || daemons
+        .metadata
+        .owner_references
+        .iter()
+        .flatten()
+        .any(|owner| owner.kind == "Network")
 }
 
 /// An aggregated role only repeats the rules of others.
@@ -184,7 +218,10 @@ fn loses_egress_rights(role: &Value) -> bool {
 }
 
 /// The namespaces that restrict incoming traffic and have no rule for a namespace with these labels.
-fn closed_to<'a>(labels: &[(&str, &str)], policies: &'a [Value]) -> Vec<&'a str> {
+fn closed_to<'a>(
+    labels: &[(&str, &str)],
+    policies: impl IntoIterator<Item = &'a Value>,
+) -> Vec<&'a str> {
     let labels = labels
         .iter()
         .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))

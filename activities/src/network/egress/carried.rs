@@ -2,13 +2,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
+use windlass_cluster::views::NetworkOperator;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{Egress, EgressObjects};
+use super::{Egress, EgressObjects, refuse_stalled};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
-use crate::network::NetworkPlugin;
 use crate::network::OPERATOR_LIMIT;
-use crate::network::rbac::LIST_EGRESS;
+use crate::network::rbac::FIND_STALL;
+use crate::network::settings::Features;
+use crate::network::{CLUSTER, NetworkPlugin};
 use crate::rbac::Permission;
 
 /// Poll interval.
@@ -48,6 +50,7 @@ impl Activity for AwaitEgress {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EgressObservation, ActivityError> {
+        refuse_stalled(cx.world()).await?;
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         loop {
@@ -71,7 +74,7 @@ impl ClusterActivity for AwaitEgress {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        LIST_EGRESS.to_vec()
+        FIND_STALL.concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -80,5 +83,38 @@ impl ClusterActivity for AwaitEgress {
 
     fn limits(&self) -> ActivityOptions {
         waits(OPERATOR_LIMIT)
+    }
+}
+
+/// Reads what the old plugin's objects still have of the features that the migration keeps.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindOldEgress {
+    pub plugin: NetworkPlugin,
+}
+
+impl Activity for FindOldEgress {
+    const NAME: ActivityName = ActivityName::new("find-old-egress");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Egress;
+
+    fn summary(&self) -> String {
+        format!("read the egress objects of {}", self.plugin)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Egress, ActivityError> {
+        let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+        let objects = EgressObjects::read(cx.world(), self.plugin).await?;
+        let egress = objects.egress().unwrap_or_default();
+        Ok(egress.carried(Features::requested(&operator)))
+    }
+}
+
+impl ClusterActivity for FindOldEgress {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        FIND_STALL.concat()
     }
 }

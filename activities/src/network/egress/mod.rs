@@ -4,13 +4,15 @@
 mod carried;
 mod ovn;
 mod sdn;
+mod unconvertible;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-pub use carried::{AwaitEgress, EgressObservation};
+pub use carried::{AwaitEgress, EgressObservation, FindOldEgress};
+pub use unconvertible::UNCONVERTIBLE;
 
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{EgressRule, EgressRules};
@@ -25,6 +27,10 @@ use sdn::SdnEgress;
 
 pub(super) use ovn::{ranges_unknown, stalls_live_rollback};
 pub(super) use sdn::egress_routers;
+pub(super) use unconvertible::{
+    Moment, RESTART_OPERATOR, StallWatch, Unconvertible, cause_of_stall, refuse_request,
+    refuse_stalled,
+};
 
 /// A firewall may have thousands of rules, and a journal record is limited to 4 MiB. Rules beyond
 /// this are kept as a digest.
@@ -174,12 +180,11 @@ impl EgressObjects {
         }
     }
 
-    /// Config that the other plugin does not support and that must be fixed first.
+    /// Config of which the operator would convert only a part.
     pub(super) fn blockers(&self, features: Features) -> Vec<String> {
         match self {
-            Self::None => Vec::new(),
+            Self::None | Self::Ovn(_) => Vec::new(),
             Self::Sdn(sdn) => sdn.blockers(features),
-            Self::Ovn(ovn) => ovn.blockers(features),
         }
     }
 
@@ -389,6 +394,7 @@ fn describe_rule(rule: &EgressRule) -> String {
     let ports: Vec<String> = rule
         .ports
         .iter()
+        .flatten()
         .map(|port| format!(" {} {}", port.protocol, port.port))
         .collect();
     format!("{} {}{}", rule.kind, to.join(" "), ports.concat())

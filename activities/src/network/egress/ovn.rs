@@ -1,5 +1,7 @@
 //! OVN-Kubernetes egress config, and the parts that do not migrate unchanged to OpenShift SDN.
 
+use std::collections::BTreeSet;
+
 use windlass_cluster::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
 use windlass_cluster::{CallError, Cluster, Query};
 
@@ -15,7 +17,7 @@ pub(super) const KINDS: [(&str, &str, &str); 2] = [
 const MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
 
 /// The label that holds each namespace's name.
-const NAME: &str = "kubernetes.io/metadata.name";
+pub(super) const NAME: &str = "kubernetes.io/metadata.name";
 
 /// The label of the nodes that may host egress IPs.
 const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
@@ -39,7 +41,8 @@ pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -
     (!names.is_empty()).then(|| {
         format!(
             "egress IPs will not work after the switch{unless}: the operator finds no address \
-             range for {}; assign one to each egress node afterwards: {ASSIGN_RANGE}",
+             range for {}, and stalls until you run `oc label node NODE {ASSIGNABLE}-`; assign a \
+             range to each egress node afterwards: {ASSIGN_RANGE}",
             named(&names)
         )
     })
@@ -115,53 +118,26 @@ impl OvnEgress {
         egress
     }
 
-    /// OpenShift SDN assigns egress IPs by namespace name. The network operator stops at the first
-    /// one without a name and migrates no others.
-    pub(super) fn blockers(&self, features: Features) -> Vec<String> {
-        let nameless = |ip: &&EgressIp| !ip.spec.namespace_selector.match_labels.contains_key(NAME);
-        let found = self
-            .ips
-            .iter()
-            .filter(|_| features.keeps_egress_ips())
-            .filter(nameless);
-        found
-            .map(|ip| {
-                format!(
-                    "egressip {} does not select its namespace by {NAME}: the network operator \
-                     can't migrate it, nor any after it; select one namespace by that label, or \
-                     delete it",
-                    ip.name()
-                )
-            })
-            .collect()
-    }
-
-    /// OpenShift SDN supports neither ports nor nodes in firewalls, nor per-pod egress IPs.
+    /// OpenShift SDN has one list of egress IPs for all pods of a namespace.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         let mut found = Vec::new();
-        let finer = |firewall: &&EgressFirewall| {
-            firewall
-                .spec
-                .egress
-                .iter()
-                .any(|rule| !rule.ports.is_empty() || rule.to.node_selector.is_some())
-        };
-        let finer: Vec<&str> = self
-            .firewalls
-            .iter()
-            .filter(finer)
-            .map(View::namespace_name)
-            .collect();
-        if features.keeps_egress_firewalls() && !finer.is_empty() {
+        if !features.keeps_egress_ips() {
+            return found;
+        }
+        let mut seen = BTreeSet::new();
+        let selectors = self.ips.iter().map(|ip| &ip.spec.namespace_selector);
+        let selected = selectors.filter_map(|it| it.match_labels.get(NAME));
+        let repeated: BTreeSet<_> = selected.filter(|name| !seen.insert(*name)).collect();
+        if !repeated.is_empty() {
             found.push(format!(
-                "OpenShift SDN does not support ports or nodes in egress firewalls: the rules \
-                 will change in {}",
-                named(&finer)
+                "the network operator keeps only the last of a namespace's EgressIP objects: merge \
+                 those of {}",
+                named(&Vec::from_iter(repeated))
             ));
         }
         let of_some = |ip: &&EgressIp| ip.spec.pod_selector != LabelSelector::default();
         let of_some: Vec<&str> = self.ips.iter().filter(of_some).map(View::name).collect();
-        if features.keeps_egress_ips() && !of_some.is_empty() {
+        if !of_some.is_empty() {
             found.push(format!(
                 "OpenShift SDN applies an egress IP to all pods of a namespace, not to some of \
                  them: {}",

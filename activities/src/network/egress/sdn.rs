@@ -22,7 +22,7 @@ pub(super) const KINDS: [(&str, &str, &str); 3] = [
 ];
 
 /// Allows multicast in a namespace, with the value `true`.
-const MULTICAST: &str = "netnamespace.network.openshift.io/multicast-enabled";
+pub(super) const MULTICAST: &str = "netnamespace.network.openshift.io/multicast-enabled";
 
 /// Makes a pod an egress router; the network operator ignores the value.
 const ROUTER: &str = "pod.network.openshift.io/assign-macvlan";

@@ -251,12 +251,8 @@ fn reports_config_that_sdn_does_not_support() {
         "ports": [{"protocol": "TCP", "port": 25}],
     }]);
     let objects = ovn(json!([]), ips, json!([policy("mail", "default", &port)]));
-    check_lines(
-        &objects.blockers(Features::default()),
-        &["egressip by-team does not select its namespace by"],
-    );
     let warnings = [
-        "the rules will change in mail",
+        "merge those of mail",
         "to all pods of a namespace, not to some of them: of-some",
     ];
     check_lines(&objects.warnings(Features::default()), &warnings);
@@ -265,7 +261,7 @@ fn reports_config_that_sdn_does_not_support() {
         egress_firewall: Some(false),
         multicast: None,
     };
-    check_lines(&objects.blockers(none), &[]);
+    check_lines(&objects.warnings(none), &["will be without: mail"]);
     assert_eq!(
         objects.egress().unwrap().firewalls["mail"],
         [["Allow 10.1.0.0/16 TCP 25"]]

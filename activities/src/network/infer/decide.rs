@@ -69,11 +69,7 @@ impl<'a> RebootProgress<'a> {
             left: Vec::new(),
             unknown: Vec::new(),
         };
-        for node in picture
-            .nodes
-            .iter()
-            .filter(|_| picture.applied == picture.to.name())
-        {
+        for node in picture.nodes.iter().filter(|_| picture.is_switched()) {
             match has_rebooted(picture, node) {
                 Ok(true) => fates.rebooted.push(node),
                 Ok(false) => fates.left.push(node),
@@ -162,8 +158,8 @@ fn standing(
         ));
     }
     match picture.applied.as_str() {
+        _ if picture.is_switched() => after_the_switch(picture, fates),
         applied if applied == from => before_the_switch(picture),
-        applied if applied == to => after_the_switch(picture, fates),
         other => one(format!(
             "the cluster's network is {other}, neither {from} nor {to}"
         )),
@@ -233,7 +229,7 @@ fn after_the_switch(
 ) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let to = picture.to.name();
-    if picture.wished != picture.applied {
+    if picture.wished != to {
         return one(format!(
             "{to} is applied but spec.networkType is {}: someone is switching it back; find out \
              who, and agree on who finishes",
@@ -260,7 +256,7 @@ fn after_the_switch(
             format!(
                 "can't tell whether {name} has rebooted since the switch: {why}; check with `oc \
                  debug node/{name} -- chroot /host uptime -s`, reboot it by hand if it has not, \
-                 then adopt again"
+                 or delete its Node if the host is lost, then adopt again"
             )
         };
         return Err(fates.unknown.iter().map(look).collect());
@@ -373,7 +369,7 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     lines.extend(unprepared.into_iter().map(str::to_owned));
     lines.push(old_plugin_evidence(picture));
     lines.push(new_plugin_evidence(picture));
-    if picture.applied == picture.to.name() {
+    if picture.is_switched() {
         lines.extend(
             fates
                 .rebooted

@@ -14,7 +14,7 @@ use super::super::live::is_annotated;
 use super::super::operator::refusal;
 use super::super::prepared::{CheckPrepared, Configs, prepares, trouble};
 use super::super::reboot::{Boot, Daemon};
-use super::super::{CLUSTER, NetworkPlugin};
+use super::super::{CLUSTER, NetworkPlugin, daemons};
 use crate::update::pool::PoolState;
 
 /// Cluster state, read between two identical reads of both network objects.
@@ -70,6 +70,12 @@ pub(super) struct MigratingNode {
 }
 
 impl MigrationSnapshot {
+    /// An operator that fails after deploying the new plugin never reports it.
+    pub(super) fn is_switched(&self) -> bool {
+        let to = self.to.name();
+        self.applied == to || self.wished == to && self.new_daemons.is_some() && !self.old_daemons
+    }
+
     /// Whether no trace of the old plugin or the migration remains.
     pub(super) fn is_clean(&self) -> bool {
         let gone = !self.old_settings && self.old_namespace.is_none() && !self.old_daemons;
@@ -87,11 +93,8 @@ pub(super) async fn take(
     let (pools, configs) = pools(cluster, to).await?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
     let operators: Vec<ClusterOperator> = cluster.list(&Query::default()).await?;
-    let old_namespace: Option<Namespace> = cluster.get(None, from.namespace()).await?;
-    let new_namespace: Option<Namespace> = cluster.get(None, to.namespace()).await?;
-    let old_daemons: Option<DaemonSet> =
-        cluster.get(Some(from.namespace()), from.daemons()).await?;
-    let new_daemons: Option<DaemonSet> = cluster.get(Some(to.namespace()), to.daemons()).await?;
+    let (old_namespace, old_daemons) = deployment(cluster, from).await?;
+    let (new_namespace, new_daemons) = deployment(cluster, to).await?;
     let migration = &operator.spec.migration;
     let default = &operator.spec.default_network;
     let mut picture = MigrationSnapshot {
@@ -135,7 +138,7 @@ pub(super) async fn take(
         unwell: operators.iter().filter_map(unwell).collect(),
     };
     // Boot times are irrelevant before the switch and after completion.
-    let ask = picture.applied == to.name() && !(picture.is_clean() && picture.unwell.is_empty());
+    let ask = picture.is_switched() && !(picture.is_clean() && picture.unwell.is_empty());
     picture.nodes = seen(cx, to, &configs, nodes, ask).await?;
     let (then, still) = objects(cluster).await?;
     if then.meta_version() != network.meta_version()
@@ -146,6 +149,21 @@ pub(super) async fn take(
         return Err(ActivityError::transient("changed-meanwhile", message));
     }
     Ok(picture)
+}
+
+/// Earlier releases granted the DaemonSet in a Role, which exists only with its namespace.
+async fn deployment(
+    cluster: &Cluster,
+    plugin: NetworkPlugin,
+) -> Result<(Option<Namespace>, Option<DaemonSet>), ActivityError> {
+    let namespace: Option<Namespace> = cluster.get(None, plugin.namespace()).await?;
+    let set = match &namespace {
+        Some(found) if found.metadata.deletion_timestamp.is_none() => {
+            daemons::of(cluster, plugin).await?
+        }
+        Some(_) | None => None,
+    };
+    Ok((namespace, set))
 }
 
 async fn objects(cluster: &Cluster) -> Result<(ClusterNetwork, NetworkOperator), ActivityError> {

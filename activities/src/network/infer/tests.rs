@@ -39,6 +39,7 @@ fn before() -> MigrationSnapshot {
         max_unavailable: "1".to_owned(),
         required: false,
         is_resized: false,
+        updated: None,
         pause: None,
     };
     let not = Some("runs rendered-worker-1");

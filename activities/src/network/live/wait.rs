@@ -10,6 +10,7 @@ use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind,
 };
 
+use super::super::egress::{RESTART_OPERATOR, StallWatch};
 use super::super::operator::{NetworkApplied, OPERATOR_LOG};
 use super::super::{CLUSTER, NetworkPlugin};
 use super::phase::{LivePhase, is_in_progress};
@@ -17,7 +18,7 @@ use super::{ANNOTATION, is_annotated};
 use crate::card::{ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, waits};
 use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
 use crate::network::OPERATOR_LIMIT;
-use crate::network::rbac::READ_CONFIG;
+use crate::network::rbac::{FIND_STALL, READ_CONFIG};
 use crate::rbac::{CONFIG, Permission, WAIT, on};
 use crate::text::requests::ASSUMED;
 use crate::wait::{WaitOptions, wait_for};
@@ -55,6 +56,7 @@ impl Activity for AwaitLivePhase {
     fn assumed(&self) -> Option<NetworkApplied> {
         Some(NetworkApplied {
             evidence: ASSUMED.to_owned(),
+            stall: None,
         })
     }
 
@@ -72,6 +74,7 @@ impl Activity for AwaitLivePhase {
         }
         Ok(NetworkApplied {
             evidence: format!("the network operator reports that {}", self.goal()),
+            stall: None,
         })
     }
 }
@@ -83,6 +86,7 @@ impl ClusterActivity for AwaitLivePhase {
     fn permissions() -> Vec<Permission> {
         [
             WAIT,
+            &FIND_STALL.concat(),
             &[
                 READ_CONFIG,
                 on("get", CONFIG, "clusteroperators").named("network"),
@@ -123,8 +127,9 @@ impl AwaitLivePhase {
         cx: &ActivityContext<Cluster>,
         tell: &watch::Sender<Reason>,
     ) -> Result<(), ActivityError> {
+        let mut stall = StallWatch::after(cx.now());
         loop {
-            tell.send_replace(match self.pending(cx.world()).await {
+            tell.send_replace(match self.pending(cx, &mut stall).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(reason)) => reason,
                 Err(error) if error.kind == FailureKind::Permanent => return Err(error),
@@ -138,7 +143,12 @@ impl AwaitLivePhase {
     }
 
     /// The operator's status for the phase; `None` once it is reached.
-    async fn pending(&self, cluster: &Cluster) -> Result<Option<Reason>, ActivityError> {
+    async fn pending(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        stall: &mut StallWatch,
+    ) -> Result<Option<Reason>, ActivityError> {
+        let cluster = cx.world();
         let network: ClusterNetwork = cluster.must_get(None, CLUSTER).await?;
         if self.phase.is_reached(&network, self.to) {
             return Ok(None);
@@ -152,11 +162,19 @@ impl AwaitLivePhase {
             );
             return Err(ActivityError::permanent("taken-back", message));
         }
+        if let Some(cause) = stall.cause(cx).await? {
+            let stalled = Reason::waiting("the migration", format!("can't finish: {cause}"));
+            let stalled = stalled
+                .look(OPERATOR_LOG.to_owned())
+                .remedy(RESTART_OPERATOR);
+            return Ok(Some(stalled.graded(Concern::Broken)));
+        }
         if is_in_progress(&network) {
             let says = network
                 .condition(self.phase.condition())
                 .map_or("nothing yet", |found| found.explanation());
-            return Ok(Some(Reason::waiting(SUBJECT, format!("reports: {says}"))));
+            let reason = Reason::waiting(SUBJECT, format!("reports: {says}"));
+            return Ok(Some(reason.look(OPERATOR_LOG.to_owned())));
         }
         let operator: ClusterOperator = cluster.must_get(None, "network").await?;
         let Some(refused) = operator.holds("Degraded") else {

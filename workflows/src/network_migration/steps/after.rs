@@ -1,7 +1,8 @@
 //! After either method: checks the result, then removes what is left of the old plugin.
 
+use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::check::MigrationReport;
-use windlass_activities::network::egress::AwaitEgress;
+use windlass_activities::network::egress::{AwaitEgress, Egress, FindOldEgress};
 use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::remove::{
@@ -31,11 +32,28 @@ impl Migration<'_> {
         found: &MigrationReport,
         copy: &str,
     ) -> WorkflowResult<()> {
-        let Self { run, from, to, .. } = *self;
-        // Reports of older builds do not have it.
-        let Some(expected) = found.egress.as_ref().filter(|egress| !egress.is_empty()) else {
+        match &found.egress {
+            Some(expected) => self.expect_egress(expected, copy).await,
+            // Reports of older builds do not have it.
+            None => Ok(()),
+        }
+    }
+
+    /// The same for a run that began after the switch.
+    pub(crate) async fn compare_old_egress(&self, copy: &str) -> WorkflowResult<()> {
+        if self.from == NetworkPlugin::Kuryr || !self.run.patched("egress-compared-after-switch") {
             return Ok(());
-        };
+        }
+        let find = self.run.step(FindOldEgress { plugin: self.from });
+        let expected = find.or_ask("old-egress").await?;
+        self.expect_egress(&expected, copy).await
+    }
+
+    async fn expect_egress(&self, expected: &Egress, copy: &str) -> WorkflowResult<()> {
+        let Self { run, from, to, .. } = *self;
+        if expected.is_empty() {
+            return Ok(());
+        }
         run.status("checking that egress IPs, egress firewalls and multicast were migrated");
         let compare = |minutes| {
             let wait = run.step(AwaitEgress {

@@ -46,6 +46,8 @@ struct Seen {
     has_first_window: bool,
     /// The first window.
     opening: Opening,
+    /// Why the operator has not reported the switch.
+    stall: Option<String>,
 }
 
 impl<'a> Migration<'a> {

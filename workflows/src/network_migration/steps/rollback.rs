@@ -3,6 +3,7 @@
 //! Meanwhile only the nodes are checked for health: the machine-config operator is degraded while
 //! the control-plane pool is paused with a pending config.
 
+use windlass_activities::network::egress::UNCONVERTIBLE;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::nodes::FindNodesReady;
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
@@ -45,7 +46,7 @@ impl Migration<'_> {
         run.name_request("rollback", text)?;
         let requested = run.step(self.request()).await;
         if let Err(WorkflowError::Activity { error, .. }) = &requested
-            && error.code == POOL_NOT_PAUSED
+            && [POOL_NOT_PAUSED, UNCONVERTIBLE].contains(&error.code.as_str())
         {
             run.settle(LEAVE_POOLS);
             run.settle_request("rollback");
@@ -86,7 +87,13 @@ impl Migration<'_> {
             names.join(", "),
             count_nodes(pools),
         );
-        let approval = run.ask(PREPARE_GATE, question).await?;
+        let stall = self.seen().stall.take();
+        let news = stall.map(|cause| {
+            format!("pods may lack their egress firewalls, egress IPs and multicast: {cause}")
+        });
+        let approval = run
+            .ask_with_news(PREPARE_GATE, question, news.as_slice())
+            .await?;
         let rollouts = run
             .disruption("unpause", "unpause the pools")
             .within(self.input.windows.as_ref(), FIRST_NODE_P90)

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use windlass_activities::network::check::PROXY_CHECK;
+use windlass_activities::network::egress::UNCONVERTIBLE;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_activities::update::accounts::Opened;
-use windlass_engine::{Approval, WorkflowResult};
+use windlass_engine::{Approval, WorkflowError, WorkflowResult};
 
 use super::{Migration, Unfinished};
 use crate::network_migration::UNFINISHED_KEY;
@@ -75,6 +76,27 @@ impl Migration<'_> {
         approval: &Approval,
         outage: &Clearance<'_>,
     ) -> WorkflowResult<()> {
+        let Self { run, to, .. } = *self;
+        let mut asked = 0;
+        while let Err(failure) = self.request_switch(approval, outage).await {
+            if !matches!(&failure, WorkflowError::Activity { error, .. } if error.code == UNCONVERTIBLE)
+            {
+                return Err(failure);
+            }
+            run.calm().await?;
+            run.ask_to_retry("switch", &mut asked, failure).await?;
+        }
+        self.await_operator(to, Some(to), "switched").await?;
+        run.settle_request("switch");
+        let minutes = MULTUS_MINUTES;
+        run.step(AwaitMultus { minutes }).await.map(drop)
+    }
+
+    async fn request_switch(
+        &self,
+        approval: &Approval,
+        outage: &Clearance<'_>,
+    ) -> WorkflowResult<()> {
         let Self { run, from, to, .. } = *self;
         run.status(format!("switching the network to {to}"));
         let text = format!(
@@ -96,10 +118,6 @@ impl Migration<'_> {
         } else {
             run.settle_request("switch");
         }
-        switched?;
-        self.await_operator(to, Some(to), "switched").await?;
-        run.settle_request("switch");
-        let minutes = MULTUS_MINUTES;
-        run.step(AwaitMultus { minutes }).await.map(drop)
+        switched.map(drop)
     }
 }

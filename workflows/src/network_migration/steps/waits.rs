@@ -19,7 +19,9 @@ impl Migration<'_> {
         name: &str,
     ) -> WorkflowResult<()> {
         let wait = self.run.step(AwaitNetworkOperator { applied, migration });
-        wait.or_ask(format!("operator-{name}")).await.map(drop)
+        let found = wait.or_ask(format!("operator-{name}")).await?;
+        self.seen().stall = found.stall;
+        Ok(())
     }
 
     pub(crate) async fn await_request_accepted(&self, name: &str) -> WorkflowResult<()> {

@@ -241,13 +241,19 @@ impl RealCluster {
     }
 
     /// Checks what holds for every test, and removes the logs.
-    pub async fn finish(mut self) -> Result<()> {
+    pub async fn finish(self) -> Result<()> {
         let writes = self.audited(AuditEvent::is_maintenance);
         let mut seen = BTreeSet::new();
         // A request for a reboot may be repeated, because it names the boot that it ends.
         let changes = writes.iter().filter(|w| w.object_ref.subresource != "exec");
         let requests = changes.map(AuditEvent::request);
         let repeated: Vec<_> = requests.filter(|one| !seen.insert(one.clone())).collect();
+        ensure!(repeated.is_empty(), "repeated: {repeated:#?}");
+        self.finish_with_repeats().await
+    }
+
+    /// The same for a test in which a person has a write repeated.
+    pub async fn finish_with_repeats(mut self) -> Result<()> {
         // Only the roles `-secrets` and `-alerts` are optional in these runs.
         let denied = self.audited(|event| {
             let object = &event.object_ref;
@@ -258,8 +264,8 @@ impl RealCluster {
         let denied: BTreeSet<_> = denied.iter().map(AuditEvent::request).collect();
         let invalid = self.bridge.lock().await.invalid.clone();
         ensure!(
-            repeated.is_empty() && denied.is_empty() && invalid.is_empty(),
-            "repeated: {repeated:#?}\ndenied: {denied:#?}\ninvalid: {invalid:#?}"
+            denied.is_empty() && invalid.is_empty(),
+            "denied: {denied:#?}\ninvalid: {invalid:#?}"
         );
         self.scratch.disable_cleanup(false);
         Ok(())

@@ -15,5 +15,6 @@ mod kubelet;
 mod objects;
 mod olm;
 mod pod;
+mod recovery;
 mod refusals;
 mod runs;

@@ -230,7 +230,10 @@ impl Cluster {
             "metadata": {"namespace": namespace, "name": name},
             "deleteOptions": {"preconditions": {"uid": uid}},
         });
-        let url = format!("{}/{name}/eviction", Pod::RESOURCE.path(Some(namespace)));
+        let url = format!(
+            "{}/{name}/eviction?{STRICT}",
+            Pod::RESOURCE.path(Some(namespace))
+        );
         let request = with_body(Request::post(url), JSON, &eviction);
         let mut call = Pod::RESOURCE.call("create", Some(namespace), Some(name));
         call.resource.push_str("/eviction");
@@ -340,7 +343,7 @@ impl Cluster {
             Patch::Json(body) => ("application/json-patch+json", body),
         };
         let url = format!(
-            "{}/{name}?fieldManager={FIELD_MANAGER}",
+            "{}/{name}?fieldManager={FIELD_MANAGER}&{STRICT}",
             resource.path(namespace)
         );
         let request = with_body(Request::patch(url), content_type, body);
@@ -358,7 +361,10 @@ impl Cluster {
         object: &Value,
         fencing: Fencing,
     ) -> CallFuture<'_, ApiResponse> {
-        let url = format!("{}?fieldManager={FIELD_MANAGER}", resource.path(namespace));
+        let url = format!(
+            "{}?fieldManager={FIELD_MANAGER}&{STRICT}",
+            resource.path(namespace)
+        );
         self.send_with(
             resource.call("create", namespace, None),
             with_body(Request::post(url), JSON, object),
@@ -426,6 +432,9 @@ impl Cluster {
         })
     }
 }
+
+/// Without it, the server drops a field that it does not know, and reports success.
+pub(crate) const STRICT: &str = "fieldValidation=Strict";
 
 fn with_body(
     request: http::request::Builder,

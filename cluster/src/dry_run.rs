@@ -4,9 +4,9 @@ use http::{Method, Request, header};
 use kube::core::Status;
 use serde_json::{Value, json};
 
-use crate::api::FIELD_MANAGER;
+use crate::api::{FIELD_MANAGER, STRICT};
 use crate::client::Cluster;
-use crate::error::{CallFailure, is_denial};
+use crate::error::{CallFailure, is_denial, unknown_fields};
 
 /// A write that can only be sent as a dry run.
 #[derive(Clone, PartialEq, Debug)]
@@ -24,6 +24,8 @@ pub enum DryRunVerdict {
     Accepted,
     /// The object would break a rule of its kind.
     Invalid(String),
+    /// It has a field that its kind lacks, whatever the state of the object.
+    UnknownField(String),
     /// A webhook, an admission policy or a built-in admission plugin denies it.
     Denied(String),
     /// The login lacks the permission.
@@ -95,7 +97,9 @@ impl DryRunWrite {
         };
         Request::builder()
             .method(self.method.clone())
-            .uri(format!("{path}?dryRun=All&fieldManager={FIELD_MANAGER}"))
+            .uri(format!(
+                "{path}?dryRun=All&fieldManager={FIELD_MANAGER}&{STRICT}"
+            ))
             .header(header::CONTENT_TYPE, self.content_type)
             .body(self.body.to_string().into_bytes())
     }
@@ -146,6 +150,7 @@ fn verdict(status: &Status) -> DryRunVerdict {
         message.contains(" is forbidden: ") && !message.contains(" is forbidden: User ");
     match status.code {
         _ if is_denial(status) => DryRunVerdict::Denied(message),
+        _ if unknown_fields(status).is_some() => DryRunVerdict::UnknownField(message),
         422 if names_fields => DryRunVerdict::Invalid(message),
         403 if STARTING.iter().any(|text| message.contains(text)) => DryRunVerdict::NoAnswer,
         403 if is_of_plugin => DryRunVerdict::Denied(message),
@@ -164,7 +169,8 @@ mod tests {
     fn every_request_is_a_dry_run() {
         let check = |line: &str, path: &str| {
             let request = DryRunWrite::parse(line).unwrap().request().unwrap();
-            let expected = format!("{path}?dryRun=All&fieldManager=windlass");
+            let expected =
+                format!("{path}?dryRun=All&fieldManager=windlass&fieldValidation=Strict");
             assert_eq!(request.uri().to_string(), expected);
             serde_json::from_slice::<Value>(request.body()).unwrap()
         };

@@ -98,6 +98,11 @@ impl CallError {
 
     /// Whether a precondition failed: the object changed since it was read.
     pub fn is_precondition(&self) -> bool {
+        if let CallFailure::Answered { status, .. } = &self.failure
+            && unknown_fields(status).is_some()
+        {
+            return false;
+        }
         matches!(self.code(), Some(409 | 412))
             || (self.code() == Some(422) && self.call.verb == "patch")
     }
@@ -174,6 +179,12 @@ pub(crate) fn is_denial(status: &Status) -> bool {
     let says = |text: &str| status.message.contains(text);
     (says("admission webhook ") && says(" denied the request"))
         || (says("AdmissionPolicy '") && says(" denied request"))
+}
+
+/// The part of a refusal by strict validation that names the fields.
+pub(crate) fn unknown_fields(status: &Status) -> Option<&str> {
+    let start = status.message.rfind("strict decoding error: ")?;
+    matches!(status.code, 400 | 422).then(|| &status.message[start..])
 }
 
 /// A `Status` without a message still has a reason.

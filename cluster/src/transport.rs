@@ -308,7 +308,7 @@ impl ApiTransport {
         let call = call_on::<Lease>("patch", namespace, Some(lease::NAME));
         let params = PatchParams {
             field_manager: Some(crate::FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
+            ..PatchParams::default().validation_strict()
         };
         let url = <Lease as kube::Resource>::url_path(&(), namespace);
         let request = kube::core::Request::new(url)

@@ -67,6 +67,11 @@ pub(crate) fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Cal
         Status::failure(code.canonical_reason().unwrap_or("no reason given"), "")
     });
     status.code = code.as_u16();
+    // For a patch, the server quotes the whole object, which may be a Secret.
+    if let Some(fields) = crate::error::unknown_fields(&status).map(str::to_owned) {
+        status.message = fields;
+        status.details = None;
+    }
     let header = headers
         .get(header::RETRY_AFTER)
         .and_then(|value| value.to_str().ok()?.parse().ok());

@@ -159,3 +159,32 @@ async fn a_node_pool_that_its_schema_refuses_blocks_the_plan() {
     assert!(blockers.starts_with(expected), "{blockers}");
     assert!(blockers.contains("arm64"), "{blockers}");
 }
+
+/// upstream: strict-validation
+#[tokio::test(start_paused = true)]
+async fn an_unknown_field_is_refused_for_good_and_the_error_does_not_quote_the_object() {
+    use windlass_cluster::views::ClusterVersion;
+    use windlass_cluster::{DryRunVerdict, DryRunWrite, Patch, retry_on_conflict};
+
+    let scene = settled("eus-update", ClusterShape::default()).await;
+    let client = kube::Client::new(scene.sim.service(), "default");
+    let cluster = Cluster::from_client(client, Settings::simulated(scene.clock().clone()));
+    let cluster = cluster.await.unwrap();
+    let body = json!({"spec": {"chanel": "private"}});
+    let named = r#"strict decoding error: unknown field "spec.chanel""#;
+
+    let line = format!("PATCH /apis/config.openshift.io/v1/clusterversions/version merge {body}");
+    let verdict = cluster.dry_run(&DryRunWrite::parse(&line).unwrap()).await;
+    assert_eq!(verdict, DryRunVerdict::UnknownField(named.to_owned()));
+
+    let patch = Patch::Merge(body);
+    let refused = cluster
+        .patch::<ClusterVersion>(None, "version", &patch)
+        .await;
+    let error = retry_on_conflict(refused.unwrap_err());
+    assert_eq!(error.code, "invalid");
+    assert!(
+        error.message.ends_with(&format!("answered 422: {named}")),
+        "{error}"
+    );
+}

@@ -12,6 +12,7 @@ use serde_json::Value;
 use windlass_activities::hosted::PeerContext;
 use windlass_activities::preflight::{AcceptedCheck, Check, CheckVerdict};
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::control_plane::RequestUpdate;
 use windlass_activities::update::enforce_pause::HELD_BY;
 use windlass_cluster::{Cluster, DryRunVerdict, DryRunWrite};
 use windlass_engine::dry_run::ActivityRequest;
@@ -19,7 +20,7 @@ use windlass_engine::{Effect, Registry};
 
 use super::hooks::is_hook;
 use super::oracle::Draft;
-use super::predicted::predicted;
+use super::predicted::{is, predicted};
 use crate::catalogue;
 
 /// The id of the check, for `--accept-check`.
@@ -31,6 +32,8 @@ struct Trial<'a> {
     /// `None` if it can't be sent as a dry run.
     write: Option<DryRunWrite>,
     dependence: Dependence,
+    /// Whether the server will run another release by then.
+    follows_hop: bool,
 }
 
 /// What earlier steps will have changed when a write is made.
@@ -78,6 +81,7 @@ fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'
     let mut kinds = BTreeSet::new();
     let mut written = BTreeSet::new();
     let mut is_under_way = false;
+    let mut follows_hop = false;
     for step in steps.iter().filter(|step| step.class != Effect::Observe) {
         let is_sendable = !step.summary.ends_with(UNKNOWN_UNTIL_HOP)
             && !(step.input.to::<Value>()).is_ok_and(|input| names_peer(&input));
@@ -99,10 +103,12 @@ fn trials<'a>(steps: &[&'a ActivityRequest], registry: &Registry) -> Vec<Trial<'
                     step: &step.summary,
                     write,
                     dependence,
+                    follows_hop,
                 });
             }
         }
         is_under_way |= is_final;
+        follows_hop |= is::<RequestUpdate>(step);
     }
     trials
 }
@@ -151,7 +157,14 @@ impl Answers {
             (DryRunVerdict::NotJudged, _) | (DryRunVerdict::Invalid(_), Dependence::Anything) => {
                 self.not_judged += 1;
             }
-            (DryRunVerdict::Invalid(why), _)
+            // A hop may bring the field.
+            (DryRunVerdict::UnknownField(why), _) if trial.follows_hop => {
+                self.warnings.push(format!(
+                    "the server would refuse now to {step}: {why}; unless the new release has \
+                     that field, the run will stop there"
+                ));
+            }
+            (DryRunVerdict::Invalid(why) | DryRunVerdict::UnknownField(why), _)
             | (DryRunVerdict::Denied(why), Dependence::Nothing) => {
                 let line = format!("the server refuses to {step}: {why}");
                 self.blockers.push(line);
@@ -203,6 +216,7 @@ impl Answers {
             // A plan shows only the evidence of a check without a number.
             if check.accepted.is_none() {
                 check.evidence = vec![check.to_string()];
+                check.remedy = None;
             }
             check
         };

@@ -76,6 +76,18 @@ pub enum Grantee {
 }
 
 impl Grantee {
+    /// Differs for each grantee, and has none of the characters that a binding's name must not.
+    fn in_name(&self) -> String {
+        let text = match self {
+            Self::User(name) => format!("user:{name}"),
+            Self::Group(name) => format!("group:{name}"),
+            Self::ServiceAccount { namespace, name } => format!("account:{namespace}:{name}"),
+        };
+        text.replace('~', "~7e")
+            .replace('/', "~2f")
+            .replace('%', "~25")
+    }
+
     fn subject(&self) -> Value {
         match self {
             Self::User(name) => json!({"apiGroup": RBAC, "kind": "User", "name": name}),
@@ -87,22 +99,28 @@ impl Grantee {
     }
 }
 
-/// One binding for each of the roles among these objects.
+/// A binding for each role among these objects, and each grantee. Applying a binding replaces its
+/// subjects, so grantees share none.
 pub fn bindings(roles: &[Value], grantees: &[Grantee]) -> Vec<Value> {
-    let subjects: Vec<Value> = grantees.iter().map(Grantee::subject).collect();
-    let binding = |role: &Value| {
-        let kind = role["kind"]
-            .as_str()
-            .filter(|kind| kind.ends_with("Role"))?;
-        Some(json!({
-            "apiVersion": format!("{RBAC}/v1"),
-            "kind": format!("{kind}Binding"),
-            "metadata": role["metadata"],
-            "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role["metadata"]["name"]},
-            "subjects": subjects,
-        }))
-    };
-    roles.iter().filter_map(binding).collect()
+    let mut bindings = Vec::new();
+    for role in roles {
+        let Some(kind) = role["kind"].as_str().filter(|kind| kind.ends_with("Role")) else {
+            continue;
+        };
+        let name = role["metadata"]["name"].as_str().unwrap_or_default();
+        for grantee in grantees {
+            let mut metadata = role["metadata"].clone();
+            metadata["name"] = json!(format!("{name}:{}", grantee.in_name()));
+            bindings.push(json!({
+                "apiVersion": format!("{RBAC}/v1"),
+                "kind": format!("{kind}Binding"),
+                "metadata": metadata,
+                "roleRef": {"apiGroup": RBAC, "kind": kind, "name": name},
+                "subjects": [grantee.subject()],
+            }));
+        }
+    }
+    bindings
 }
 
 #[cfg(test)]

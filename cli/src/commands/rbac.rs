@@ -1,5 +1,6 @@
 //! `windlass rbac`
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
@@ -41,13 +42,13 @@ pub(crate) struct Args {
     /// Narrow the roles of a hosted-… workflow to this hosted cluster [default: all of them]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = hosted_cluster)]
     cluster: Option<HostedName>,
-    /// Also bind the roles to this user, as shown by `oc whoami`
+    /// Also bind the roles to this user, as shown by `oc whoami`; may be repeated
     #[arg(long, value_name = "USER")]
     to_user: Vec<String>,
-    /// Also bind the roles to this group
+    /// Also bind the roles to this group; may be repeated
     #[arg(long, value_name = "GROUP")]
     to_group: Vec<String>,
-    /// Also bind the roles to this service account
+    /// Also bind the roles to this service account; may be repeated
     #[arg(long, value_name = "NAMESPACE:NAME", value_parser = service_account)]
     to_serviceaccount: Vec<Grantee>,
 }
@@ -148,6 +149,21 @@ impl Args {
         }
     }
 
+    /// Applying a role replaces its rules, so the name has each option that they depend on.
+    fn role_name(&self, purpose: Purpose, permissions: &BTreeSet<Permission>) -> String {
+        let name = format!("windlass-{}{}", self.workflow, purpose.described().0);
+        if purpose == Purpose::Hooks {
+            let rules = json!(roles_granting("", permissions)).to_string();
+            format!("{name}:{}", &blake3::hash(rules.as_bytes()).to_hex()[..8])
+        } else if let Some(hosted) = &self.cluster {
+            format!("{name}:{}:{}", hosted.namespace, hosted.name)
+        } else if self.kube_ovn_namespace != OvnNamespace::default() {
+            format!("{name}:{}", self.kube_ovn_namespace)
+        } else {
+            name
+        }
+    }
+
     fn grantees(&self) -> Vec<Grantee> {
         let users = self.to_user.iter().cloned().map(Grantee::User);
         let groups = self.to_group.iter().cloned().map(Grantee::Group);
@@ -190,8 +206,8 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
     let mut objects: Vec<Value> = Vec::new();
     for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
-        let (suffix, gives) = purpose.described();
-        for mut role in roles_granting(&format!("windlass-{workflow}{suffix}"), permissions) {
+        let (_, gives) = purpose.described();
+        for mut role in roles_granting(&args.role_name(*purpose, permissions), permissions) {
             role["metadata"]["annotations"] = json!({DESCRIPTION: gives});
             objects.push(role);
         }

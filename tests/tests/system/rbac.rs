@@ -14,6 +14,12 @@ use windlass_tests::{RunOutcome, TestCluster, windlass};
 
 /// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
+    ("get daemonsets.apps */", "a switch without a status"),
+    ("get namespaces */openshift-", "a migration's retry"),
+    ("list admin", "a rollback; not simulated"),
+    ("list baselineadmin", "a rollback; not simulated"),
+    ("list egressqoses", "a rollback; not simulated"),
+    ("list egressservices", "a rollback; not simulated"),
     ("create pods/eviction", "a canary wave that fails"),
     (
         "create configmaps openshift-config/",
@@ -39,6 +45,8 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "get secrets kube-system/",
         "the root credentials of the other clouds",
     ),
+    ("get images.", "a cluster with mirror rules"),
+    ("list imagetagmirrorsets", "a cluster with mirror rules"),
     ("list catalogsources", "a cluster with subscriptions"),
     ("list clustercatalogs", "a cluster with subscriptions"),
     ("list installplans", "a cluster with subscriptions"),
@@ -652,29 +660,54 @@ fn every_role_is_bound_to_its_subject() {
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "sre"},
         {"kind": "ServiceAccount", "name": "windlass", "namespace": "ops"},
     ]);
-    let of_roles = roles
+    let mut bindings = bound[roles.len()..].iter();
+    for role in roles
         .iter()
-        .filter(|role| text(&role["kind"]).ends_with("Role"))
-        .map(|role| {
-            (
-                format!("{}Binding", text(&role["kind"])),
-                role["metadata"].clone(),
-                role["kind"].clone(),
-                subjects.clone(),
-            )
-        });
-    let of_bindings = bound[roles.len()..].iter().map(|binding| {
-        (
-            text(&binding["kind"]).to_owned(),
-            binding["metadata"].clone(),
-            binding["roleRef"]["kind"].clone(),
-            binding["subjects"].clone(),
-        )
-    });
-    assert!(of_roles.eq(of_bindings), "{:?}", &bound[roles.len()..]);
+        .filter(|it| text(&it["kind"]).ends_with("Role"))
+    {
+        for subject in subjects.as_array().unwrap() {
+            let binding = bindings.next().unwrap();
+            assert_eq!(binding["kind"], format!("{}Binding", text(&role["kind"])));
+            assert_eq!(
+                binding["metadata"]["namespace"],
+                role["metadata"]["namespace"]
+            );
+            assert_eq!(binding["roleRef"]["kind"], role["kind"]);
+            assert_eq!(binding["roleRef"]["name"], role["metadata"]["name"]);
+            assert_eq!(binding["subjects"], json!([subject]));
+        }
+    }
+    assert_eq!(bindings.next(), None);
     assert!(
         print(&["--to-serviceaccount", "windlass"])
             .1
             .contains("NAMESPACE:NAME")
     );
+}
+
+/// Catches: `oc apply` replaces an object of the same name, and takes rights from its first holder.
+#[test]
+fn roles_for_another_person_or_cluster_replace_nothing() {
+    let mut applied = std::collections::BTreeMap::new();
+    for args in [
+        "cluster-update --to-user ana",
+        "cluster-update --to-user bob --to-group ana --with alerts",
+        "cluster-update --to-user https://id.example.com/a%b --to-serviceaccount ci:ana",
+        "hosted-update --with secrets --to-user ana",
+        "hosted-update --with secrets --to-user ana --cluster clusters/one",
+        "hosted-update --with secrets --to-user ana --cluster clusters/two",
+        "ovn-central-add --to-user ana",
+        "ovn-central-add --to-user ana --kube-ovn-namespace ovn",
+    ] {
+        for object in roles(args) {
+            let name = text(&object["metadata"]["name"]);
+            assert!(!name.contains(['/', '%']), "{name}");
+            let place = format!(
+                "{} {} {name}",
+                object["kind"], object["metadata"]["namespace"]
+            );
+            let first = applied.entry(place).or_insert_with(|| object.clone());
+            assert_eq!(*first, object, "{args}");
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use windlass_activities::hosted::ResolveHosted;
 use windlass_activities::operators::ListPackages;
 use windlass_activities::ovn::check::CentralReport;
+use windlass_activities::preflight::PreflightReport;
 use windlass_activities::update::canary::FindLeftWaves;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
@@ -197,6 +198,14 @@ async fn plan_for(
     inventory: &Inventory,
     planner: &Planner,
 ) -> Result<PreparedRun, Failure> {
+    Ok(plan_with_checks(input, inventory, planner).await?.0)
+}
+
+pub(super) async fn plan_with_checks(
+    input: WorkflowInput,
+    inventory: &Inventory,
+    planner: &Planner,
+) -> Result<(PreparedRun, PreflightReport), Failure> {
     let Planner { cluster, clock, .. } = planner;
     let asked = input.unpinned();
     let workflow = asked.workflow();
@@ -251,16 +260,17 @@ async fn plan_for(
         cluster_name: planner.cluster_name().await,
         ..outline(&found, &plan)
     };
-    Ok(PreparedRun {
+    let prepared = PreparedRun {
         plan,
         outline,
         input,
         revision: registry.revision(workflow).unwrap_or(1),
-    })
+    };
+    Ok((prepared, draft.preflight))
 }
 
 /// An address that the cluster would refuse only once the run has started.
-pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
+fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
     let url = input
         .settings()
         .and_then(|settings| settings.upstream.as_deref());

@@ -156,7 +156,13 @@ async fn hardware_reached(
             .findings
             .blockers(&settings.accepted_checks)
             .is_empty();
-    Ok(is_done.then(|| format!("no VM is below hardware version {version}")))
+    let omissions = found.omissions();
+    let text = if omissions.is_empty() {
+        format!("no VM is below hardware version {version}")
+    } else {
+        format!("nothing more can be upgraded. {}", omissions.join(". "))
+    };
+    Ok(is_done.then_some(text))
 }
 
 /// Whether a cluster shows that the workflow has nothing left to do; see [`Planner::standing`].

@@ -2,6 +2,7 @@
 
 mod files;
 mod local;
+mod preflight;
 mod rights;
 mod secrets;
 mod text;

@@ -55,7 +55,7 @@ pub enum CalendarError {
     #[error(
         "no window is long enough: {} are needed, the longest has {}, from {}; lengthen it, or \
          make the step shorter",
-        length_text(*.needed), length_text(*.longest), .opens
+        length_text(*.needed), length_text(whole_minutes(*.longest)), .opens
     )]
     NeverFits {
         needed: Duration,
@@ -66,6 +66,11 @@ pub enum CalendarError {
         /// The longest window.
         window: Window,
     },
+}
+
+/// Rounded down, so that a window which is too short never reads as long enough.
+fn whole_minutes(length: Duration) -> Duration {
+    Duration::from_secs(length.as_secs() / 60 * 60)
 }
 
 fn advice(close: &[String]) -> String {

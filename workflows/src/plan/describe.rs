@@ -23,6 +23,8 @@ use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::waits::{long_pause, pause, wait_for_window};
 use super::{PlacedStep, Plan, PlanScope, PlannedStep};
 use crate::duration::format_duration;
+use crate::run::ROUND_CHECKS;
+use crate::steps::control_plane::PREPARATION;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
@@ -161,10 +163,15 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
         Some(format!("the rest of pool {}: {refusal}", nights.pool.name))
     });
     let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
-        "or set how long updates take here (--expect-hop, --expect-node), or update more nodes at \
-         a time (--max-unavailable)"
+        format!(
+            "or set how long updates take here (--expect-hop, --expect-node), or update more \
+             nodes at a time (--max-unavailable). A step needs its own time and that of its checks, \
+             hooks and backup; the first hop needs {} more to prepare, and a pool {} for its checks",
+            format_duration(PREPARATION),
+            format_duration(ROUND_CHECKS)
+        )
     } else {
-        "or use a longer window"
+        "or use a longer window".to_owned()
     };
     refused
         .chain(unfinished)

@@ -17,6 +17,7 @@ mod rhel;
 mod scope;
 mod sources;
 mod waits;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 

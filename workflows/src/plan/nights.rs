@@ -41,7 +41,7 @@ impl Nights {
         let needs =
             settings.round_needs(pool.nodes, &[]) + settings.playbook_needs() * u32::from(has_rhel);
         let slots = at_once(pool.nodes, &pool.max_unavailable);
-        let mut left = pool.nodes;
+        let mut left = pool.nodes_to_update();
         let mut nights = Self {
             pool,
             begins,
@@ -52,9 +52,15 @@ impl Nights {
         };
         let mut from = begins;
         while let Some(calendar) = settings.windows.as_ref().filter(|_| left > 0) {
-            let placement = match calendar.place(from, needs + ROUND_CHECKS) {
+            // The checks of the first window are over when the rollout begins.
+            let (reserve, checks) = if nights.windows.is_empty() {
+                (Duration::ZERO, Duration::ZERO)
+            } else {
+                (ROUND_CHECKS, CHECKS)
+            };
+            let placement = match calendar.place(from, needs + reserve) {
                 Ok(placement) => Placement {
-                    latest_start: placement.latest_start.plus(ROUND_CHECKS),
+                    latest_start: placement.latest_start.plus(reserve),
                     ..placement
                 },
                 Err(refusal) => {
@@ -62,7 +68,7 @@ impl Nights {
                     break;
                 }
             };
-            let first = placement.begin_at.plus(CHECKS);
+            let first = placement.begin_at.plus(checks);
             let fit = placement.latest_start.since(first).as_secs() / round.as_secs() + 1;
             let rounds = u32::try_from(fit).unwrap_or(u32::MAX);
             let nodes = left.min(rounds.saturating_mul(slots));
@@ -113,5 +119,32 @@ impl Nights {
         Some(format!(
             "capacity and PDBs allow pool {name} {allowed} at a time; {saving}"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Catches: the plan shows a window as empty, and the run reboots nodes in it.
+    #[test]
+    fn a_round_that_just_fits_after_the_checks_is_planned_in_that_window() {
+        let slot = json!({"days": ["thu"], "from": "00:00", "until": "02:00"});
+        let settings = json!({"windows": {"zone": "UTC", "slots": [slot]}});
+        let settings: UpdateSettings = serde_json::from_value(settings).unwrap();
+        let pool = json!({"name": "worker", "paused": true, "target": "b", "rolled_out": "a",
+            "nodes": 2, "max_unavailable": "1"});
+        let left = Duration::from_secs(7200).saturating_sub(settings.round_needs(2, &[]));
+        let begins = Timestamp::from_micros(0).plus(left);
+        let nights = Nights::of(
+            &settings,
+            serde_json::from_value(pool).unwrap(),
+            begins,
+            false,
+        );
+        let (first, nodes) = nights.windows[0];
+        assert_eq!((first.begin_at, nodes), (begins, 1));
     }
 }

@@ -14,11 +14,11 @@ use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::preflight::{PlanFindings, PreflightReport};
 use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
-use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::estimate::{Estimates, at_once};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::rhel::{FindRhelNodes, RhelNode};
 use windlass_activities::update::round::{AwaitRound, PoolProgress, RoundGoal};
-use windlass_activities::windows::FindWindow;
+use windlass_activities::windows::{FindWindow, MissedWindow};
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::dry_run::{
     ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, TimedStep, dry_run,
@@ -27,6 +27,7 @@ use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timesta
 
 use super::nights::Nights;
 use super::predicted::{is, results};
+use super::windows::WindowFinder;
 use crate::catalogue;
 use crate::hosted::HostedInput;
 use crate::options::Options;
@@ -101,6 +102,7 @@ pub async fn draft(
         settings: &options.settings,
         pools: Vec::new(),
         nights: Vec::new(),
+        windows: WindowFinder::default(),
         waves: None,
         rhel: Vec::new(),
         kuryr: None,
@@ -164,6 +166,7 @@ struct PlanOracle<'a> {
     state: PlanState,
     settings: &'a UpdateSettings,
     pools: Vec<PoolState>,
+    windows: WindowFinder,
     nights: Vec<Nights>,
     waves: Option<Waves>,
     rhel: Vec<RhelNode>,
@@ -200,7 +203,7 @@ impl Oracle for PlanOracle<'_> {
             // Only the run waits for a clock that is wrong.
             PlannedResult::Run if is::<FindWindow>(asked) => {
                 let find: FindWindow = asked.input.to().map_err(|e| unreadable(&e))?;
-                match find.place(now) {
+                match self.windows.place(&find, now) {
                     Ok(placement) => Ok(Json::of(&placement).map_err(|e| unreadable(&e))?),
                     Err(refusal) => Err(refusal),
                 }
@@ -211,8 +214,13 @@ impl Oracle for PlanOracle<'_> {
                 .and_then(|output| self.learn(asked, &card, output)),
             PlannedResult::Predicted(output) => Ok(output),
         };
+        if is::<MissedWindow>(asked) {
+            self.windows.note_miss(now);
+        }
         if is::<AwaitControlPlane>(asked) {
             self.state.hops_done += 1;
+            self.pools.iter_mut().for_each(PoolState::expect_new_target);
+            self.state.pools = rollouts(&self.estimates, &self.pools);
         }
         // The workflow handles an exhausted calendar; any other error aborts planning.
         let result = match result {
@@ -326,9 +334,10 @@ fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread
     pools
         .iter()
         .map(|pool| {
+            let slots = at_once(pool.nodes, &pool.max_unavailable).to_string();
             (
                 pool.name.clone(),
-                estimates.pool(pool.nodes, &pool.max_unavailable),
+                estimates.pool(pool.nodes_to_update(), &slots),
             )
         })
         .collect()

@@ -238,7 +238,11 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     });
     let mut rhel = super::rhel::nodes(sources);
     rhel.retain(|node| !updates && pools.iter().all(|pool| pool.name != node.pool));
-    of_pools(&pools) + rhel.len()
+    if updates {
+        return of_pools(&pools) + rhel.len();
+    }
+    let waiting: u32 = pools.iter().map(PoolState::nodes_to_update).sum();
+    waiting as usize + rhel.len()
 }
 
 fn facts(

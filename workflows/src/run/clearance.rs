@@ -4,6 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use windlass_activities::update::pool::is_own_unpause;
 use windlass_engine::context::ActivityCall;
 use windlass_engine::{Activity, ActivityError, Timestamp, WorkflowError, WorkflowResult};
 
@@ -346,6 +347,14 @@ async fn judge_undone(run: &Run) -> WorkflowResult<()> {
     let Some(last) = (judged..all.len()).rfind(|index| is_repeat(*index)) else {
         return Ok(());
     };
+    let is_foreign_repeat = |index: usize| {
+        let same = all[..=index].iter().filter(|it| it.key == all[index].key);
+        !is_own_unpause(&all[index]) && same.filter(|it| !is_own_unpause(it)).count() > 1
+    };
+    if !(judged..all.len()).any(is_foreign_repeat) && run.patched_onward("own-unpauses-are-excused")
+    {
+        return Ok(());
+    }
     run.state().undone_gates += 1;
     let name = format!("undone-{}", run.state().undone_gates);
     let question = format!(

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, FindBlockedDrains};
 use windlass_activities::update::canary::{AwaitWaveRendered, Wave};
+use windlass_activities::update::estimate::at_once;
 use windlass_activities::update::new_target::FindNewTarget;
 use windlass_activities::update::pool::PoolState;
 use windlass_cluster::RenderedConfig;
@@ -169,8 +170,18 @@ impl<'a> PoolGate<'a> {
             max_unavailable,
             ..
         } = self.pool;
+        // The news may be another target, which is for all nodes.
+        let waiting = if news.is_empty() {
+            self.pool.nodes_to_update()
+        } else {
+            *nodes
+        };
         let its_nodes = if *nodes == 1 {
             "Its node drains and reboots".to_owned()
+        } else if waiting < *nodes {
+            format!(
+                "{waiting} of its {nodes} nodes will drain and reboot, {max_unavailable} at a time"
+            )
         } else {
             format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
         };
@@ -190,10 +201,8 @@ impl<'a> PoolGate<'a> {
             let version = goal.version;
             format!("Older VMs get hardware version {version}, which can't be undone.\n")
         });
-        let about = settings
-            .estimates()
-            .pool(*nodes, max_unavailable)
-            .p50_seconds;
+        let slots = at_once(*nodes, max_unavailable).to_string();
+        let about = settings.estimates().pool(waiting, &slots).p50_seconds;
         let rhel = self.update.rhel_lines(name);
         let question = format!(
             "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{rhel}{}{hang}Approve to \

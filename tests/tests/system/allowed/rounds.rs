@@ -569,3 +569,79 @@ fn a_budget_that_arrives_after_the_first_round_asks_before_the_next() {
         assert_eq!(begun(sim).len(), 1);
     });
 }
+
+#[test]
+fn an_interrupted_round_does_not_count_as_a_second_unpause_by_another_actor() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let input = input(12);
+        let opened = async {
+            until(sim, || is_updating(sim)).await;
+            unpause_workers(sim).await;
+            until(sim, || rebooted_workers(sim).len() == 1).await;
+            until_open(sim).await;
+        };
+        tokio::select! {
+            () = start(&cluster, &input) => panic!("it has ended"),
+            () = opened => {}
+        }
+        cluster.resume(None).await.unwrap();
+        assert_eq!(undone(&cluster.history()).len(), 2);
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+    });
+}
+
+#[test]
+fn a_continuing_plan_and_its_gate_count_only_the_nodes_that_wait() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let mut input = input(12);
+        input["wanted"] = json!({"version": "4.16.25"});
+        tokio::join!(start(&cluster, &input), async {
+            until(&cluster.sim, || rebooted_workers(&cluster.sim).len() == 2).await;
+            send(&cluster, Action::Cancel).await;
+        });
+        cluster.sim.clock().sleep(DAY / 2).await;
+        let cluster = cluster.next_run("cluster-update");
+        let placements = cluster.plan(&input).await.unwrap().placements;
+        let counts = placements
+            .iter()
+            .filter_map(|it| it.step.split(' ').nth(1)?.parse::<u32>().ok());
+        assert_eq!(counts.sum::<u32>(), 10, "{placements:?}");
+        cluster.start(&input, &[], None, None).await.unwrap();
+        let text = cluster.gate_text(GATE);
+        assert!(text.contains("10 of its 12 nodes will drain"), "{text}");
+    });
+}
+
+#[test]
+fn a_window_that_is_too_short_for_the_first_hop_names_the_preparation() {
+    on_paused_time(async {
+        let mut input = input(12);
+        input["terms"]["windows"]["slots"][0]["until"] = json!("00:40");
+        let blockers = cluster().plan(&input).await.unwrap().blockers.concat();
+        assert!(
+            blockers.contains("45m are needed, the longest has 40m"),
+            "{blockers}"
+        );
+        assert!(
+            blockers.contains("the first hop needs 15 min more"),
+            "{blockers}"
+        );
+    });
+}
+
+/// Catches: the plan tries one window after the other, and never answers.
+#[test]
+fn a_window_that_the_first_hop_would_miss_after_its_checks_blocks() {
+    on_paused_time(async {
+        let mut input = input(12);
+        input["terms"]["windows"]["slots"][0]["until"] = json!("00:45");
+        let blockers = cluster().plan(&input).await.unwrap().blockers.concat();
+        assert!(
+            blockers.contains("are needed, the longest has 45m"),
+            "{blockers}"
+        );
+    });
+}

@@ -94,6 +94,32 @@ impl Runner {
             }
         })
     }
+
+    /// Closes the pool or starts the VM that a paused or parked run has left so. For a fleet, it
+    /// does that for each such run of the journal. A cluster that fails is only reported.
+    pub fn secure_suspended<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        run: &'a OpenRun,
+    ) -> RunnerFuture<'a, ()> {
+        Box::pin(async move {
+            let resumption = Resumption {
+                runner: self,
+                access,
+                options: &ResumeOptions::default(),
+                journal: self.view()?,
+                only: None,
+            };
+            let mut open = resumption.journal.open_runs().runs;
+            open.retain(|it| it.run == run.run || run.workflow == FLEET);
+            for one in open.chunks(1) {
+                if let Err(failure) = resumption.close_open_pools(one).await {
+                    self.report(RunnerEvent::RunSkipped(&failure));
+                }
+            }
+            resumption.start_stopped_vms(&open).await
+        })
+    }
 }
 
 struct Resumption<'a> {
@@ -117,6 +143,9 @@ impl Resumption<'_> {
                 .map(|last| last.run);
             return Ok(Resumed::NothingOpen { unreverted });
         };
+        if self.only.is_some() && first.workflow == FLEET {
+            self.runner.secure_suspended(self.access, first).await?;
+        }
         self.close_open_pools(&open).await?;
         Box::pin(self.start_stopped_vms(&open)).await?;
         // A parked run that is not named stays parked.

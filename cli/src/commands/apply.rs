@@ -149,6 +149,9 @@ async fn go_on(app: &App, args: &Args, run: &OpenRun) -> Outcome {
         return Err(held);
     }
     if run.is_suspended() {
+        app.runner
+            .secure_suspended(&app.cluster_access(), run)
+            .await?;
         return Ok(conclude(app, std::slice::from_ref(run), WatchEnd::Settled));
     }
     let has_worker = args.detach || app.runner.driver_of(run).await.is_some();

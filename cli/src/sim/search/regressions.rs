@@ -499,3 +499,23 @@ fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
     telling.assert_says("windlass pause");
     assert!(telling.script.iter().all(|it| !it.contains("laptop-2$")));
 }
+
+#[test]
+fn apply_closes_the_pool_of_a_run_that_was_paused_after_a_kill_in_a_round() {
+    for launch in [Launch::File, Launch::Fleet(1)] {
+        let setting = Setting {
+            launch,
+            is_served: false,
+            ..served_update()
+        };
+        let events = [
+            (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+            (AT_ONCE, Deed::Say(Verb::Pause, 0)),
+            (AT_ONCE, Deed::Say(Verb::Timer, 0)),
+        ];
+        let script = tell(setting, &events).script.join("\n");
+        let (_, after_pause) = script.split_once("windlass pause").unwrap();
+        let (while_paused, _) = after_pause.split_once("windlass unpause").unwrap();
+        assert!(while_paused.contains("is paused again"), "{script}");
+    }
+}

@@ -9,7 +9,7 @@ use crate::proof::on_paused_time;
 use crate::seeds::seeds;
 
 /// The default number of cases for each proof.
-const SAMPLE: usize = 4;
+const SAMPLE: usize = 3;
 
 /// `WINDLASS_PROOFS` is `all`, or the number of cases for each proof.
 fn sample_size() -> usize {

@@ -20,7 +20,9 @@ pub fn pool_rolled_out(
     let Some(pool) = snapshot.pool(name) else {
         return Verdict::Failed {
             code: "not-found",
-            message: format!("pool {name} does not exist; restore it or skip this step"),
+            message: format!(
+                "pool {name} does not exist; create it again, or end this run and start another"
+            ),
         };
     };
     if pool.spec.paused {
@@ -322,7 +324,7 @@ mod tests {
         );
         check(
             |snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.pools).remove("worker")),
-            "pool worker does not exist; restore it or skip this step",
+            "pool worker does not exist; create it again, or end this run and start another",
         );
     }
 

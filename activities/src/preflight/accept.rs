@@ -31,6 +31,9 @@ const FIRM: [(&str, &str); 7] = [
     ("storage", "a reboot could lose data"),
 ];
 
+/// The id under which `preflight` shows what refuses a plan, if no other check does.
+pub const PLAN_CHECK: &str = "plan";
+
 /// Why this check, of any workflow, can't be accepted.
 pub fn why_firm(id: &str) -> Option<&'static str> {
     if let Err(NotAcceptable::Firm { why, .. }) = HostedCheck::acceptable(id) {
@@ -38,7 +41,10 @@ pub fn why_firm(id: &str) -> Option<&'static str> {
     }
     let families =
         [NETWORK_CHECKS, CENTRAL_CHECKS, VSPHERE_CHECKS].map(|family| (family.id, family.why_firm));
-    let mut all = FIRM.into_iter().chain(families);
+    let mut all = FIRM
+        .into_iter()
+        .chain(families)
+        .chain([(PLAN_CHECK, "there is no run without a plan")]);
     all.find(|(firm, _)| *firm == id).map(|(_, why)| why)
 }
 

@@ -26,7 +26,7 @@ mod upgradeable;
 pub(crate) mod webhooks;
 mod workloads;
 
-pub use accept::{NotAcceptable, acceptable, catalogue, why_firm};
+pub use accept::{NotAcceptable, PLAN_CHECK, acceptable, catalogue, why_firm};
 pub use check::{AcceptedCheck, Check, CheckVerdict};
 pub use facts::{ComponentReplicas, Facts, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};

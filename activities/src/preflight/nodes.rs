@@ -34,6 +34,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
         // Windows nodes are updated separately.
         if !node.is_windows() {
             found.block(outdated(node, plan));
+            found.block(never_chosen(node, facts));
             unmanaged(node, plan, &mut found);
         }
     }
@@ -69,6 +70,21 @@ fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
             node.name()
         )
     })
+}
+
+/// The node controller passes over these nodes without a word.
+fn never_chosen(node: &Node, facts: &Facts) -> Option<String> {
+    let cause = if !facts.pools.iter().any(|pool| pool.selects(node)) {
+        "no pool selects it; give it the label of a pool, which may reboot it"
+    } else if node.holds("NetworkUnavailable").is_some() {
+        "it reports NetworkUnavailable"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "node {} would not be updated: {cause}",
+        node.name()
+    ))
 }
 
 /// The operator refuses to configure a node that two custom pools select.

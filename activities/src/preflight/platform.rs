@@ -13,6 +13,9 @@ use crate::update::release::Minor;
 /// Windows, deadlines and certificates depend on both clocks; more skew needs attention.
 const SKEW_LIMIT: Duration = Duration::from_secs(60);
 
+/// The oldest release whose behaviour windlass knows.
+const OLDEST: Minor = Minor::new(4, 12);
+
 /// Removed network plugins, each with the first minor release without it.
 const GONE_PLUGINS: [(&str, Minor); 2] = [
     ("Kuryr", Minor::new(4, 15)),
@@ -25,6 +28,11 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let ways = plan.ways();
     let here = facts.minor();
+    found.block(here.filter(|here| *here < OLDEST).map(|here| {
+        format!(
+            "{here} is not supported: update the cluster to {OLDEST} with `oc adm upgrade` first"
+        )
+    }));
     let mut last = here;
     for hop in &ways {
         let follows = last.is_none_or(|last| *hop == last || *hop == last.next());
@@ -70,7 +78,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     found.judge(
         "platform",
         "this update supports this cluster",
-        "choose another workflow, or another target with --to",
+        "do what the finding says, or choose another workflow or target (--to)",
     )
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_engine::Timestamp;
 
@@ -14,6 +15,7 @@ use crate::update::machine_health::{described, is_ours};
 use crate::update::node_health::{NodeHealthCheckState, version_among};
 use crate::update::pool::PoolState;
 use crate::update::release::Minor;
+use crate::update::rendering::{FailedSettings, WAITS_SINCE, obstacles};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Certificates must outlast the pause by this much: rotation itself rolls nodes.
@@ -129,10 +131,47 @@ fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
         .any(|node| node.kubelet_minor() < control_plane)
 }
 
-/// Every referenced rendered config exists (F3), and a custom pool with the same sources as
-/// `worker` renders the same (F12).
-pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
+/// Why the node controller would choose no node of a pool, without a condition that says so.
+fn never_rolls(pool: &MachineConfigPool) -> Option<String> {
+    let is_share = |text: &str| {
+        text.strip_suffix('%')
+            .is_some_and(|it| it.parse::<u32>().is_ok())
+    };
+    let cause = match &pool.spec.max_unavailable {
+        _ if pool.status.machine_count == 0 => return None,
+        _ if pool.metadata.deletion_timestamp.is_some() => "it is being deleted".to_owned(),
+        Some(IntOrString::String(text)) if !is_share(text) => {
+            format!("its maxUnavailable is the text {text:?}; write a number without quotes")
+        }
+        Some(IntOrString::Int(..0)) => "its maxUnavailable is negative".to_owned(),
+        Some(_) | None => return None,
+    };
+    Some(format!("pool {} updates no node: {cause}", pool.name()))
+}
+
+/// Every pool gets new configurations, every referenced one exists (F3), and a custom pool with the
+/// same sources as `worker` renders the same (F12).
+pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
+    let mut failed: &[FailedSettings] = &[];
+    if plan.last_hop() >= WAITS_SINCE {
+        failed = facts.failed_settings.all();
+        found.unread(
+            "KubeletConfigs and ContainerRuntimeConfigs",
+            &facts.failed_settings,
+        );
+    }
+    found.block(facts.pools.iter().flat_map(|pool| obstacles(pool, failed)));
+    found.block(facts.outdated_targets.iter().cloned());
+    found.block(facts.pools.iter().filter_map(never_rolls));
+    let remedy = if found.blocks() {
+        "a repair can reboot the pool at once; to choose the time, pause it first (`oc patch \
+         mcp/POOL --type=merge -p '{\"spec\":{\"paused\":true}}'`), then correct or delete the \
+         cause, and update with --accept-check pools"
+    } else {
+        "have the machine-config operator render them again, or restore them from a backup or \
+         another cluster"
+    };
     for name in facts.unrendered.seen().into_iter().flatten() {
         let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
         let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
@@ -165,9 +204,8 @@ pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
     found.fine("all that are in use exist");
     found.judge(
         "rendered-configs",
-        "rendered configurations exist",
-        "have the machine-config operator render them again, or restore them from a backup or \
-         another cluster",
+        "rendered configurations exist, and pools can get new ones",
+        remedy,
     )
 }
 

@@ -98,7 +98,7 @@ pub(super) fn backup(_: &Facts, input: &Preflight) -> Check {
     found.judge(
         "backup",
         "there is a backup of etcd",
-        "take one with cluster-backup.sh on a control-plane node, and copy it off the cluster",
+        "pass --etcd-backup DIR, or take one with cluster-backup.sh and copy it off the cluster",
     )
 }
 
@@ -110,7 +110,8 @@ fn migrated_volumes(facts: &Facts, plan: &Preflight) -> Option<String> {
     let in_tree = volumes.filter(|volume| volume.spec.vsphere_volume.is_some());
     let names: Vec<&str> = in_tree.map(View::name).collect();
     let is_before = facts.minor().is_some_and(|here| here < VSPHERE_MIGRATED);
-    (is_before && plan.leaves_minor(facts) && !names.is_empty()).then(|| {
+    let is_near = plan.last_hop().next() >= VSPHERE_MIGRATED;
+    (is_before && is_near && plan.leaves_minor(facts) && !names.is_empty()).then(|| {
         format!(
             "in-tree vSphere volumes need vSphere 7.0u3L or 8.0u2 before this update: {}",
             named(&names)

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use crate::card::Card;
 use crate::hosted::tenants::LIST_HOSTED;
 use crate::rbac::{
-    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, OPERATOR_GROUP,
-    Permission, READ_VERSION, on, within,
+    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, OPERATOR_GROUP, Permission,
+    READ_VERSION, on, within,
 };
+use crate::update::rendering::{LIST_SETTINGS, READ_RENDERED};
 
 pub(super) const REQUIRED_READS: &[Permission] = &[
     READ_VERSION,
@@ -30,6 +31,8 @@ const DRAIN_READS: &[Permission] = &[
 pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", CONFIG, "imagedigestmirrorsets"),
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
+    crate::registry::READ_RESTRICTIONS[0],
+    crate::registry::READ_RESTRICTIONS[1],
     LIST_OS_CONFIGS,
     LIST_HOSTED,
     crate::rbac::LIST_SIGNING_REQUESTS,
@@ -42,7 +45,9 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
 const REBOOT_READS: &[Permission] = &[
     on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", "operator.openshift.io", "etcds").named("cluster"),
-    on("get", MACHINE_CONFIG, "machineconfigs"),
+    READ_RENDERED,
+    LIST_SETTINGS[0],
+    LIST_SETTINGS[1],
     on("list", "", "persistentvolumes"),
     on("list", "ceph.rook.io", "cephclusters"),
     on("list", "kubevirt.io", "virtualmachineinstances"),

@@ -112,7 +112,19 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
             .iter()
             .max_by_key(|update| update.release.version.parse::<Version>().ok())
         else {
-            found.fine(format!("{hop}: no release with known risks"));
+            let retrieved = facts.version.says("RetrievedUpdates");
+            if free > 0 {
+                found.fine(format!("{hop}: no release with known risks"));
+            } else if retrieved == Status::False {
+                found.unknown(
+                    format!("{hop}: the cluster can't retrieve updates, so it knows no risks"),
+                    "the plan names those of --graph FILE; otherwise read the release notes",
+                );
+            } else {
+                found.fine(format!(
+                    "{hop}: not offered yet; the plan takes its risks from the update graph"
+                ));
+            }
             continue;
         };
         if free > 0 {
@@ -304,7 +316,7 @@ pub(super) fn images(facts: &Facts, _: &Preflight) -> Check {
              down during the update",
         );
     }
-    found.fine("all nodes have enough disk space");
+    found.fine("no node reports disk pressure or a small disk");
     found.judge(
         "images",
         "nodes can fetch the new images",

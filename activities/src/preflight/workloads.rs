@@ -11,6 +11,14 @@ use crate::update::release::Minor;
 /// Maximum users listed per API.
 const MAX_LISTED_USERS: usize = 4;
 
+/// These call whatever the server serves, so they miss no API that is removed.
+const WALK_ALL_APIS: [&str; 4] = [
+    "system:cluster-policy-controller",
+    "system:kube-controller-manager",
+    "system:serviceaccount:kube-system:generic-garbage-collector",
+    "system:serviceaccount:kube-system:namespace-controller",
+];
+
 /// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a
 /// server error.
 pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
@@ -87,7 +95,12 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
         let (Some(minor), 1..) = (gone, api.status.request_count) else {
             continue;
         };
-        let users: Vec<&str> = api.users().into_iter().take(MAX_LISTED_USERS).collect();
+        let mut users = Vec::from_iter(api.users());
+        if !users.is_empty() && users.iter().all(|user| WALK_ALL_APIS.contains(user)) {
+            continue;
+        }
+        users.retain(|user| !WALK_ALL_APIS.contains(user));
+        users.truncate(MAX_LISTED_USERS);
         let by = if users.is_empty() {
             String::new()
         } else {

@@ -142,7 +142,7 @@ pub struct AcknowledgeGate {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct GateAcknowledged {
     pub key: String,
-    /// Whether it was already acknowledged.
+    /// Whether it was already acknowledged, or is no longer asked for.
     pub already: bool,
 }
 
@@ -170,10 +170,11 @@ impl Activity for AcknowledgeGate {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<GateAcknowledged, ActivityError> {
         let (gates, acks) = read(cx.world()).await?;
         let key = self.gate.key.clone();
-        if acks.get(&key).is_some_and(|answer| answer == "true") {
-            return Ok(GateAcknowledged { key, already: true });
+        let is_given = acks.get(&key).is_some_and(|answer| answer == "true");
+        match gates.get(&key) {
+            Some(text) if !is_given => self.refuse_other_text(text)?,
+            Some(_) | None => return Ok(GateAcknowledged { key, already: true }),
         }
-        self.refuse_other_text(&gates)?;
         match cx
             .world()
             .patch::<ConfigMap>(Some(ACKS.0), ACKS.1, &self.patch())
@@ -216,24 +217,16 @@ impl AcknowledgeGate {
     }
 
     /// An approval covers a specific text. If that has changed, the approver must see the new one.
-    fn refuse_other_text(&self, gates: &BTreeMap<String, String>) -> Result<(), ActivityError> {
-        match gates.get(&self.gate.key) {
-            Some(text) if *text == self.gate.text => Ok(()),
-            Some(_) => {
-                let message = format!(
-                    "the text of {} changed after it was approved; read it and approve it again",
-                    self.gate.key
-                );
-                Err(ActivityError::permanent("gate-changed", message))
-            }
-            None => {
-                let message = format!(
-                    "the cluster no longer asks for {}; skip this step",
-                    self.gate.key
-                );
-                Err(ActivityError::permanent("not-found", message))
-            }
+    fn refuse_other_text(&self, text: &str) -> Result<(), ActivityError> {
+        if text == self.gate.text {
+            return Ok(());
         }
+        let message = format!(
+            "the text of {} changed after it was approved; start the update again, which asks \
+             with the new text",
+            self.gate.key
+        );
+        Err(ActivityError::permanent("gate-changed", message))
     }
 }
 
@@ -283,16 +276,9 @@ mod tests {
             key: "ack-4.16-x".to_owned(),
             text: "Check A.".to_owned(),
         };
-        let check = |there: &[(&str, &str)], expect: Option<&str>| {
-            let gates = there
-                .iter()
-                .map(|(key, text)| ((*key).to_owned(), (*text).to_owned()))
-                .collect();
-            let verdict = AcknowledgeGate { gate: gate.clone() }.refuse_other_text(&gates);
-            assert_eq!(verdict.err().map(|error| error.code).as_deref(), expect);
-        };
-        check(&[("ack-4.16-x", "Check A.")], None);
-        check(&[("ack-4.16-x", "Check A and B.")], Some("gate-changed"));
-        check(&[], Some("not-found"));
+        let acknowledge = AcknowledgeGate { gate };
+        assert_eq!(acknowledge.refuse_other_text("Check A."), Ok(()));
+        let refused = acknowledge.refuse_other_text("Check A and B.");
+        assert_eq!(refused.unwrap_err().code, "gate-changed");
     }
 }

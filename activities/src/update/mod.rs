@@ -32,6 +32,7 @@ pub mod pending;
 pub mod pool;
 pub mod prepull;
 pub mod release;
+pub mod rendering;
 pub mod return_pool;
 pub mod rhel;
 pub mod round;

@@ -1,5 +1,6 @@
 //! Pauses machine config pools, unpauses them one by one, and waits for their rollouts.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -7,7 +8,8 @@ use serde_json::json;
 use windlass_cluster::views::{Condition, Conditions as _, MachineConfigPool, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp, Upkeep,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
+    Undone, Upkeep,
 };
 
 use crate::card::{
@@ -19,11 +21,11 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::undone;
 use crate::update::guard;
 use crate::update::max_unavailable;
+use crate::update::rendering::{LIST_SETTINGS, refuse_skipped};
 use crate::update::rhel::{RhelNode, stalled};
 use crate::wait::{WaitOptions, wait_for};
 
-/// The operator renders all pools before it reports itself updated, so a target still unchanged
-/// after this long means nothing to roll out.
+/// A controller that does not skip a pool has rendered it within this time.
 pub(super) const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Lists the machine config pools.
@@ -52,6 +54,9 @@ pub struct PoolState {
     /// Whether a run has changed `max_unavailable` and not put it back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_resized: bool,
+    /// If it was paused in mid-rollout: how many of its nodes have the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub updated: Option<NonZeroU32>,
 }
 
 /// A pause as recorded by the server.
@@ -77,6 +82,7 @@ impl PoolState {
             required: false,
             pause: None,
             is_resized: false,
+            updated: None,
         }
     }
 
@@ -115,8 +121,28 @@ impl PoolState {
                 since,
             }),
             is_resized: pool.annotation(max_unavailable::CHANGED).is_some(),
+            updated: updated_before_pause(pool),
         }
     }
+
+    /// How many nodes its rollout reboots.
+    pub fn nodes_to_update(&self) -> u32 {
+        self.nodes
+            .saturating_sub(self.updated.map_or(0, NonZeroU32::get))
+    }
+
+    /// A hop gives it a target that no node has.
+    pub fn expect_new_target(&mut self) {
+        self.updated = None;
+    }
+}
+
+fn updated_before_pause(pool: &MachineConfigPool) -> Option<NonZeroU32> {
+    let updated = pool.status.updated_machine_count;
+    if !pool.spec.paused || !pool.is_observed() || updated >= pool.status.machine_count {
+        return None;
+    }
+    NonZeroU32::new(u32::try_from(updated).ok()?)
 }
 
 impl Activity for ListPools {
@@ -197,6 +223,14 @@ pub struct PoolPaused {
     pub already: bool,
 }
 
+/// Journals have only this text to tell the run's own unpause from another actor's.
+const INTERRUPTED: &str = "was left open by a round that was interrupted";
+
+/// Whether the report of an undone pause is about the run's own round.
+pub fn is_own_unpause(undone: &Undone) -> bool {
+    undone.what.contains(INTERRUPTED)
+}
+
 impl Activity for PausePool {
     const NAME: ActivityName = ActivityName::new("pause-pool");
     const EFFECT: Effect = Effect::Declare;
@@ -223,7 +257,8 @@ impl Activity for PausePool {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
         if pool.is_required_for_upgrade() && !self.even_required {
             let message = format!(
-                "pool {} must not be paused: the control plane's update would never finish",
+                "pool {} must not be paused: the control plane's update would never finish; \
+                 start the run again, which then leaves it unpaused",
                 self.pool
             );
             return Err(ActivityError::permanent("not-pausable", message));
@@ -249,7 +284,7 @@ impl Activity for PausePool {
         Ok(pool.filter(|pool| !pool.spec.paused).map(|pool| {
             let field = "/f:spec/f:paused";
             let how = if undone::is_ours(&pool.metadata, field) {
-                "was left open by a round that was interrupted".to_owned()
+                INTERRUPTED.to_owned()
             } else {
                 format!("was unpaused by {}", undone::by(&pool.metadata, field))
             };
@@ -463,6 +498,9 @@ impl Activity for AwaitPool {
                 format!("pool {} no longer exists", rollout.input.pool),
             ));
         };
+        if rollout.input.was.is_some() && rollout.targets.is_empty() {
+            refuse_skipped(cx.world(), seen.snapshot.version(), pool).await?;
+        }
         Ok(PoolRolledOut {
             pool: PoolState::of(pool),
             targets: rollout.targets,
@@ -482,7 +520,7 @@ impl ClusterActivity for AwaitPool {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        [WAIT, &LIST_SETTINGS].concat()
     }
 
     fn duration(&self, plan: &PlanState) -> Spread {

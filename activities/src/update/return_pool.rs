@@ -10,6 +10,7 @@ use super::guard;
 use super::image_mode::ImageMode;
 use super::pending::pending_update;
 use super::pool::{paused_line, set_paused, target};
+use super::rendering::{READ_RENDERED, outdated_target};
 use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::{
     LIST_OS_CONFIGS, LIST_POOLS, PATCH_POOL, Permission, READ_POOL, READ_VERSION, on,
@@ -114,6 +115,10 @@ pub(super) async fn outcome_of_unpause(
     if members.is_empty() && pool.status.machine_count == 0 {
         return Ok(PoolReturned::Returned);
     }
+    if let Some(outdated) = outdated_target(cluster, &version, pool).await? {
+        let why = format!("{outdated}; unpaused, its nodes would reboot whenever it gets one");
+        return Ok(PoolReturned::Owed { why });
+    }
     let image = ImageMode::read(cluster)
         .await?
         .pending(pool, members.iter());
@@ -134,6 +139,7 @@ impl ClusterActivity for ReturnPool {
             LIST_POOLS,
             PATCH_POOL,
             LIST_OS_CONFIGS,
+            READ_RENDERED,
             on("list", "", "nodes"),
         ]
     }

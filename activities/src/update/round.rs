@@ -108,7 +108,10 @@ impl PoolProgress {
             let Some(round) = round_of(snapshot, &self.pool) else {
                 return Verdict::Failed {
                     code: "not-found",
-                    message: format!("pool {} does not exist; restore it", self.pool),
+                    message: format!(
+                        "pool {} does not exist; create it again, or end this run and start another",
+                        self.pool
+                    ),
                 };
             };
             judge(&round, snapshot)

@@ -420,3 +420,10 @@ async fn only_the_runs_own_pause_request_is_removed() {
     )
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_acknowledgement_that_is_no_longer_asked_for_does_not_end_the_run() {
+    let server = FakeApiServer::healthy();
+    let given = gate().run(attempt(&server.cluster().await).0).await;
+    assert!(given.unwrap().already && server.writes().is_empty());
+}

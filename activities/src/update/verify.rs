@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Conditions as _, View as _};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, View as _};
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -20,6 +20,7 @@ use crate::text::requests::ASSUMED;
 use crate::update::guard::HELD;
 use crate::update::machine_health::{described, health_checks, is_ours};
 use crate::update::release::{Minor, Release};
+use crate::update::rendering::{READ_RENDERED, verify_nodes};
 use crate::wait::{WaitOptions, wait_for};
 
 /// Operators flap after a rollout; the vendor's playbooks require three good samples 30 seconds
@@ -202,6 +203,8 @@ impl Activity for FinalVerification {
                 pool.status.configuration.name
             )
         }));
+        let nodes: Vec<&Node> = seen.snapshot.nodes.values().map(AsRef::as_ref).collect();
+        evidence.extend(verify_nodes(cx.world(), &nodes, &self.release).await?);
         let left = leftovers(cx.world()).await?;
         if !left.is_empty() {
             let message = format!(
@@ -224,7 +227,7 @@ impl ClusterActivity for FinalVerification {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[LIST_HEALTH_CHECKS]].concat()
+        [WAIT, &[LIST_HEALTH_CHECKS, READ_RENDERED]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -386,7 +389,7 @@ mod tests {
             arrived(&snapshot, &release("4.18.5")).to_string(),
             "node worker-1 runs kubelet v1.29.6+aba1e8d, not 1.31"
         );
-        let as_windows = |node: &mut windlass_cluster::views::Node| {
+        let as_windows = |node: &mut Node| {
             node.metadata.labels =
                 Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
         };

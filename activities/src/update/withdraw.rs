@@ -68,16 +68,20 @@ impl Activity for WithdrawUpdate {
             let is_refused = version.refusal_of(&self.release.image).is_some();
             was_refused |= is_refused;
             let asked = version.spec.desired_update.as_ref();
+            let is_any_asked =
+                asked.is_some_and(|it| !(it.image.is_empty() && it.version.is_empty()));
             if version.status.desired.image == self.release.image {
-                return Ok(UpdateWithdrawal::TooLate);
+                if is_any_asked || is_overdue || pending_update(&version).is_none() {
+                    return Ok(UpdateWithdrawal::TooLate);
+                }
+                // A request that was withdrawn during its fetch is accepted, and then turned back.
+                cx.progress("waiting for the cluster to turn back, since no request is left");
             } else if asked.is_none_or(|asked| asked.image != self.release.image) {
                 // If it is not settled in time, the reverts that follow see that themselves.
-                let is_replaced =
-                    asked.is_some_and(|it| !(it.image.is_empty() && it.version.is_empty()));
                 // Without a refusal that has ended, the cluster may be fetching the release yet.
                 let is_settled =
                     pending_update(&version).is_none() && (was_refused || version.is_observed());
-                if is_overdue || is_replaced || is_settled {
+                if is_overdue || is_any_asked || is_settled {
                     return Ok(UpdateWithdrawal::Withdrawn);
                 }
                 cx.progress("waiting for the cluster to confirm that it stays at its release");
@@ -179,5 +183,28 @@ mod tests {
         let withdrawal = tokio::time::timeout(3 * PATIENCE, WithdrawUpdate { release }.run(cx));
         assert_eq!(withdrawal.await, Ok(Ok(UpdateWithdrawal::Withdrawn)));
         assert_eq!(server.writes().len(), 1);
+    }
+
+    /// upstream: withdraw-by-removing
+    #[tokio::test(start_paused = true)]
+    async fn an_update_without_a_request_is_too_late_only_if_the_cluster_does_not_turn_back() {
+        for expected in [UpdateWithdrawal::Withdrawn, UpdateWithdrawal::TooLate] {
+            let release = crate::testing::release("4.17.11");
+            let mut at_rest = healthy().version().unwrap().clone();
+            at_rest.spec.desired_update = None;
+            let mut accepted = at_rest.clone();
+            accepted.status.desired.image.clone_from(&release.image);
+            accepted.status.history[0].state = windlass_cluster::views::HistoryState::Partial;
+            let server = FakeApiServer::healthy();
+            server.put(&accepted);
+            let cx = attempt(&server.cluster().await).0;
+            let (outcome, ()) = tokio::join!(WithdrawUpdate { release }.run(cx), async {
+                tokio::time::sleep(Duration::from_secs(6)).await;
+                if expected == UpdateWithdrawal::Withdrawn {
+                    server.put(&at_rest);
+                }
+            });
+            assert_eq!(outcome, Ok(expected));
+        }
     }
 }

@@ -97,9 +97,9 @@ pub struct EgressRule {
     pub kind: String,
     #[serde(deserialize_with = "super::nullable")]
     pub to: EgressPeer,
-    /// Empty means all. Not supported by OpenShift SDN.
-    #[serde(deserialize_with = "super::nullable")]
-    pub ports: Vec<EgressPort>,
+    /// Absent or empty means all. OpenShift SDN refuses even an empty list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ports: Option<Vec<EgressPort>>,
 }
 
 /// A rule's destination; one field is set.

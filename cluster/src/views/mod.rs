@@ -20,6 +20,7 @@ mod mirror;
 mod mounts;
 mod network;
 mod node;
+mod node_settings;
 mod olm;
 mod operator;
 mod os_config;
@@ -80,6 +81,9 @@ pub use network::{
     SdnConfig, Systemd, Unit,
 };
 pub use node::{Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, Taint};
+pub use node_settings::{
+    ContainerRuntimeConfig, KubeletConfig, NodeSettingsSpec, NodeSettingsStatus,
+};
 pub use olm::{
     BundleVersion, CatalogConnection, CatalogContent, CatalogImage, CatalogSource,
     CatalogSourceSpec, CatalogSourceStatus, ClusterCatalog, ClusterCatalogSpec,

@@ -165,6 +165,8 @@ pub struct ServiceSpec {
     /// The external address that is requested, if any.
     #[serde(rename = "loadBalancerIP", deserialize_with = "super::nullable")]
     pub load_balancer_ip: String,
+    #[serde(rename = "externalIPs", deserialize_with = "super::nullable")]
+    pub external_ips: Vec<String>,
     /// Set if a controller other than the cloud's is to provide the load balancer.
     #[serde(deserialize_with = "super::nullable")]
     pub load_balancer_class: String,

@@ -13,6 +13,7 @@ use windlass_activities::update::guard::policy::{VERSION, lift_command};
 use windlass_activities::update::inventory::FindLayeredBehind;
 use windlass_activities::update::path::{Hop, ResolveHop};
 use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::update::rendering::{FindSkippedPools, WAITS_SINCE};
 use windlass_activities::update::target::CheckRisks;
 use windlass_activities::update::withdraw::{UpdateWithdrawal, WithdrawUpdate};
 use windlass_engine::{WorkflowError, WorkflowResult};
@@ -27,7 +28,7 @@ use crate::run::{Basis, Change, Clearance, Disruption, Opening, Rank, Reverted, 
 
 /// Time from the window opening to the update request: reading the channel's updates, pausing
 /// pools, and two health checks.
-const PREPARATION: Duration = Duration::from_secs(15 * 60);
+pub(crate) const PREPARATION: Duration = Duration::from_secs(15 * 60);
 
 /// The key of a request that the cluster may not have accepted yet.
 pub(crate) const REQUEST: &str = "update-request";
@@ -198,6 +199,11 @@ impl Update<'_> {
         let PreparedHop { name, release, .. } = hop;
         self.check_mirror_again(name, Some(release)).await?;
         self.back_up_before(name, &hop.last_backup).await?;
+        let mut accepted = self.settings.accepted_checks.iter();
+        let is_accepted = accepted.any(|one| one.check == "rendered-configs");
+        if !is_accepted && Minor::of(&release.version) >= WAITS_SINCE {
+            Box::pin(self.refuse_skipped_pools(name, FindSkippedPools::Ahead)).await?;
+        }
         self.check_health(name, self.leaves_minor(release)).await?;
         if again {
             self.check_risks(name, release).await?;

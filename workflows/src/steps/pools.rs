@@ -72,6 +72,7 @@ impl Update<'_> {
             let is_due = can_be_paused(pool) && !is_taken;
             if is_due && run.patched_onward(PAUSES_UNPLANNED) {
                 let mut pool = pool.clone();
+                pool.expect_new_target();
                 if self.known_pools.lacks(&pool) && pool.is_paused_by_us() {
                     // The worker has paused it, maybe before it got its present target.
                     (pool.paused, pool.pause) = (false, None);
@@ -336,6 +337,7 @@ mod tests {
             required,
             pause: None,
             is_resized: false,
+            updated: None,
         }
     }
 

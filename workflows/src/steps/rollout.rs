@@ -8,6 +8,7 @@ use windlass_activities::update::accounts::Opened;
 use windlass_activities::update::canary::{FindLeftWaves, Wave};
 use windlass_activities::update::max_unavailable::SetMaxUnavailable;
 use windlass_activities::update::pool::{ListPools, PoolState, ReleasePool};
+use windlass_activities::update::rendering::FindSkippedPools;
 use windlass_activities::update::round::{FindRollout, PoolProgress};
 use windlass_cluster::RenderedConfig;
 use windlass_engine::{Approval, WorkflowResult};
@@ -113,6 +114,8 @@ impl<'a> Rollout<'a> {
         update.rhel.follow(waves);
         let gate = Arc::new(PoolGate::new(update, pool, waves));
         let name = format!("pool-{}", pool.name);
+        let rendered = FindSkippedPools::Rendered(pool.name.clone());
+        Box::pin(update.refuse_skipped_pools(&name, rendered)).await?;
         let whole = settings.estimates().pool(pool.nodes, &pool.max_unavailable);
         let checked = gate.clone();
         let mut disruption = run

@@ -13,6 +13,7 @@ use windlass_activities::update::mirrored::MirrorFindings;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::Release;
+use windlass_activities::update::rendering::FindSkippedPools;
 use windlass_activities::update::target::SetUpstream;
 use windlass_activities::update::verify::{CheckHealth, FinalVerification};
 use windlass_cluster::shell::quote;
@@ -56,6 +57,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
         update::new_target::{FindNewTarget},
         update::path::{ResolveHop},
         update::pool::{AwaitPool, FindPools, ListPools, PausePool, ReleasePool},
+        update::rendering::{FindSkippedPools},
         update::return_pool::{ReturnPool},
         update::round::{AwaitRound, FindRollout, OpenRound},
         update::target::{CheckRisks, SetUpstream},
@@ -214,8 +216,9 @@ impl Update<'_> {
             pause_health_checks(run, Reboots::Rolling).await?;
         }
         self.guard_cluster(&listed, Opened::ControlPlane).await?;
-        let pools = pools_to_pause(self.settings.resized(listed));
-        for pool in &pools {
+        let mut pools = pools_to_pause(self.settings.resized(listed));
+        for pool in &mut pools {
+            pool.expect_new_target();
             pause_pool(run, pool, self.settings.left_paused.contains(&pool.name)).await?;
         }
         self.enforce_pause(self.from).await?;
@@ -314,6 +317,19 @@ impl Update<'_> {
             probe.or_ask(format!("probes-before-{name}")).await?;
         }
         Ok(())
+    }
+
+    /// Asks if the machine-config controller leaves a pool out. `name` is the step that follows.
+    pub(super) async fn refuse_skipped_pools(
+        &self,
+        name: &str,
+        find: FindSkippedPools,
+    ) -> WorkflowResult<()> {
+        if !self.run.patched_onward("skipped-pools-are-found") {
+            return Ok(());
+        }
+        let step = self.run.step(find);
+        step.or_ask(format!("configs-before-{name}")).await
     }
 
     /// The step that waits until the probes pass, if there are any.

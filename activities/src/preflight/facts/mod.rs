@@ -25,6 +25,7 @@ use super::input::Preflight;
 use crate::rbac::Permission;
 use crate::update::credentials::CredentialsState;
 use crate::update::release::Minor;
+use crate::update::rendering::FailedSettings;
 use retry::patiently;
 
 /// A point-in-time view of a cluster.
@@ -77,6 +78,9 @@ pub struct Facts {
     pub us: Option<Holder>,
     /// Missing rendered configs that nodes or pools reference.
     pub unrendered: OptionalRead<BTreeSet<String>>,
+    pub failed_settings: OptionalRead<Vec<FailedSettings>>,
+    /// Describes each pool whose target is not of the cluster's release.
+    pub outdated_targets: Vec<String>,
     /// Operators installed by OLM, metadata only.
     pub installed: OptionalRead<Vec<InstalledOperator>>,
     /// The pools that do not boot their release's image.

@@ -18,6 +18,7 @@ use crate::update::credentials::{CredentialsState, ReadCredentials};
 use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};
 use crate::update::machine_health::health_checks;
 use crate::update::node_health::PauseNodeHealthCheck;
+use crate::update::rendering::{FailedSettings, outdated_target};
 
 /// Only a handful of rendered configs are in use; each is fetched by name, never listed.
 const RENDERED_LIMIT: usize = 100;
@@ -76,6 +77,12 @@ impl Facts {
         self.hosts = listed(cx, cluster).await?;
         self.node_health_checks = listed(cx, cluster).await?;
         self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
+        self.failed_settings = OptionalRead::of(patiently!(cx, FailedSettings::list(cluster)))?;
+        for pool in self.pools.clone() {
+            let outdated = patiently!(cx, outdated_target(cluster, &self.version, &pool));
+            let outdated = self.kept(&["rendered-configs"], outdated)?;
+            self.outdated_targets.extend(outdated);
+        }
         Ok(())
     }
 
@@ -87,6 +94,10 @@ impl Facts {
     ) -> Result<(), ActivityError> {
         let all = Query::default();
         let counts = patiently!(cx, cluster.list(&all));
+        if counts.as_ref().is_err_and(CallError::is_not_found) {
+            let why = "the cluster does not serve APIRequestCounts".to_owned();
+            self.unread.insert("removed-apis", why);
+        }
         self.request_counts = self.kept(&["removed-apis"], counts)?;
         let originals = Query::original_csvs();
         self.installed = OptionalRead::of(patiently!(

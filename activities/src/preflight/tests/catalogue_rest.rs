@@ -10,7 +10,7 @@ fn p20_disk_space_and_signatures() {
     look(
         "images",
         |_, _| (),
-        "pass: all nodes have enough disk space",
+        "pass: no node reports disk pressure or a small disk",
     );
     look(
         "images",
@@ -97,7 +97,8 @@ fn p22_risks_are_accepted_by_name() {
     look(
         "risks",
         |_, _| (),
-        "pass: 4.17: no release with known risks; 4.18: no release with known risks",
+        "pass: 4.17: not offered yet; the plan takes its risks from the update graph; 4.18: not \
+         offered yet; the plan takes its risks from the update graph",
     );
     look(
         "risks",

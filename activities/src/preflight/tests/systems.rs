@@ -96,3 +96,74 @@ fn in_tree_vsphere_volumes_warn_until_they_are_migrated() {
         );
     }
 }
+
+/// upstream: node-controller-skips
+#[test]
+fn what_the_node_controller_passes_over_in_silence_blocks() {
+    let quoted = r#"the text "2"; write a number without quotes"#;
+    for (value, cause) in [(json!("2"), quoted), (json!(-1), "negative")] {
+        look(
+            "rendered-configs",
+            |facts, _| facts.pools[1].spec.max_unavailable = serde_json::from_value(value).unwrap(),
+            &format!("block: pool worker updates no node: its maxUnavailable is {cause}"),
+        );
+    }
+    look(
+        "rendered-configs",
+        |facts, _| {
+            let pool = &mut facts.pools[1];
+            pool.metadata.deletion_timestamp =
+                serde_json::from_value(json!("2026-03-01T10:00:00Z")).unwrap();
+            pool.spec.machine_config_selector = serde_json::from_value(json!({})).unwrap();
+        },
+        "block: pool worker gets no new configuration, because its machineConfigSelector is empty; \
+         pool worker updates no node: it is being deleted",
+    );
+    look(
+        "nodes",
+        |facts, _| {
+            let down = json!({"type": "NetworkUnavailable", "status": "True"});
+            facts.nodes[3]
+                .status
+                .conditions
+                .push(serde_json::from_value(down).unwrap());
+            facts.nodes[4].metadata.labels = None;
+        },
+        "block: node worker-0 would not be updated: it reports NetworkUnavailable; node worker-1 \
+         would not be updated: no pool selects it; give it the label of a pool, which may reboot it",
+    );
+}
+
+#[test]
+fn a_release_before_the_oldest_supported_one_blocks() {
+    look(
+        "platform",
+        |facts, plan| {
+            facts.version.status.history[0].version = "4.8.2".to_owned();
+            plan.hops = vec![Minor::new(4, 9)];
+        },
+        "block: 4.8 is not supported: update the cluster to 4.12 with `oc adm upgrade` first",
+    );
+}
+
+#[test]
+fn risks_are_not_checked_on_a_cluster_that_retrieves_no_updates() {
+    look(
+        "risks",
+        |facts, plan| {
+            let failed = json!([{"type": "RetrievedUpdates", "status": "False"}]);
+            facts.version.status.conditions = serde_json::from_value(failed).unwrap();
+            plan.hops = vec![Minor::new(4, 18)];
+        },
+        "not checked: 4.18: the cluster can't retrieve updates, so it knows no risks",
+    );
+}
+
+#[test]
+fn a_removed_api_that_only_the_controller_manager_calls_is_not_in_use() {
+    let by_node = json!([{"byUser": [{"username": "system:kube-controller-manager"}]}]);
+    let status =
+        json!({"removedInRelease": "1.30", "requestCount": 9, "last24h": [{"byNode": by_node}]});
+    let api = serde_json::from_value(json!({"status": status})).unwrap();
+    check(|facts| facts.request_counts = vec![api], &[]);
+}

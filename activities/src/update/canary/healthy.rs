@@ -102,7 +102,7 @@ fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
         .iter()
         .find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
     let message = format!(
-        "node {} of wave {} no longer exists",
+        "node {} of wave {} no longer exists; end this run and start another",
         missing.name, wave.name
     );
     Some(Verdict::Failed {
@@ -147,7 +147,7 @@ mod tests {
         check(
             0,
             &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
-            "failed: node worker-0 of wave canary no longer exists",
+            "failed: node worker-0 of wave canary no longer exists; end this run and start another",
         );
     }
 }

@@ -145,7 +145,8 @@ impl RunCcoctl {
         }
         let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
         let message = format!(
-            "ccoctl succeeded, but there is still no manifest for {}",
+            "ccoctl succeeded, but there is still no manifest for {}; use the ccoctl of the \
+             new release",
             missing.join(", ")
         );
         Err(ActivityError::permanent("incomplete", message))

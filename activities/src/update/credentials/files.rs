@@ -76,7 +76,7 @@ impl Activity for CheckCredentialFiles {
         .await?;
         if self.required && !found.without_secret.is_empty() {
             let message = format!(
-                "secrets are still missing on the cluster: {}",
+                "secrets are still missing on the cluster: {}; create them with `oc apply -f`",
                 found.without_secret.join(", ")
             );
             return Err(ActivityError::permanent("credentials-missing", message));

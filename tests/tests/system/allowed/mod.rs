@@ -10,6 +10,7 @@ mod network;
 mod operators;
 mod others;
 mod pools;
+mod rendering;
 mod rounds;
 mod served;
 mod writes;

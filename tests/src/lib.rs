@@ -16,6 +16,7 @@ mod proof;
 pub mod raft;
 pub mod readers;
 pub mod real;
+mod rights;
 mod sample;
 mod seeds;
 pub mod served;

@@ -29,6 +29,7 @@ use windlass_workflows::Plan;
 use windlass_workflows::plan::{PlanSources, draft, plan};
 
 use crate::ledger::{note_shown, words_of};
+use crate::rights::Accesses;
 
 /// Uses the cluster's clock for the worker. A jump simulates the worker's machine sleeping.
 pub struct SimulatedTime(pub SimClock);
@@ -178,7 +179,8 @@ impl TestCluster {
         first: Option<Request>,
         hook: Option<Arc<dyn AttemptHook>>,
     ) -> anyhow::Result<()> {
-        let client = kube::Client::new(self.sim.service(), "default");
+        let accesses = Accesses::default();
+        let client = accesses.client(&self.sim);
         let cluster = Arc::new(Cluster::from_client(client, self.settings()).await?);
         cluster.keep_files_in(self.files.path().to_owned());
         let options = WorkerOptions {
@@ -213,6 +215,9 @@ impl TestCluster {
         .await;
         while let Ok(update) = updates.try_recv() {
             self.on_update(Some(update));
+        }
+        if let Some(run) = self.state() {
+            accesses.assert_granted(&self.sim, &run.workflow, &run.input);
         }
         crashed_or_done(driven)
     }

@@ -107,6 +107,8 @@ impl From<UpdateSettings> for Options {
         if let Some(canary) = settings.canary {
             options.roles.push(Purpose::Canary);
             local.probes.push(canary.probes);
+        } else if !settings.left_waves.is_empty() {
+            options.roles.push(Purpose::Canary);
         }
         if let Some(url) = settings.upstream {
             local.add(format!("request the update graph from {url}"));

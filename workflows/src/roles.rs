@@ -9,7 +9,7 @@ use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::interference::{FindChangingMachines, FindHostedInterference};
 use windlass_activities::hosted::rbac::{OPTIONAL, beyond_control_plane, for_hosted};
 use windlass_activities::hosted::restore::DeleteHosted;
-use windlass_activities::network::narrowed;
+use windlass_activities::network::{beyond_old_namespace, narrowed};
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
 use windlass_activities::preflight::{Check, CheckFindings};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
@@ -43,7 +43,6 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) 
         roles.entry(purpose).or_default().extend(scoped(
             permissions,
             workflow.scope,
-            purpose,
             kube_ovn,
             hosted,
         ));
@@ -57,6 +56,10 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) 
         roles.entry(Purpose::Hosts).or_default().extend(hosts);
         always = rest;
         always.insert(IDENTIFY);
+    }
+    if let RoleScope::Migration { from, .. } = workflow.scope {
+        let main = always.clone().into_iter();
+        always.extend(main.filter_map(|one| beyond_old_namespace(one, from)));
     }
     always.extend(LEASE);
     always.extend(workflow.is_hosted().then_some(READ_NAME));
@@ -76,7 +79,6 @@ pub fn of_command(permissions: BTreeSet<Permission>) -> Roles {
 fn scoped(
     permissions: BTreeSet<Permission>,
     scope: RoleScope,
-    purpose: Purpose,
     kube_ovn: &OvnNamespace,
     hosted: Option<&HostedName>,
 ) -> BTreeSet<Permission> {
@@ -85,18 +87,10 @@ fn scoped(
         RoleScope::Hosted => for_hosted(permissions, hosted),
         RoleScope::HostedDeleted => for_hosted(beyond_control_plane(permissions), hosted),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
-        RoleScope::Migration { from, to } => {
-            // Only adopting a migration reads objects of the new plugin.
-            let to = if purpose == Purpose::AdoptProcedure {
-                to
-            } else {
-                from
-            };
-            permissions
-                .into_iter()
-                .flat_map(|one| narrowed(one, from, to))
-                .collect()
-        }
+        RoleScope::Migration { from, to } => permissions
+            .into_iter()
+            .flat_map(|one| narrowed(one, from, to))
+            .collect(),
     }
 }
 
@@ -218,7 +212,7 @@ pub(crate) async fn check_writes(
     }
     let main = of(workflow, kube_ovn, None)?.remove(&Purpose::Always)?;
     let permissions = steps.iter().flat_map(Card::permissions).collect();
-    let mut needed = scoped(permissions, scope, Purpose::Always, kube_ovn, None);
+    let mut needed = scoped(permissions, scope, kube_ovn, None);
     needed.retain(|one| main.contains(one) && !matches!(one.verb, "get" | "list" | "watch"));
     let mut found = CheckFindings::default();
     match lacking(cluster, &needed).await {

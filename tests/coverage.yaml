@@ -244,3 +244,148 @@ reasons:
   not_in: [hosted-move]
   because: A plan can't show them. The run checks the backup once it has taken it, and the source
     once it has stopped it.
+
+# What the vendor's chapters warn of or require, and no check looks for.
+hazards:
+- chapter: Pin images
+  hazard: A node can pin only images whose manifest it can inspect.
+  workflows: [updates]
+  because: The node reports that itself. The run then unpins the images, and the hop goes ahead.
+- chapter: Replace ovn-central node
+  hazard: Every node must reach the client ports of a new member.
+  workflows: [ovn-central-add, ovn-central-replace]
+  because: Nothing listens there before the member starts. Clients keep the addresses of the other
+    members.
+- chapter: Updating a cluster that includes RHEL compute machines
+  hazard: firewalld on a worker blocks access to its logs.
+  workflows: [updates]
+  because: The update neither enables it nor needs those logs, and a host may have opened the port.
+- chapter: Updating a cluster that includes RHEL compute machines
+  hazard: A hook must be a file of tasks that can run twice, and its failure stops the playbook.
+  workflows: [updates]
+  because: Only running a hook shows that. The run names the task that failed, and asks before a
+    retry.
+- chapter: Updating a cluster that includes RHEL compute machines
+  hazard: The machine that runs the playbook needs RHEL 8.
+  workflows: [updates]
+  because: rhel-hosts runs Ansible and oc on it, and compares the release of the playbook.
+- chapter: Updating a cluster in a disconnected environment
+  hazard: The login that may write to the mirror must not become the pull secret of the cluster.
+  workflows: [release-mirror]
+  because: windlass neither reads nor writes that Secret.
+- chapter: Updating a cluster in a disconnected environment
+  hazard: The nodes need a login for the mirror, and its CA.
+  workflows: [updates]
+  because: windlass may not read the pull secret. A release that the cluster fails to pull is
+    refused before any node changes, and release-mirror lets a node pull.
+- chapter: Updating a cluster in a disconnected environment
+  hazard: oc should be of the target release.
+  workflows: [release-mirror]
+  because: It only copies images by digest, and the run reads back what the mirror has.
+- chapter: Updating a cluster in a disconnected environment
+  hazard: An update service needs the CA of the mirror, and a route name of at most 63 characters.
+  workflows: [release-mirror]
+  because: windlass installs no update service. The run fails unless the existing one offers the
+    path.
+- chapter: Image configuration resources
+  hazard: allowedRegistries must cover the release also on a cluster without mirrors.
+  workflows: [updates]
+  because: The repositories of a release are known only from its image, which windlass reads only
+    from a mirror or for --to-image. They stay the same within a major release.
+- chapter: Backing up etcd
+  hazard: A snapshot has a high I/O cost, so take it outside peak hours.
+  workflows: [updates, migrations]
+  because: No object says when those are. The user chooses the start and the windows.
+- chapter: Backing up etcd
+  hazard: With etcd encryption, store the archive with the keys apart from the snapshot.
+  workflows: [updates, migrations]
+  because: A restore needs both in one directory. The manual warns, and the program of
+    --etcd-backup-upload can separate them.
+- chapter: Hosted control planes, updating
+  hazard: The management cluster and the multicluster engine are to be at their newest releases
+    first.
+  workflows: [hosted-update]
+  because: Only the range of releases that the operator supports can stop an update, and
+    hosted-supported checks that.
+- chapter: Hosted control planes, updating
+  hazard: The hosted cluster is to be imported, and on bare metal or on OpenShift Virtualization on
+    bare metal.
+  workflows: [hosted-update]
+  because: These are terms of support that were settled at the installation. The run uses no
+    ManagedCluster, and an update changes no platform.
+- chapter: Hosted control planes, disaster recovery
+  hazard: The data of the workloads needs a backup of its own before the hosted cluster is deleted.
+  workflows: [hosted-backup, hosted-restore]
+  because: That backup is made inside the hosted cluster, whose API may be down. The claims that the
+    deletion takes along are checked.
+- chapter: Hosted control planes, disaster recovery
+  hazard: The DNS names must lead to the new management cluster, on AWS through external-dns.
+  workflows: [hosted-move]
+  because: What the nodes resolve cannot be seen from here. The gate switch-names asks, and the
+    pools stay paused until the nodes have followed.
+- chapter: Hosted control planes, disaster recovery
+  hazard: On AWS, both management clusters must be in one region.
+  workflows: [hosted-move]
+  because: The roles read neither the Infrastructure nor the AWS credentials of the target. The
+    manual lists this among the checks to make by hand.
+- chapter: Hosted control planes, machine configuration
+  hazard: Tuned objects of one hosted cluster must not define different profiles of one name.
+  workflows: [hosted-config, hosted-update]
+  because: While a profile is changed pool by pool, both versions exist by design, so a check would
+    refuse every such change.
+- chapter: Hosted control planes, machine configuration
+  hazard: The nodes must reach a new time server, proxy or mirror.
+  workflows: [hosted-config, hosted-update]
+  because: windlass runs nothing on hosted nodes. The first pool is the test, and a second run goes
+    back.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: The cluster should have the latest patch release.
+  workflows: [sdn-to-ovn]
+  because: The chapter names no release. The plan blocks those without the live migration, and a
+    migration does not depend on an update service.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: Networks outside the cluster may overlap OVN-Kubernetes' internal subnets.
+  workflows: [sdn-to-ovn, kuryr-to-ovn]
+  because: No object lists the networks that pods call. The cluster's own ranges are checked.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: Pods and nodes get new addresses and subnets.
+  workflows: [migrations]
+  because: It holds for every offline migration, and no object shows who relies on an address.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: A cloud's firewall must allow the tunnel port.
+  workflows: [sdn-to-ovn, ovn-to-sdn]
+  because: Only OpenStack's rules can be read, with its login. Elsewhere the plan warns.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: Hosts may have routing policies, or static routes that nmstate does not report.
+  workflows: [sdn-to-ovn]
+  because: Reading them takes root on every host, which a plan does not use.
+- chapter: Migrating from the OpenShift SDN network plugin
+  hazard: Only the listed platforms are supported.
+  workflows: [sdn-to-ovn, ovn-to-sdn]
+  because: A user-provisioned cluster on any of them may report the platform None.
+- chapter: Updating a cluster using the CLI
+  hazard: unsupportedConfigOverrides of an operator may block the update.
+  workflows: [updates]
+  because: An operator that minds reports Upgradeable=False, which upgradeable reads. Reading the
+    configuration of each operator would need rights to some thirty kinds.
+- chapter: Control Plane Only update
+  hazard: oc should have the target's version.
+  workflows: [updates]
+  because: The update is made through the API. The oc of a RHEL playbook has a check of its own.
+- chapter: Control Plane Only update
+  hazard: A fault at the middle release may need the workers at that release.
+  workflows: [eus-update]
+  because: It can't be known beforehand. After a cancel, cluster-update to that release updates them.
+- chapter: Canary rollout update
+  hazard: Pools should not be taken to different releases.
+  workflows: [updates]
+  because: No pool rolls before the last hop, and the final verification reads each node's release.
+- chapter: Performing a Control Plane Only update
+  hazard: An operator's version is not supported on a release, although its bundle states no limit.
+  workflows: [updates]
+  because: Only the vendor's support matrix says so, and neither the cluster nor a catalog has it.
+- chapter: Updating OpenShift Virtualization
+  hazard: Without --operators update, VMs still lack an earlier update when the cluster leaves 4.16.
+  workflows: [updates]
+  because: A person then updates Virtualization by its own procedure, which has this check. With the
+    option, the plan counts these VMs.

@@ -117,6 +117,41 @@ fn own(
 struct Reasons {
     groups: BTreeMap<String, Vec<String>>,
     reasons: Vec<EmptyCells>,
+    hazards: Vec<UncheckedHazard>,
+}
+
+/// A warning or prerequisite of the vendor that no check looks for.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UncheckedHazard {
+    chapter: String,
+    hazard: String,
+    /// Workflows, or groups of them.
+    workflows: Vec<String>,
+    because: String,
+}
+
+fn read_reasons() -> Reasons {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/coverage.yaml");
+    serde_saphyr::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()
+}
+
+#[test]
+fn each_hazard_without_a_check_has_a_source_known_workflows_and_a_reason() {
+    let Reasons {
+        groups, hazards, ..
+    } = read_reasons();
+    for row in hazards {
+        assert!(
+            !row.chapter.is_empty() && !row.because.is_empty(),
+            "{}",
+            row.hazard
+        );
+        for name in &row.workflows {
+            let is_known = groups.contains_key(name) || CATALOGUE.iter().any(|it| it.name == name);
+            assert!(is_known, "{}: {name}", row.hazard);
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -130,9 +165,9 @@ struct EmptyCells {
 
 /// The cells that have a reason, as (check, workflow).
 fn explained() -> BTreeSet<(String, String)> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/coverage.yaml");
-    let Reasons { groups, reasons } =
-        serde_saphyr::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
+    let Reasons {
+        groups, reasons, ..
+    } = read_reasons();
     let mut cells = BTreeSet::new();
     for row in &reasons {
         assert!(!row.because.is_empty(), "{:?}", row.checks);

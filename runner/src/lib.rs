@@ -60,6 +60,7 @@ pub mod labels;
 mod leave_window;
 pub mod local_time;
 mod locate;
+mod network_outage;
 mod open_pool;
 mod own_cluster;
 mod own_etcd;
@@ -101,6 +102,7 @@ pub use journal::{
     PLAN_SIGNAL, ReadRun, ReadRuns, RunLog, find_worker, is_damage, is_imposed_end, is_interrupted,
     is_of_one_run, no_such_run, plan_in, short_ids, start_reason,
 };
+pub use network_outage::network_outage_warning;
 pub use open_pool::open_pool_warning;
 pub use plan::{
     BlockingRun, ClusterStanding, Inheritance, PlanFile, PlanFileError, Planner, PreparedRun,

@@ -358,7 +358,7 @@ impl CapturedKind {
         }
         match self.kind {
             "MachineConfigPool" if object["spec"]["paused"] == true => {
-                keep_pausers(metadata, &mut trimmed["metadata"])
+                keep_pausers(metadata, &mut trimmed["metadata"]);
             }
             "Pod" => keep_pod(&object["spec"], &mut trimmed["spec"]),
             "Deployment" | "ReplicaSet" | "StatefulSet" => {

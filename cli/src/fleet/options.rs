@@ -156,6 +156,17 @@ fn value(argument: &Arg, item: &YamlNode) -> Result<String, Failure> {
         let fault = format!("{key} takes the path of a file");
         return Err(item.place.refuse(fault, next));
     }
+    if kind.contains('=')
+        && let Ok(entries @ [_, ..]) = item.entries()
+    {
+        let mut pairs = Vec::new();
+        for entry in entries {
+            pairs.push(format!("{}={}", entry.key, entry.text()?));
+        }
+        let key = &item.key;
+        let next = format!("write it as in: {key}: [{}]", pairs.join(", "));
+        return Err(item.place.refuse(format!("{key} takes {kind}"), next));
+    }
     let text = item.text()?;
     let exists = |text: &str| item.place.beside(text).is_file();
     let (before, path) = match kind {

@@ -53,7 +53,13 @@ impl OperatorArgs {
 
 fn read_rules(path: &Path) -> Result<Rules, Failure> {
     let text = text_file::read(path, "the operators' rules")?;
-    Rules::from_yaml(&text).map_err(|cause| text_file::wrong(path, &cause))
+    let rules = Rules::from_yaml(&text).map_err(|cause| text_file::wrong(path, &cause))?;
+    // A truncated file would lose each `leave`.
+    if rules.is_empty() {
+        let cause = "there are no rules in it; add one, or leave --operator-rules out";
+        return Err(text_file::wrong(path, cause));
+    }
+    Ok(rules)
 }
 
 fn read_catalog(typed: &str) -> Result<Catalog, Failure> {

@@ -20,6 +20,7 @@ mod nights;
 mod operators;
 mod overrides;
 mod rehearse;
+mod rehearse_continued;
 mod served;
 mod streams;
 mod support;

@@ -80,6 +80,9 @@ fn bad_rules_and_catalogs_are_refused_with_their_line() {
         rules,
         " line 3: there is no field `leeve`",
     );
+    for empty in ["", "# Ours\noperators:\n"] {
+        check("operator-rules", "r.yaml", empty, ": there are no rules");
+    }
     let cut = "{\"schema\": \"olm.package\"}\n{\"schema\": ";
     check("catalog", "index-v4.17.json", cut, " line 2: it is cut off");
     let other = "schema: olm.package\n---\nname: a\n";

@@ -602,7 +602,7 @@ fn a_plan_names_the_canary_and_has_classes_on_request() {
     ]);
     assert!(
         output.out.contains("goes first    canary: worker-0")
-            && output.out.contains("at most once"),
+            && output.out.contains("IRREVERSIBLE"),
         "{}",
         output.transcript()
     );

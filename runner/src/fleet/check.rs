@@ -70,6 +70,7 @@ async fn evidence(
             with_api: false,
             before_minor: false,
             steady_pool: None,
+            excused: Vec::new(),
         };
         evidence.push(health.run(cx.clone()).await?);
     } else if cx.world().check_openshift().is_ok() {

@@ -43,7 +43,7 @@ fn remedies(details: &RunDetails<'_>) -> Vec<String> {
         .map(|command| option(&command, "shows what is wrong; changes nothing"));
     let remedy = cause
         .remedy
-        .map(|remedy| format!("fix the cause: {remedy}. The run then continues by itself"));
+        .map(|remedy| format!("fix the cause: {remedy}. The run notices a fix by itself"));
     look.into_iter().chain(remedy).collect()
 }
 

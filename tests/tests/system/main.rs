@@ -51,6 +51,7 @@ mod network_hazards;
 mod network_live;
 mod network_migration;
 mod network_rollback;
+mod network_stall;
 mod operators;
 mod ovn_bad_input;
 mod ovn_central;

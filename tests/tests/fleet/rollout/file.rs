@@ -8,7 +8,12 @@ const KUBECONFIG: &str = "contexts: [{name: harbour}, {name: quay}]\n";
 const GOOD: &str = "procedure: eus-update\nclusters:\n- contexts: '*'\n";
 
 /// What follows [`GOOD`], the error, and the advice.
-const MISTAKES: [(&str, &str, &str); 17] = [
+const MISTAKES: [(&str, &str, &str); 18] = [
+    (
+        "options: {to: 4.18, max-unavailable: {worker: 2}}",
+        "line 4: max-unavailable takes POOL=N",
+        "max-unavailable: [worker=2]",
+    ),
     (
         "stratgy: {}",
         "line 4: there is no key stratgy",

@@ -39,7 +39,7 @@ fn warn_reports_what_is_new_in_each_step_and_stops_nothing() {
         start(&cluster, &input(&json!({}))).await;
         for text in [result(&cluster), notes(&cluster)] {
             let brief = "Brief (critical, namespace shop), resolved";
-            let late = "new during pool-worker: Late (critical, namespace kube-system), still";
+            let late = "new during pool-worker: Late (critical, namespace kube-system), firing";
             assert_has(&text, brief);
             assert_has(&text, late);
             assert!(!text.contains("Old"), "{text}");

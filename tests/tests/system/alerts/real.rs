@@ -148,9 +148,10 @@ async fn prometheus_is_blind_without_rules_and_remembers_what_has_resolved() {
         assert_eq!(reloaded.0, 200);
     };
     load("Brief").await;
-    await_note("new during hop-1: Brief (critical), still firing").await;
+    await_note("new during hop-1: Brief (critical), firing at its end").await;
     load("Down").await;
-    await_note("new during hop-1: Down (critical), still firing; Brief (critical), resolved").await;
+    await_note("new during hop-1: Down (critical), firing at its end; Brief (critical), resolved")
+        .await;
 }
 
 /// upstream: silence-updates

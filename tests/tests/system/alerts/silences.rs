@@ -199,7 +199,7 @@ fn a_migration_is_checked_and_silenced_too() {
         let cluster = TestCluster::new(proof.workflow, proof.shape, scenario);
         let started = cluster.start(&proof.input, &proof.approvals, None, None);
         started.await.unwrap();
-        assert_has(&result(&cluster), "PodsDown (critical), still firing");
+        assert_has(&result(&cluster), "PodsDown (critical), firing at its end");
         let sim = &cluster.sim;
         assert!(!sim.monitoring().silences_at(drains(sim)[0]).is_empty());
         assert_eq!(active(sim), 0);

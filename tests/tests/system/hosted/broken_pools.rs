@@ -294,7 +294,7 @@ async fn operators_that_a_dead_node_has_degraded_do_not_hold_up_a_change_of_the_
     let trial = HostedTrial::new(CONFIG, shape).await;
     hosted(&trial.cluster).silence("shop", &first_node(&trial), true);
     let degrade = |it: &mut Value| {
-        it["status"]["conditions"] = json!([{"type": "Degraded", "status": "True"}])
+        it["status"]["conditions"] = json!([{"type": "Degraded", "status": "True"}]);
     };
     let guest = inside(&trial.cluster, "shop");
     guest

@@ -118,8 +118,8 @@ fn p22_risks_are_accepted_by_name() {
     look(
         "risks",
         with("False", &[], &["4.17.8"]),
-        "pass: 4.17: releases without known risks: 1; skipped because of risks: 1; 4.18: no \
-         release with known risks",
+        "pass: 4.17: releases without known risks: 1; skipped because of risks: 1; 4.18: not \
+         offered yet; the plan takes its risks from the update graph",
     );
     look(
         "risks",

@@ -4,7 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::wait::{poll, try_until};
 
@@ -63,7 +63,13 @@ impl Daemon {
     }
 
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("it takes a signal");
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, signal).expect("it takes a signal");
+        if signal == Signal::STOP {
+            // Its threads stop one by one, and can answer a request until then.
+            let until = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), until).expect("it stops");
+        }
     }
 
     pub fn terminate(mut self) -> ExitStatus {

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use windlass_engine::journal::{Journal, JournalError};
-use windlass_etcd::{EtcdError, EtcdOptions, PreviousHolder};
+use windlass_etcd::{EtcdError, EtcdOptions, EtcdStore, PreviousHolder};
 use windlass_tests::etcd::{EtcdMembers, EtcdProxy, EtcdSetup, journal_at};
 use windlass_tests::served::poll;
 
@@ -125,7 +125,10 @@ fn a_reader_gives_up_and_a_worker_waits_until_it_is_stopped() {
     journal.append(&[started(run(1))]).unwrap();
     let mut options = EtcdOptions::default();
     options.time_limit = Duration::from_millis(1);
-    let reader = connect_with(&etcd.journal("p"), &options);
+    // With this limit there is one attempt, which a busy machine can miss.
+    let reader = poll("a connection", || {
+        EtcdStore::connect(&etcd.journal("p").parse().unwrap(), &options).ok()
+    });
     etcd.freeze(0);
     let append = thread::spawn(move || (step(&mut journal, run(1), 2), journal));
     assert!(matches!(reader.heads(), Err(EtcdError::Unavailable(_))));

@@ -45,6 +45,8 @@ pub struct Unasked {
     /// Names the nodes and the likely actor.
     pub what: String,
     marks: BTreeMap<NodeName, NodeMark>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    gone: Vec<NodeName>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,13 +80,18 @@ impl NodeLedger {
             *taken += unasked.marks.iter().filter(has_joined).count();
         }
         self.marks.extend(unasked.marks);
+        for node in &unasked.gone {
+            self.marks.remove(node);
+        }
     }
 
     pub fn unasked(&self, survey: &NodeSurvey) -> Option<Unasked> {
         let mut sentences = Vec::new();
         let mut marks = BTreeMap::new();
+        let mut has_updated = false;
         for (name, pool) in &survey.0 {
             for (deed, nodes) in self.deeds(name, pool) {
+                has_updated |= matches!(deed, Deed::Updated | Deed::JoinedRound);
                 sentences.push(self.sentence(deed, &nodes, name, pool));
                 marks.extend(
                     nodes
@@ -93,10 +100,34 @@ impl NodeLedger {
                 );
             }
         }
+        // Autoscalers remove nodes all day, so that alone is not news.
+        let mut gone = Vec::new();
+        if has_updated || self.was_pause_undone(survey) {
+            gone = self.gone(survey);
+        }
+        for node in &gone {
+            sentences.push(format!(
+                "node {node} is gone, and may have rebooted unasked before"
+            ));
+        }
         (!sentences.is_empty()).then(|| Unasked {
             what: sentences.join("; "),
             marks,
+            gone,
         })
+    }
+
+    fn was_pause_undone(&self, survey: &NodeSurvey) -> bool {
+        let mut pools = survey.0.values();
+        let is_open = pools.any(|it| it.unpaused_by.is_some() && !it.is_unpaused_by_us());
+        self.opened != Opened::Reboots && (is_open || !self.suspects.is_empty())
+    }
+
+    /// What a deleted node has done can't be read any more.
+    fn gone(&self, survey: &NodeSurvey) -> Vec<NodeName> {
+        let mut gone: Vec<NodeName> = self.marks.keys().cloned().collect();
+        gone.retain(|node| survey.0.values().all(|it| !it.nodes.contains_key(node)));
+        gone
     }
 
     fn deeds<'a>(
@@ -265,6 +296,20 @@ mod tests {
             [NEW, ("old", "2"), OLD],
             "node b rebooted unasked",
         );
+    }
+
+    #[test]
+    fn a_deleted_node_is_named_once_and_only_if_a_pool_was_open() {
+        let mut ledger = ledger(Opened::Nothing);
+        let mut now = survey([OLD; 3]);
+        let pool = now.0.get_mut(&"worker".into()).unwrap();
+        pool.nodes.remove(&NodeName::new("a"));
+        assert_eq!(ledger.unasked(&now), None);
+        ledger.suspects.insert("worker".into(), "unpaused".into());
+        let unasked = ledger.unasked(&now).unwrap();
+        assert!(unasked.what.starts_with("node a is gone"));
+        ledger.note_reported(unasked);
+        assert_eq!(ledger.unasked(&now), None);
     }
 
     #[test]

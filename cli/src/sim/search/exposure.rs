@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use windlass_engine::{OpenRun, RunId};
+use windlass_engine::{Event, OpenRun, Record, RunId};
 use windlass_judge::{Fact, Moment};
 use windlass_sim::Sim;
 use windlass_sim::store::resources::{BINDINGS, CLUSTERVERSIONS};
@@ -28,7 +28,7 @@ const WITHDRAWAL: TimeDelta = TimeDelta::minutes(20);
 pub(super) struct Exposure {
     /// How many disruptions came of it. Known at the end.
     pub(super) unasked: usize,
-    /// When each run that has ended was surely open, by the cluster's clock.
+    /// When each run that has ended surely held the pools, by the cluster's clock.
     pub(super) spans: BTreeMap<RunId, Range<DateTime<Utc>>>,
     /// When its worker was lost with a pool open.
     lost_at: Option<Moment>,
@@ -151,6 +151,24 @@ impl Play {
         } else if self.setting.is_update() && is_in_hop(&cluster.sim) {
             let now = Moment::from(&*cluster.sim);
             cluster.exposure.request_left_at.get_or_insert(now);
+        }
+    }
+
+    /// A run answers for the nodes from when it pauses its first pool, or takes it over.
+    pub(super) fn note_held_pool(&mut self, machine: usize, record: &Record) {
+        let Event::ChangeHeld { key, .. } = &record.event else {
+            return;
+        };
+        if windlass_workflows::paused_pool(key).is_none() {
+            return;
+        }
+        if !self.seen.contains_key(&record.run) {
+            self.look_at(machine);
+        }
+        let mut clusters = self.clusters.iter_mut();
+        if let Some(cluster) = clusters.find(|it| it.run == Some(record.run)) {
+            let now = cluster.sim.clock().now();
+            cluster.exposure.spans.entry(record.run).or_insert(now..now);
         }
     }
 

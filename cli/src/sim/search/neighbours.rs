@@ -98,9 +98,8 @@ impl Play {
                     cluster,
                     &format!("patch mcp {pool} --type merge -p '{patch}'"),
                 );
-                let unpause = |pool: &mut Value| pool["spec"]["paused"] = false.into();
                 sim.store()
-                    .modify(&MACHINECONFIGPOOLS, None, &pool, unpause)
+                    .modify(&MACHINECONFIGPOOLS, None, &pool, unpause_pool)
                     .unwrap();
                 self.note_foreign_unpause(cluster, pool, every);
             }
@@ -186,6 +185,29 @@ fn is_harmless_move(sim: &Sim, pool: &str) -> bool {
         &node["metadata"]["annotations"]["machineconfiguration.openshift.io/desiredConfig"],
     );
     pool["spec"]["paused"] == true || has == content(&pool["spec"]["configuration"]["name"])
+}
+
+/// As on an API server, the field now belongs to its last writer.
+fn unpause_pool(pool: &mut Value) {
+    const MANAGER: &str = "reconciler";
+    pool["spec"]["paused"] = false.into();
+    let managed = &pool["metadata"]["managedFields"];
+    let mut entries = managed.as_array().cloned().unwrap_or_default();
+    entries.retain(|entry| entry["manager"] != MANAGER);
+    for entry in &mut entries {
+        if let Some(Value::Object(fields)) = entry.pointer_mut("/fieldsV1/f:spec") {
+            fields.remove("f:paused");
+        }
+    }
+    entries.push(json!({
+        "manager": MANAGER,
+        "operation": "Update",
+        "apiVersion": pool["apiVersion"],
+        "time": pool["metadata"]["creationTimestamp"],
+        "fieldsType": "FieldsV1",
+        "fieldsV1": {"f:spec": {"f:paused": {}}},
+    }));
+    pool["metadata"]["managedFields"] = entries.into();
 }
 
 fn unpause_health_checks(sim: &Sim) {

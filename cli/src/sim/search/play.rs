@@ -69,13 +69,13 @@ pub(super) struct Play {
     pub(super) findings: Vec<Finding>,
     pub(super) script: Vec<String>,
     is_verbose: bool,
-    seen: BTreeMap<RunId, SeenRun>,
+    pub(super) seen: BTreeMap<RunId, SeenRun>,
     rng: Rng,
     news: UnboundedReceiver<(usize, News)>,
     sender: UnboundedSender<(usize, News)>,
 }
 
-struct SeenRun {
+pub(super) struct SeenRun {
     /// The machine that has started or adopted it.
     home: usize,
     has_ended: bool,
@@ -379,7 +379,7 @@ impl Play {
                 let mut state = process.state();
                 let mut lines = std::mem::take(&mut state.stderr);
                 self.heed(&lines);
-                lines.retain(|line| self.is_verbose || line.contains("VM of node"));
+                lines.retain(|line| self.is_verbose || tells_of_repair(line));
                 if let Some(Err(failure)) = &state.outcome {
                     lines.push(format!(
                         "error: {}; next: {}",
@@ -407,6 +407,7 @@ impl Play {
             self.write(&format!("    # {:#} {text}", record.run));
         }
         self.note_gate(machine, record);
+        self.note_held_pool(machine, record);
         let is_driven = matches!(
             record.event,
             Event::RunResumed { .. } | Event::ActivityScheduled { .. }
@@ -501,8 +502,7 @@ impl Play {
             };
             let cluster = &mut self.clusters[index];
             let now = cluster.sim.clock().now();
-            let span = cluster.exposure.spans.entry(run.run).or_insert(now..now);
-            if ends {
+            if ends && let Some(span) = cluster.exposure.spans.get_mut(&run.run) {
                 let ahead = self.machines[machine].state().skew.max(TimeDelta::zero());
                 span.end = now.min(run.last_at.to_datetime() - ahead);
             }
@@ -574,4 +574,9 @@ impl PlayedCluster {
     pub(super) fn say(&mut self, word: Word) {
         self.ledger.say(&*self.sim, PERSON, word);
     }
+}
+
+/// What a command puts right before it drives a run has no record, so the script keeps the message.
+fn tells_of_repair(line: &str) -> bool {
+    line.contains("VM of node") || line.contains("is paused again")
 }

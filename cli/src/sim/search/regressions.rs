@@ -3,7 +3,9 @@
 use chrono::{DateTime, Utc};
 
 use super::Telling;
-use super::setting::{Hook, Launch, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows};
+use super::setting::{
+    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows,
+};
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
 
 const AT_ONCE: Cue = Cue::Unattended { seconds: 0 };
@@ -518,4 +520,21 @@ fn apply_closes_the_pool_of_a_run_that_was_paused_after_a_kill_in_a_round() {
         let (while_paused, _) = after_pause.split_once("windlass unpause").unwrap();
         assert!(while_paused.contains("is paused again"), "{script}");
     }
+}
+
+#[test]
+fn a_node_that_rebooted_unseen_and_was_deleted_is_in_the_result() {
+    let setting = Setting {
+        options: vec![NO_GUARD],
+        is_served: false,
+        approves_all: false,
+        ..served_update()
+    };
+    let deletion = Deed::Neighbour(Meddling::MachineDeleted, 0);
+    let events = [
+        (Cue::Gate(1), Deed::Machine(Mishap::Kill)),
+        (Cue::Unattended { seconds: 60 }, unpause(0)),
+        (Cue::Unattended { seconds: 1800 }, deletion),
+    ];
+    assert!(tell(setting, &events).unasked > 0);
 }
